@@ -16,8 +16,8 @@ export class CommandWindows<Pending extends Command> {
   readonly #context: Context;
   readonly #windows: SendWindows;
   readonly #dispatch: (command: Pending) => void;
-  /** The node to which a command was sent, or for whose window it waits. */
-  readonly #nodes = new Map<Pending, NodeId>();
+  /** The window of each command. `served`: it has had its turn, but was not sent yet, as when its time is up. */
+  readonly #places = new Map<Pending, { node: NodeId; status: 'waiting' | 'served' | 'sent' }>();
 
   /** `dispatch` is called for a command that has waited, when there is room. */
   constructor(context: Context, dispatch: (command: Pending) => void) {
@@ -28,34 +28,36 @@ export class CommandWindows<Pending extends Command> {
 
   /** Whether a command may be sent now. A repetition never waits, since the answer to the earlier attempt is still due. */
   admits(command: Pending, node: NodeId): boolean {
-    if (this.#nodes.get(command) === node) return !this.#windows.isWaiting(node, command);
+    const place = this.#places.get(command);
+    if (place?.node === node && place.status !== 'served') return place.status === 'sent';
     this.leave(command);
     if (node === this.#context.self) return true;
-    this.#nodes.set(command, node);
-    return this.#windows.take(node, command, encodeOperation(command.operation).byteLength, () => {
-      this.#nodes.delete(command);
+    const hasRoom = this.#windows.take(node, command, encodeOperation(command.operation).byteLength, () => {
+      this.#places.set(command, { node, status: 'served' });
       this.#dispatch(command);
     });
+    this.#places.set(command, { node, status: hasRoom ? 'sent' : 'waiting' });
+    return hasRoom;
   }
 
-  answered(command: Pending, node: NodeId): void {
-    if (this.#nodes.get(command) !== node) return;
-    this.#nodes.delete(command);
-    this.#windows.answered(node, command);
+  /** Frees the room of a command that was answered or committed. */
+  confirmed(command: Pending): void {
+    const place = this.#places.get(command);
+    if (place?.status === 'sent') this.#windows.answered(place.node, command);
   }
 
   leave(command: Pending): void {
-    const node = this.#nodes.get(command);
-    if (node === undefined) return;
-    this.#nodes.delete(command);
-    this.#windows.leave(node, command);
+    const place = this.#places.get(command);
+    if (place === undefined) return;
+    this.#places.delete(command);
+    this.#windows.leave(place.node, command);
   }
 
-  /** The limit for which a command waits, if it does. */
+  /** The limit for which a command has waited, if it was not sent since. */
   whatIsFull(command: Pending): { what: string; max: number } | undefined {
-    const node = this.#nodes.get(command);
-    if (node === undefined || !this.#windows.isWaiting(node, command)) return undefined;
-    return { what: 'bytes of commands in flight to the leader', max: this.#windows.sizeOf(node) };
+    const place = this.#places.get(command);
+    if (place === undefined || place.status === 'sent') return undefined;
+    return { what: 'bytes of commands in flight to the leader', max: this.#windows.sizeOf(place.node) };
   }
 
   tick(): void {

@@ -642,7 +642,7 @@ export class Requests {
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
     if (outcome === undefined) return;
     this.#noteAnswered(pending, from, body.byteLength);
-    this.#commandWindows.answered(pending, from);
+    this.#commandWindows.confirmed(pending);
     this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
   }
 
@@ -761,6 +761,10 @@ export class Requests {
       if (pending.askers.size === 0) this.#follow(this.#remove(pending));
       else if (this.#isDue(pending)) this.#dispatch(pending);
     }
+    // The answer may come seconds after the commit, as that to a deployment does.
+    const { sessions } = this.#decisions.state;
+    for (const pending of this.#operationsBySerial.values())
+      if (pending.by && sessions.isDone({ ...pending.by, lowest: 0 })) this.#commandWindows.confirmed(pending);
     this.#commandWindows.tick();
   }
 

@@ -1,21 +1,28 @@
 import { expect, test } from 'vitest';
 import { backlogBytesMin } from '../../../../node/core/wire/send-queue.ts';
+import { correspondent } from '../../../../sim/agents/correspondent.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { World } from '../../../../sim/world/world.ts';
-import { settleWithinMs } from '../../cluster.ts';
+import { deployment, settleWithinMs } from '../../cluster.ts';
 
 const count = 60;
 const bytes = 60_000;
 
-/** A follower gets many large writes at once, and the leader replicates them at `bytesPerMs`. */
-function burst(bytesPerMs: number) {
-  const world = new World({ seed: 'a', nodes: 3, programs: {} });
+function settled() {
+  const runner = { startMsMin: 2_500, startMsMax: 2_501 };
+  const world = new World({ seed: 'a', nodes: 3, programs: { slow: correspondent }, runner });
   const ledger = new Ledger(() => world.instances());
   world.watch(ledger);
   awaitSettled(world, [], settleWithinMs);
   const leader = ledger.leader ?? '';
   const follower = world.running.find((node) => node !== leader) ?? '';
+  return { world, leader, follower };
+}
+
+/** A follower gets many large writes at once, and the leader replicates them at `bytesPerMs`. */
+function burst(bytesPerMs: number) {
+  const { world, leader, follower } = settled();
   world.network.throttle(leader, { bytesPerMs, backlogBytesMin });
   const bytesBefore = world.network.traffic.bytes;
   const requests = Array.from({ length: count }, (_, at) =>
@@ -53,4 +60,15 @@ test('commands that wait for the window go to the next leader', () => {
   world.runFor(500);
   world.crash(leader);
   expect(new Set(codes())).toEqual(new Set(['ok']));
+});
+
+test('a large deployment holds up no command while its agent starts', () => {
+  const { world, follower } = settled();
+  const deployed = world.request(
+    follower,
+    deployment('large', { agentType: 'slow', source: `//${'x'.repeat(70_000)}` }),
+  );
+  const put = world.request(follower, { type: 'kvPut', key: 'key', value: new Uint8Array(2_000) });
+  world.runUntil(() => put.outcome !== undefined, 10_000, 'the write');
+  expect([put.outcome?.ok, deployed.outcome]).toEqual([true, undefined]);
 });
