@@ -7,6 +7,12 @@ const owed: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive', 'agentD
 
 const isOfOwner = (agent: unknown): boolean => agent === ownAgent || isFiller(agent);
 
+/** Home is also owed the rollouts of its types, except what the outcome of an intent tells it. */
+function isOwed({ kind, details }: Report): boolean {
+  if (kind.startsWith('rollout')) return details['intentId'] === undefined && !isOfOwner(details['type']);
+  return owed.has(kind) && !isOfOwner(details['agent']);
+}
+
 const byIndex = (one: Report, other: Report): number => one.index - other.index;
 
 /**
@@ -57,7 +63,6 @@ export class AccountInOrder implements SitesChecker {
       if (site === cutOff) continue;
       const told = (this.#told.get(site) ?? []).toSorted(byIndex);
       const sorted = own.toSorted(byIndex);
-      const isOwed = ({ kind, details }: Report): boolean => owed.has(kind) && !isOfOwner(details['agent']);
       for (const event of sorted) {
         const [next] = told;
         if (next === undefined && this.#parted.has(site)) break;

@@ -45,6 +45,16 @@ describe('anytime-account-in-order', () => {
     expect(differenceOf([1, 'b'])).toContain('home has not got entry 1 of eu-1');
   });
 
+  test("home is owed the end of a rollout, unless the type is the owner's", () => {
+    const checker = new AccountInOrder();
+    const site = checker.at('eu-1');
+    site.reported?.('a1', report(1, 'rolloutEnded', { type: 'counter' }));
+    site.reported?.('a1', report(2, 'rolloutBegun', { type: 'crew', intentId: 'i1' }));
+    expect(checker.difference).toBeUndefined();
+    site.reported?.('a1', report(3, 'rolloutEnded', { type: 'crew' }));
+    expect(checker.difference).toContain('home has not got entry 3 of eu-1');
+  });
+
   test("an event about the owner's agent is found", () => {
     expect(() => judge([1, 'counter'])).toThrow("home learns of the owner's agent");
   });
