@@ -9,6 +9,9 @@ import { builtinCodeOf, builtinType, home, onEntry, ownAgent, type SitesChecker 
 
 type Switch = 'tasks' | 'stateReads';
 
+/** The operations that `--state-reads` covers. */
+const reads: ReadonlySet<Operation['type']> = new Set(['state', 'history', 'output', 'mailbox']);
+
 /** A site as its log and its frames show it. */
 interface Premises {
   allow: Allowance;
@@ -31,7 +34,7 @@ interface Premises {
  * Nothing happens at a site that its owner has refused. An intent is applied only if the allowance at that index of the
  * log covers it. A task or a read that home sends after the owner's refusal has no effect while the refusal lasts. Home
  * never reaches the owner's agent, and no agent at all once the site has parted. A built-in type that the owner offers
- * runs with the site's code. A runtime or a resource is refused only if the allowance does not cover it.
+ * runs with the site's code. A refusal names an option of the owner only if the allowance does not cover the order.
  */
 export class AsAllowed implements SitesChecker {
   readonly name = 'anytime-as-allowed';
@@ -97,14 +100,20 @@ export class AsAllowed implements SitesChecker {
     return {
       asked: (_node, request, operation) => {
         const key = operation.type === 'task' ? `${partsOf(operation).at(-1)} ${operation.task}` : request;
-        const isWatched = operation.type === 'task' || operation.type === 'state';
+        const isWatched = operation.type === 'task' || reads.has(operation.type);
         if (isWatched && !this.#asked.has(key)) this.#asked.set(key, ++this.#moment);
       },
       answered: (node, request, operation, { ok }) => {
         const [name = '', agent = ''] = partsOf(operation);
         const site = this.#sites.get(name);
-        if (site === undefined || operation.type !== 'state' || !ok) return;
-        this.#judgeRequest(site, 'stateReads', request, agent, `${node} has read the state of ${name}:${agent}`);
+        if (site === undefined || !reads.has(operation.type) || !ok) return;
+        this.#judgeRequest(
+          site,
+          'stateReads',
+          request,
+          agent,
+          `${node} has read the ${operation.type} of ${name}:${agent}`,
+        );
       },
     };
   }
@@ -131,7 +140,7 @@ export class AsAllowed implements SitesChecker {
     }
     const asked = site.orders.get(String(details['intentId']));
     const order = kind === 'intentRefused' ? undefined : asked;
-    if (asked && !order && /--(runtimes|resources)/.test(text) && whyNotCovered(site, asked) === undefined)
+    if (asked && !order && isWronglyRefused(site, asked, text, this.#codeOf(name)))
       throw new Violation(this.name, `entry ${index} of ${name} refuses what the owner allows: ${text}`);
     const code = order && builtinIn(order);
     if (code !== undefined)
@@ -144,6 +153,20 @@ export class AsAllowed implements SitesChecker {
     else if (order?.kind === 'moveArrive') site.groups.set(order.agent.name, 1);
     else if (order?.kind === 'delete' || (order?.kind === 'moveEnd' && !order.runs)) site.groups.delete(order.name);
   }
+}
+
+/** Whether the text of a refusal names an option of the owner, though the allowance covers the order. */
+function isWronglyRefused(site: Premises, order: Order, text: string, ownCode: string): boolean {
+  if (/--(runtimes|resources)/.test(text)) return whyNotCovered(site, order) === undefined;
+  if (text.includes('--agents') && isCrowded(site, order)) return false;
+  return /--(agents|code|moves-)/.test(text) && whyNot(site, order, ownCode) === undefined;
+}
+
+/** `--agents` also limits the number of groups, and stops upgrades while home has more agents than it allows. */
+function isCrowded({ allow, groups, deployed }: Premises, order: Order): boolean {
+  if (order.kind === 'upgrade') return [...groups.values()].reduce((sum, count) => sum + count, 0) > allow.agentsMax;
+  if (order.kind !== 'deploy' || groups.has(order.group)) return false;
+  return [...groups.keys()].filter((name) => deployed.has(name)).length >= allow.agentsMax;
 }
 
 /** The code that an order brings for the built-in type, if any; undefined for other types. */

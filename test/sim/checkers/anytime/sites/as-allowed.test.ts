@@ -56,6 +56,30 @@ describe('anytime-as-allowed', () => {
     expect(() => apply(order, 'allow --runtimes')).toThrow('refuses what the owner allows');
   });
 
+  test.each([
+    ['--agents', { agentsMax: 2 }, { kind: 'scale', group: 'red', replicas: 3 }],
+    ['--agents', { agentsMax: 1 }, { kind: 'upgrade' }],
+    ['--agents', { agentsMax: 2 }, { kind: 'deploy', group: 'blue', replicas: 0 }],
+    ['--code', { code: false }, { kind: 'upgrade' }],
+    ['--moves-in', { movesIn: false }, { kind: 'moveArrive', agent: { name: 'r' }, code: {} }],
+    ['--moves-out', { movesOut: false }, { kind: 'moveSeal' }],
+  ])('a refusal that names %s needs %j for the order %j', (option, changes, order) => {
+    const { allow, apply } = watched();
+    apply({ kind: 'deploy', group: 'red', replicas: 2 });
+    apply({ kind: 'deploy', group: 'empty', replicas: 0 });
+    expect(() => apply(order, `allow ${option}`)).toThrow('refuses what the owner allows');
+    allow(changes);
+    apply(order, `allow ${option}`);
+  });
+
+  test.each(['state', 'history', 'output', 'mailbox'] as const)('a refused read of the %s is found', (type) => {
+    const { home, allow } = watched();
+    const read: Operation = { type, agent: 'eu-1:a', ttlMs: 1 };
+    allow({ stateReads: false });
+    home.asked?.('h1', 'q', read);
+    expect(() => home.answered?.('h1', 'q', read, { ok: true } as never)).toThrow('had refused stateReads');
+  });
+
   test("an offered built-in type needs no leave for code, and must not run home's code", () => {
     const { site, allow, apply } = watched();
     allow({ code: false });
