@@ -20,8 +20,8 @@ interface Knowledge {
   agents: readonly string[];
   /** Whether the agent is at this site for good, so that `<site>:<agent>` always means it. */
   staysAt(site: string, agent: string): boolean;
-  /** Whether a site has begun to part, so that home may no longer know its agents. */
-  hasParting(): boolean;
+  /** Whether a site that parts has the agent, or had a copy of it, so that home may not know the agent. */
+  wasAtPartingSite(agent: string): boolean;
   /** Whether an agent has stayed at a site that has parted. */
   hasParted(agent: string): boolean;
   /** Whether a task has run again after its result was forgotten, and so has sent a second message. */
@@ -48,12 +48,14 @@ export class Delivered {
   readonly #firstRuns = new Map<unknown, number>();
   /** By agent, the last moment at which it ran at a site. */
   readonly #lastAway = new Map<string, number>();
-  /** By the serial of a reply, the moment at which the task that asks for it first ran, unless its address may lapse. */
-  readonly #asked = new Map<number, number>();
+  /** By the serial of a reply, the receiver and the moment at which the asking task first ran, unless its address may lapse. */
+  readonly #asked = new Map<number, { to: string; moment: number }>();
   /** By sender, the reports of dropped messages, with the receiver's name without a site. */
   readonly #drops = new Map<unknown, Report['details'][]>();
-  /** Agents with a dead-lettered message, reply or timer, which nobody retries. */
-  readonly #deadLettering = new Set<unknown>();
+  /** By agent and task id, the serial that the task counts. */
+  readonly #serials = new Map<string, unknown>();
+  /** The serials of dead-lettered tasks. Nobody retries a message, a reply or a timer. */
+  readonly #deadLettered = new Set<unknown>();
 
   constructor(knowledge: Knowledge) {
     this.#knowledge = knowledge;
@@ -68,17 +70,19 @@ export class Delivered {
       did: (_node, effect) => {
         if (effect.type === 'startAgent' && cluster !== home) this.#lastAway.set(effect.agent, ++this.#moment);
       },
-      decided: (_node, { agent, payload }) => {
-        if (this.#knowledge.agents.includes(agent))
-          this.#onRun(cluster, agent, JSON.parse(fromBytes(payload)) as CounterTask);
+      decided: (_node, { agent, task, payload }) => {
+        if (!this.#knowledge.agents.includes(agent)) return;
+        const content = JSON.parse(fromBytes(payload)) as CounterTask;
+        this.#serials.set(`${agent} ${task}`, content.reply?.serial ?? content.serial);
+        this.#onRun(cluster, agent, content);
       },
       reported: (_node, { kind, text, details }) => {
         const { agent, task, code } = details;
-        if (kind === 'taskSetAside' && String(task).startsWith('~')) this.#deadLettering.add(agent);
+        if (kind === 'taskSetAside') this.#deadLettered.add(this.#serials.get(`${agent} ${task}`));
         if (kind !== 'letterDropped' || !this.#knowledge.agents.includes(String(agent))) return;
         const to = String(details.to).replace(/^.*:/, '');
         this.#drops.set(agent, [...(this.#drops.get(agent) ?? []), { ...details, to }]);
-        if (cluster === home && code === 'agentUnknown' && !this.#knowledge.hasParting())
+        if (cluster === home && code === 'agentUnknown' && !this.#knowledge.wasAtPartingSite(to))
           throw new Violation(this.name, `at home, ${text}`);
       },
     };
@@ -88,10 +92,13 @@ export class Delivered {
     const moment = ++this.#moment;
     if (typeof serial === 'number' && !this.#firstRuns.has(serial)) this.#firstRuns.set(serial, moment);
     const mayLapse = send?.site !== undefined && !this.#knowledge.staysAt(send.site, send.to);
-    if (send?.reply !== undefined && !mayLapse && !this.#asked.has(send.reply)) this.#asked.set(send.reply, moment);
+    if (send?.reply !== undefined && !mayLapse && !this.#asked.has(send.reply))
+      this.#asked.set(send.reply, { to: send.to, moment });
     if (cluster !== home) this.#lastAway.set(agent, moment);
-    if (reply === undefined || error?.code !== 'agentUnknown' || this.#knowledge.hasParting()) return;
-    if ((this.#lastAway.get(agent) ?? 0) < (this.#asked.get(reply.serial) ?? 0))
+    if (reply === undefined || error?.code !== 'agentUnknown') return;
+    const asked = this.#asked.get(reply.serial);
+    if (asked === undefined || this.#knowledge.wasAtPartingSite(asked.to)) return;
+    if ((this.#lastAway.get(agent) ?? 0) < asked.moment)
       throw new Violation(
         this.name,
         `${agent} has stayed at home, and gets the reply ${reply.serial}: ${error.message}`,
@@ -101,7 +108,7 @@ export class Delivered {
   /** Names a message, reply or timer that has yet to arrive in these states; undefined if there is none. */
   whatIsMissing(states: States): string | undefined {
     const lacks = (agent: string, serial: number | undefined): boolean =>
-      serial !== undefined && states.get(agent)?.counts[serial] === undefined && !this.#deadLettering.has(agent);
+      serial !== undefined && states.get(agent)?.counts[serial] === undefined && !this.#deadLettered.has(serial);
     const missing = new Map<string, number[]>();
     for (const { agent, send, timer } of this.#causes) {
       if (lacks(agent, timer?.serial)) return `the timer ${timer?.serial} of ${agent}`;

@@ -55,7 +55,7 @@ export class Messages {
     this.checker = new Delivered({
       agents,
       staysAt: (site, agent) => agent === envoyAt(site),
-      hasParting: () => parting.site !== undefined,
+      wasAtPartingSite: (agent) => parting.wasAtSite(agent),
       hasParted: (agent) => parting.ownerOf(agent) !== all.home,
       isRepeated: (agent, serial) => oracle.mayRepeat(agent, serial),
     });

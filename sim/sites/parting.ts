@@ -16,6 +16,8 @@ export class Parting {
   readonly #send: Send;
   /** The agents of which home has said that it keeps a sealed copy. No other copy at home may need a decision. */
   readonly #unconfirmed = new Set<string>();
+  /** The agents whose sealed copy the site has dropped. */
+  readonly #droppedAtSite = new Set<string>();
   #site: Cluster | undefined;
 
   constructor(all: SitesWorld, send: Send) {
@@ -45,6 +47,11 @@ export class Parting {
   /** An agent that a site has when it parts is no longer home's. */
   ownerOf(agent: string): Cluster {
     return this.#site?.ledger.agents.has(agent) ? this.#site : this.#all.home;
+  }
+
+  /** Whether the site that parts has the agent, or has had a sealed copy of it until the clean-up. */
+  wasAtSite(agent: string): boolean {
+    return this.ownerOf(agent) !== this.#all.home || this.#droppedAtSite.has(agent);
   }
 
   /** A later request concerns the site of the first one, so a removal and a departure can cross. */
@@ -88,6 +95,7 @@ export class Parting {
     if (orphans.length === 0) return;
     const kept = orphans.length === copies.length ? site.world.random.fork(agent).pick(orphans) : undefined;
     for (const copy of orphans) {
+      if (copy !== kept && copy.cluster === site) this.#droppedAtSite.add(agent);
       all.home.world.act(
         'mend',
         'world',

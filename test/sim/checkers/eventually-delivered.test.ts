@@ -6,19 +6,21 @@ import { bytes, report } from './planted.ts';
 
 /** A checker that knows of these messages from a to b, in this order. */
 function checkerOf(...sends: { serial: number; reply?: number }[]) {
-  const known = { hasParting: false };
-  const hasParting = (): boolean => known.hasParting;
+  const known = { parted: '' };
+  const hasParted = (agent: string): boolean => agent === known.parted;
   const checker = new Delivered({
     agents: ['a', 'b'],
-    hasParting,
-    hasParted: hasParting,
+    wasAtPartingSite: hasParted,
+    hasParted,
     isRepeated: () => false,
     staysAt: () => false,
   });
   for (const [at, send] of sends.entries())
     checker.acknowledged({ agent: 'a', serial: at, total: at, send: { to: 'b', ...send } });
-  const run = (cluster: string, agent: string, task: object): void =>
-    checker.at(cluster).decided?.('n1', { agent, payload: bytes(JSON.stringify(task)) } as EffectOf<'runTask'>);
+  const run = (cluster: string, agent: string, content: object, task = ''): void =>
+    checker
+      .at(cluster)
+      .decided?.('n1', { agent, task, payload: bytes(JSON.stringify(content)) } as EffectOf<'runTask'>);
   const drop = (cluster: string, code: string): void =>
     checker.at(cluster).reported?.('n1', report(1, 'letterDropped', { agent: 'a', to: 'b', code }));
   return { checker, known, run, drop };
@@ -35,13 +37,19 @@ function states(ofA: number[], ofB: number[], errors: Record<number, string> = {
   ]);
 }
 
-test('a timer and a reply are missing until they are counted, or dead-lettered', () => {
-  const { checker } = checkerOf({ serial: 10, reply: 11 });
+test('a timer and a reply are missing until they are counted, or are themselves dead-lettered', () => {
+  const { checker, run } = checkerOf({ serial: 10, reply: 11 });
   checker.acknowledged({ agent: 'a', serial: 1, total: 1, timer: { afterMs: 0, serial: 12 } });
   expect(checker.whatIsMissing(states([12], [10]))).toContain('the reply 11');
   expect(checker.whatIsMissing(states([11], [10]))).toContain('the timer 12');
   expect(checker.whatIsMissing(states([11, 12], []))).toBeUndefined();
-  checker.at('eu-1').reported?.('n1', report(1, 'taskSetAside', { agent: 'a', task: '~t:a' }));
+  const deadLetter = (task: string, content: object): void => {
+    run('eu-1', 'a', content, task);
+    checker.at('eu-1').reported?.('n1', report(1, 'taskSetAside', { agent: 'a', task }));
+  };
+  deadLetter('~r:a', { reply: { serial: 11 } });
+  expect(checker.whatIsMissing(states([], []))).toContain('the timer 12');
+  deadLetter('~t:a', { serial: 12 });
   expect(checker.whatIsMissing(states([], []))).toBeUndefined();
 });
 
@@ -60,7 +68,7 @@ test('a reply must say what happened to its message', () => {
     expect(() => checker.judge(states([11], [10], { 11: code }))).toThrow(`was refused with ${code}`);
   }
   checker.judge(states([11], [10], { 11: 'outcomeUnknown' }));
-  known.hasParting = true;
+  known.parted = 'b';
   checker.judge(states([11], [10], { 11: 'agentUnknown' }));
 });
 
@@ -73,17 +81,20 @@ test('a message may arrive after a later one only if its outcome is unknown', ()
   checker.judge(states([], [10, 11]));
 });
 
-test('a sender may miss an agent of home only from a site, or after a parting', () => {
+test('a sender may miss an agent of home only from a site, or if that agent is at a site that parts', () => {
   const { known, run, drop } = checkerOf();
   const reply = { reply: { serial: 11 }, error: { code: 'agentUnknown', message: 'no such agent' } };
   run('eu-1', 'a', { serial: 1 });
   run('home', 'a', { serial: 2, send: { to: 'b', serial: 10, reply: 11 } });
+  known.parted = 'c';
   expect(() => run('home', 'a', reply)).toThrow('a has stayed at home');
   expect(() => drop('home', 'agentUnknown')).toThrow('at home');
+  known.parted = 'b';
+  run('home', 'a', reply);
+  drop('home', 'agentUnknown');
+  known.parted = '';
   run('eu-1', 'a', { serial: 3 });
   run('home', 'a', reply);
-  known.hasParting = true;
-  drop('home', 'agentUnknown');
 });
 
 test('an undisturbed message must have the expected outcome', () => {
