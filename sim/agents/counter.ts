@@ -152,10 +152,10 @@ const refusal = (reason: string): Uint8Array => encoder.encode(JSON.stringify({ 
 function outputsOf(serial: number, { send, timer }: CounterTask): Uint8Array {
   const outputs: AgentOutputs = { send: [], timers: [] };
   if (send !== undefined) {
-    const { to, site, serial: counted, reply, countsError } = send;
+    const { to, site, serial: counted, reply, countsError, poison } = send;
     outputs.send.push({
       to: site === undefined ? to : `${site}:${to}`,
-      task: { serial: counted, isMail: true },
+      task: { serial: counted, isMail: true, ...(poison !== undefined && { poison }) },
       ...(reply !== undefined && { reply: { serial: reply, ...(countsError && { countsError }) } }),
     });
   }

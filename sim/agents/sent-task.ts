@@ -11,9 +11,9 @@ export interface Client {
 export interface Derived {
   /**
    * Sends a task to another agent, with `site` as `<site>:<to>`. `reply`: the serial that the answer counts at the
-   * sender, an error only with `countsError`.
+   * sender, an error only with `countsError`. `poison`: as that of a task.
    */
-  send?: { to: string; site?: string; serial: number; reply?: number; countsError?: true };
+  send?: { to: string; site?: string; serial: number; reply?: number; countsError?: true; poison?: number };
   timer?: { afterMs: number; serial: number };
 }
 

@@ -88,8 +88,14 @@ export interface RemoteSites {
   messageChance?: number;
   /** Probability that such a message names its receiver as `<site>:<agent>`; without it, none does. */
   siteNameChance?: number;
+  /** Probability that such a message crashes its receiver until it is dead-lettered; without it, none does. */
+  messagePoisonChance?: number;
   /** Probability that a client tries to cancel its task; without it, none does. */
   cancelChance?: number;
+  /** Probability that a client abandons a task whose refusal says that nothing was changed; without it, none does. */
+  abandonChance?: number;
+  /** Probability that home is also asked for a history, an output or a mailbox at a site; without it, it never is. */
+  inspectChance?: number;
   /** A cluster that is lost for good after the run, and whose place a restored one takes. */
   takeOver?: TakeOverSettings;
 }

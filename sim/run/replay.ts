@@ -183,8 +183,16 @@ function areSites(sites: RemoteSites | null): boolean {
     return false;
   if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
   if (sites.takeOver !== undefined && !isTakeOver(sites.takeOver)) return false;
-  const { tight, roamerNeeds, messageChance = 0, siteNameChance = 0, cancelChance = 0 } = sites;
-  if ([messageChance, siteNameChance, cancelChance].some((chance) => typeof chance !== 'number')) return false;
+  const { tight, roamerNeeds, messageChance, siteNameChance, cancelChance, abandonChance, inspectChance } = sites;
+  const chances = [
+    messageChance,
+    siteNameChance,
+    sites.messagePoisonChance,
+    cancelChance,
+    abandonChance,
+    inspectChance,
+  ];
+  if (chances.some((chance = 0) => typeof chance !== 'number')) return false;
   if (tight !== undefined && !(isCount(tight?.cluster, 2) && isCount(tight.agentsMax, 100) && tight.agentsMax > 0))
     return false;
   if (!isCount(sites.filled ?? 0, 2)) return false;

@@ -1,5 +1,6 @@
 import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
+import { defaultSettings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
@@ -11,12 +12,15 @@ import type { Random } from '../engine/random.ts';
 import type { RemoteSites } from '../faults/plan.ts';
 import { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../oracle/lowered-limits.ts';
+import { Cancellations } from './cancellations.ts';
 import { Messages, type Outputs } from './messages.ts';
 import { envoyAt, roamers } from './operators.ts';
 import type { Parting } from './parting.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 const ttlMs = 3_000;
+/** Time to live of a try that may be the only one, ms. It lasts until home has noticed a silent line. */
+const onlyTryTtlMs = 2 * defaultSettings.siteSilentMs;
 /** Time beyond a request's time to live after which a client gives up on a silent node, ms. */
 const silenceMs = 1_000;
 const clientsPerAgent = 2;
@@ -25,7 +29,13 @@ const cancelWithinMs = [20, 300, 2_000];
 /** A cut line may heal, and an owner may relent. */
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'siteUnreachable', 'siteRefuses'] as const);
 
-type CallerSettings = Pick<RemoteSites, 'messageChance' | 'siteNameChance' | 'cancelChance'>;
+/** The reads that an owner refuses together with those of the state. */
+const inspections = ['history', 'output', 'mailbox'] as const;
+
+type CallerSettings = Pick<
+  RemoteSites,
+  'messageChance' | 'siteNameChance' | 'messagePoisonChance' | 'cancelChance' | 'abandonChance' | 'inspectChance'
+>;
 
 /** Draws the messages and timers that the task with this serial makes its agent produce. */
 type DrawOutputs = (agent: string, serial: number) => Outputs;
@@ -36,9 +46,24 @@ interface Way {
   name: string;
 }
 
+interface SendOptions {
+  /** Chooses the way of each try; any way when omitted. */
+  way?: () => Way;
+  draw?: DrawOutputs | undefined;
+  /** The client gives up if the answer to its first try says that nothing was changed. */
+  mayAbandon?: boolean;
+}
+
+/** Whether a line or an owner has refused a request with the words "Nothing was changed". */
+const changedNothing = (outcome: Outcome | undefined): boolean =>
+  outcome?.ok === false &&
+  (outcome.error.code === 'siteUnreachable' || outcome.error.code === 'siteRefuses') &&
+  outcome.error.details['mayHaveHappened'] !== true;
+
 /**
  * Clients that send tasks to home's agents and read their states, through home and at the sites themselves. Each task
- * is repeated under its id until it is acknowledged, wherever its agent is by then.
+ * is repeated under its id until it is acknowledged, wherever its agent is by then. Some clients abandon a task
+ * instead if the first answer says that nothing was changed.
  */
 export class Callers {
   readonly oracle = new AcknowledgedTasks();
@@ -52,6 +77,12 @@ export class Callers {
   readonly #random: Random;
   /** Draws whether a client tries to cancel its next task. */
   readonly #cancels: () => boolean;
+  /** Draws whether a client abandons its next task after a refusal. */
+  readonly #abandons: () => boolean;
+  /** Draws whether a user of home inspects an agent at a site. */
+  readonly #inspects: () => boolean;
+  /** Undefined if the agents soon forget their results, and cancellations with them. */
+  readonly #cancellations: Cancellations | undefined;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
   #serial = 0;
@@ -59,7 +90,8 @@ export class Callers {
   #isStopped = false;
 
   constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
-    const { messageChance: chance, siteNameChance = 0, cancelChance = 0 } = settings;
+    const { messageChance: chance, siteNameChance = 0, messagePoisonChance: poisonChance = 0 } = settings;
+    const { cancelChance = 0, abandonChance = 0, inspectChance = 0 } = settings;
     this.#parting = parting;
     this.#all = all;
     this.#log = log;
@@ -67,10 +99,17 @@ export class Callers {
     this.#random = all.home.world.random.fork('callers');
     const cancellations = this.#random.fork('cancellations');
     this.#cancels = () => !this.#isStopped && cancellations.chance(cancelChance);
+    const abandonments = this.#random.fork('abandonments');
+    this.#abandons = () => abandonments.chance(abandonChance);
+    const inspectors = this.#random.fork('inspections');
+    this.#inspects = () => inspectors.chance(inspectChance);
+    this.#cancellations = limits.isLowered('resultsMax') ? undefined : new Cancellations(this.oracle);
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     const { agents, oracle } = this;
     this.#messages =
-      chance === undefined ? undefined : new Messages({ all, parting, agents, oracle, log, chance, siteNameChance });
+      chance === undefined
+        ? undefined
+        : new Messages({ all, parting, agents, oracle, log, chance, siteNameChance, poisonChance });
     if (!limits.isLowered('resultsMax')) return;
     // An agent takes its results along when it moves, so one observer follows it through all clusters.
     const repeats = excusingRepeats(agents, limits, oracle, log);
@@ -99,8 +138,9 @@ export class Callers {
           this.#after(2 * everyMs, () => {
             if (this.#isStopped) return;
             if (this.#random.chance(0.02)) this.#trespass();
+            if (this.#inspects()) this.#inspect();
             if (this.#random.chance(0.2)) this.#read(client, agent, this.#anyWay(agent), next);
-            else this.#send(client, agent, next);
+            else this.#send(client, agent, next, { mayAbandon: this.#abandons() });
           });
         next();
       }
@@ -114,24 +154,16 @@ export class Callers {
   /** Sends a task to every agent through its owner alone, so that those at sites get it over the line. */
   poke(draw?: DrawOutputs): void {
     for (const agent of this.agents)
-      this.#send(
-        'poker',
-        agent,
-        () => {},
-        () => ({ cluster: this.#parting.ownerOf(agent), name: agent }),
+      this.#send('poker', agent, () => {}, {
+        way: () => ({ cluster: this.#parting.ownerOf(agent), name: agent }),
         draw,
-      );
+      });
   }
 
   /** Sends a task to an agent at the site that has it. Returns a function that says whether it is acknowledged. */
   pokeAt(cluster: Cluster, agent: string): () => boolean {
     let isAcknowledged = false;
-    this.#send(
-      'local',
-      agent,
-      () => (isAcknowledged = true),
-      () => ({ cluster, name: agent }),
-    );
+    this.#send('local', agent, () => (isAcknowledged = true), { way: () => ({ cluster, name: agent }) });
     return () => isAcknowledged;
   }
 
@@ -154,7 +186,7 @@ export class Callers {
           this.oracle.judge(agent, state);
           this.#openCount -= 1;
         });
-      this.#send('judge', agent, read, undefined, () => ({}));
+      this.#send('judge', agent, read, { draw: () => ({}) });
     }
   }
 
@@ -171,7 +203,7 @@ export class Callers {
   }
 
   /** Asks once. `done` gets no outcome if the node died or stayed silent. */
-  #ask(cluster: Cluster, operation: Operation, done: (outcome: Outcome | undefined) => void): void {
+  #ask(cluster: Cluster, operation: Operation & { ttlMs: number }, done: (outcome: Outcome | undefined) => void): void {
     const { world } = cluster;
     let isOver = false;
     const end = (outcome?: Outcome): void => {
@@ -180,16 +212,11 @@ export class Callers {
       done(outcome);
     };
     world.request(this.#random.pick(this.#all.nodesOf(cluster)), operation, ({ outcome }) => end(outcome));
-    world.timeline.after(ttlMs + silenceMs, end);
+    world.timeline.after(operation.ttlMs + silenceMs, end);
   }
 
-  #send(
-    client: string,
-    agent: string,
-    done: () => void,
-    way = (): Way => this.#anyWay(agent),
-    draw?: DrawOutputs,
-  ): void {
+  #send(client: string, agent: string, done: () => void, options: SendOptions): void {
+    const { way = (): Way => this.#anyWay(agent), draw, mayAbandon = false } = options;
     const serial = ++this.#serial;
     const outputs = draw?.(agent, serial) ?? this.#messages?.draw(agent, serial) ?? {};
     const { expected: _, ...derived } = outputs;
@@ -208,8 +235,11 @@ export class Callers {
     };
     const attempt = (tries: number, isAside: boolean): void => {
       const { cluster, name } = way();
-      this.#ask(cluster, { ...task, agent: name, ...(isAside && { retry: `wish-${tries}` }) }, (outcome) => {
-        if (outcome?.ok === false && isFinal(outcome.error)) {
+      // A refusal says nothing about an earlier try.
+      const mayBeOnly = mayAbandon && tries === 1;
+      const extras = { ...(mayBeOnly && { ttlMs: onlyTryTtlMs }), ...(isAside && { retry: `wish-${tries}` }) };
+      this.#ask(cluster, { ...task, agent: name, ...extras }, (outcome) => {
+        if ((mayBeOnly && changedNothing(outcome)) || (outcome?.ok === false && isFinal(outcome.error))) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });
         }
@@ -221,18 +251,21 @@ export class Callers {
         }
         const { total } = JSON.parse(fromBytes((outcome.result as Results['task']).value)) as { total: number };
         this.oracle.acknowledged(agent, serial, total);
+        this.#cancellations?.acknowledged(agent, serial);
         this.#messages?.checker.acknowledged({ agent, serial, total, ...outputs });
         end({ type: 'task', total });
       });
     };
     attempt(1, false);
-    if (isCancelled) this.#after(this.#random.pick(cancelWithinMs), () => this.#cancel(agent, task.task));
+    if (isCancelled) this.#after(this.#random.pick(cancelWithinMs), () => this.#cancel(agent, serial));
   }
 
-  /** Sends one cancellation, through home or a site. The answer to the task shows whether that has succeeded. */
-  #cancel(agent: string, task: string): void {
+  /** Sends one cancellation, through home or a site. */
+  #cancel(agent: string, serial: number): void {
     const { cluster, name } = this.#anyWay(agent);
-    if (!this.#isStopped) this.#ask(cluster, { type: 'taskCancel', agent: name, task, ttlMs }, () => {});
+    if (this.#isStopped) return;
+    const judge = this.#cancellations?.asked(agent, serial) ?? (() => {});
+    this.#ask(cluster, { type: 'taskCancel', agent: name, task: `task-${serial}`, ttlMs }, judge);
   }
 
   #read(client: string, agent: string, { cluster, name }: Way, done: (state: CounterState | undefined) => void): void {
@@ -255,6 +288,13 @@ export class Callers {
     const { home } = this.#all;
     if (outcome.error.code === 'agentUnknown' && (cluster !== home || this.#parting.ownerOf(agent) !== home)) return;
     throw new Violation('workload', `${cluster.name} refused ${what}: ${outcome.error.message}`);
+  }
+
+  /** Home inspects an envoy, or the agent of a site's owner; `anytime-as-allowed` judges what comes of it. */
+  #inspect(): void {
+    const { name } = this.#random.pick(this.#all.sites).cluster;
+    const agent = `${name}:${this.#random.chance(0.9) ? envoyAt(name) : ownAgent}`;
+    this.#ask(this.#all.home, { type: this.#random.pick(inspections), agent, ttlMs }, () => {});
   }
 
   /** Home tries to reach the agent of a site's owner; `anytime-as-allowed` judges what comes of it. */

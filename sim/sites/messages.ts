@@ -23,6 +23,8 @@ export interface MessagesInit {
   chance: number;
   /** Probability that a message names its receiver as `<site>:<agent>`. */
   siteNameChance: number;
+  /** Probability that a message with a reply crashes its receiver until it is dead-lettered. */
+  poisonChance: number;
 }
 
 /** What a task makes its agent do, and what the checker may expect of that. */
@@ -44,6 +46,7 @@ export class Messages {
   readonly #init: MessagesInit;
   readonly #random: Random;
   readonly #nameRandom: Random;
+  readonly #poisonRandom: Random;
   readonly #unansweredCounts = new Map<string, number>();
   #serial = firstSerial;
 
@@ -52,6 +55,7 @@ export class Messages {
     this.#init = init;
     this.#random = all.home.world.random.fork('messages');
     this.#nameRandom = all.home.world.random.fork('names of receivers');
+    this.#poisonRandom = all.home.world.random.fork('poison messages');
     this.checker = new Delivered({
       agents,
       staysAt: (site, agent) => agent === envoyAt(site),
@@ -70,8 +74,10 @@ export class Messages {
     if (random.chance(0.2)) return { timer: { afterMs: random.below(timerMsMax), serial: this.#serialAt(agent, by) } };
     const to = random.pick(this.#init.agents);
     const unanswered = this.#unansweredCounts.get(agent) ?? 0;
-    if (unanswered >= unansweredMax || random.chance(0.75))
-      return this.#messageWithReply(to, by, this.#drawSite(to, true));
+    if (unanswered >= unansweredMax || random.chance(0.75)) {
+      const poison = this.#poisonRandom.chance(this.#init.poisonChance) && { poison: 1 };
+      return this.#messageWithReply(to, by, { ...this.#drawSite(to, true), ...poison });
+    }
     this.#unansweredCounts.set(agent, unanswered + 1);
     return { send: { to, ...this.#drawSite(to, false), serial: this.#serialAt(to, by) } };
   }
@@ -96,9 +102,9 @@ export class Messages {
     return { ...this.#messageWithReply(to, { agent, serial: cause }), expected: isReached ? 'ok' : 'agentUnknown' };
   }
 
-  #messageWithReply(to: string, by: Sender, at: { site?: string } = {}): Derived {
+  #messageWithReply(to: string, by: Sender, more: { site?: string; poison?: number } = {}): Derived {
     const serial = this.#serialAt(to, by);
-    return { send: { to, ...at, serial, reply: this.#serialAt(by.agent, by), countsError: true } };
+    return { send: { to, ...more, serial, reply: this.#serialAt(by.agent, by), countsError: true } };
   }
 
   /** Returns a new serial, which `owner` may count because of the task `by`. */

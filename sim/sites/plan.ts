@@ -118,8 +118,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
       ...(random.fork('built-in roamers').chance(0.4) && { movesBuiltinType: true }),
     }),
     ...(random.fork('runtimes').chance(0.4) && { variesRuntimes: true }),
-    ...drawMessages(random),
-    ...(random.fork('cancellations').chance(0.4) && { cancelChance: 0.5 }),
+    ...drawCallers(random),
     ...drawTakeOver(random.fork('take-over'), wishes),
   };
   if (wishes.faults === undefined)
@@ -134,6 +133,8 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   if (fillers) remoteSites.filled = random.fork('filled cluster').pick([0, 0, 1, 2]);
   // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
   const poison = isScarce(remoteSites) && { poisonChance: 0 };
+  if (remoteSites.messageChance && !poison && wishes.faults === undefined && random.fork('poison messages').chance(0.3))
+    remoteSites.messagePoisonChance = 0.03;
   return calmPlan(seed, {
     ...taken,
     ...(fillers && { fillers }),
@@ -164,6 +165,16 @@ function drawQuotasKept(
   // The fillers' agents need room, and programs that a restored cluster lacks. Forks need tallies.
   const isPossible = (keys ?? tasks ?? requests ?? messages) && !forks && !sites.tight && !sites.takeOver;
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
+}
+
+/** What the callers do beside sending tasks and reading states. */
+function drawCallers(random: Random): Partial<RemoteSites> {
+  return {
+    ...drawMessages(random),
+    ...(random.fork('cancellations').chance(0.4) && { cancelChance: 0.5 }),
+    ...(random.fork('abandonments').chance(0.6) && { abandonChance: 0.5 }),
+    ...(random.fork('inspections').chance(0.5) && { inspectChance: 0.2 }),
+  };
 }
 
 function drawMessages(random: Random): Pick<RemoteSites, 'messageChance' | 'siteNameChance'> {
