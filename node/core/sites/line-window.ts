@@ -21,8 +21,12 @@ export class LineWindow {
     return this.#unprobed.bytes + (this.#probed?.bytes ?? 0);
   }
 
+  get freeBytes(): number {
+    return siteLimits.windowBytesMin + this.#grownBytes - this.unconfirmedBytes;
+  }
+
   get isOpen(): boolean {
-    return this.unconfirmedBytes < siteLimits.windowBytesMin + this.#grownBytes;
+    return this.freeBytes > 0;
   }
 
   onSent(bytes: number): void {

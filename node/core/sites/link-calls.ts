@@ -18,14 +18,18 @@ interface Call {
 /** A call that is not encoded yet, so its `bytes` are an estimate. */
 interface WaitingCall extends Call {
   call: SiteCall;
-  sinceMs: number;
-  share: number;
   needsWindow: boolean;
+  /** Its entry node was told to send it again. */
+  isInvited: boolean;
 }
 
+/** A number of calls, and their bytes. */
+const noLoad = () => ({ calls: 0, bytes: 0 });
+
 /**
- * The calls of home on one link. A call waits here while the link is full, and a large one also while the window is
- * closed, so small ones may overtake large ones.
+ * The calls of home on one link. A call waits while the link is full, and a large one also while the window is closed,
+ * so small ones may overtake large ones. The queue only keeps their order: when its turn has come, the entry node is
+ * told to send the call again. Only that node knows whether the request has ended meanwhile.
  */
 export class LinkCalls {
   /** Number of the last call that was sent. */
@@ -39,7 +43,8 @@ export class LinkCalls {
   #openBytes = 0;
   /** By request, oldest first. */
   readonly #waiting = new Map<string, WaitingCall>();
-  #waitingBytes = 0;
+  readonly #small = noLoad();
+  readonly #large = noLoad();
   /** Number of the call that probes the window, until it is answered. */
   #probe: number | undefined;
 
@@ -53,41 +58,61 @@ export class LinkCalls {
   add(request: string, { call, ttlMs }: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
     const known = this.#open.get(this.#numbers.get(request) ?? 0);
     if (known !== undefined) return void (known.done = done);
-    const { nowMs } = this.#context;
-    const fresh = { call, done, sinceMs: nowMs, deadlineMs: nowMs + ttlMs };
-    const before = this.#waiting.get(request);
-    if (before !== undefined) return void Object.assign(before, fresh);
-    if (call.kind === 'taskCancel') this.#hurryTask(call);
     const bytes = dataBytesOf(call);
     const needsWindow = bytes > siteLimits.smallCallBytesMax;
-    const waiting = { ...fresh, request, bytes, needsWindow, share: shareOf(call) };
-    if (this.#fits(waiting)) return this.#start(waiting);
+    const deadlineMs = this.#context.nowMs + ttlMs;
+    const waiting = { request, call, bytes, needsWindow, deadlineMs, done, isInvited: false };
+    const before = this.#waiting.get(request);
+    const queued = needsWindow ? this.#large : this.#small;
+    const goesFirst = before?.isInvited === true || shareOf(call) > siteLimits.agentCallsShare;
+    if (this.#fits(waiting, goesFirst ? noLoad() : queued)) {
+      if (before !== undefined) this.#leave(before);
+      return this.#start(waiting);
+    }
+    if (before !== undefined) return void Object.assign(before, { deadlineMs, done, isInvited: false });
     // A refusal would bring the call back at the next tick. Without an answer, the entry node backs off.
     const { waitingCallsMax, waitingCallBytesMax } = siteLimits;
-    if (this.#waiting.size >= waitingCallsMax || this.#waitingBytes + bytes > waitingCallBytesMax) return;
+    const queuedBytes = this.#small.bytes + this.#large.bytes;
+    const isFull = this.#waiting.size >= waitingCallsMax || queuedBytes + bytes > waitingCallBytesMax;
+    // A move makes one call at a time.
+    if (isFull && !('move' in call)) return;
     this.#waiting.set(request, waiting);
-    this.#waitingBytes += bytes;
+    queued.calls += 1;
+    queued.bytes += bytes;
   }
 
-  /** A cancellation must not overtake its task, which the site would not know yet. */
-  #hurryTask(cancel: SiteCall): void {
+  #leave({ request, needsWindow, bytes }: WaitingCall): void {
+    const queued = needsWindow ? this.#large : this.#small;
+    this.#waiting.delete(request);
+    queued.calls -= 1;
+    queued.bytes -= bytes;
+  }
+
+  /** The waiting tasks of the agent that has this name at the site. */
+  tasksOf(agent: string): SiteCall[] {
+    const calls = [...this.#waiting.values()].map(({ call }) => call);
+    return calls.filter((call) => call.kind === 'task' && call.agent === agent);
+  }
+
+  /** Takes a task out of the queue once its entry nodes have ended it, so that it is no longer listed. */
+  forget(agent: string, task: string): void {
     for (const waiting of this.#waiting.values()) {
-      const { kind, agent, task } = waiting.call;
-      if (kind !== 'task' || agent !== cancel.agent || task !== cancel.task) continue;
-      waiting.share = shareOf(cancel);
-      waiting.needsWindow = false;
+      const { call } = waiting;
+      if (call.kind === 'task' && call.agent === agent && call.task === task) this.#leave(waiting);
     }
-    this.#release();
   }
 
-  #fits({ share, bytes, needsWindow }: WaitingCall): boolean {
-    if (this.#open.size >= share * siteLimits.callsMax || (needsWindow && !this.#window.isOpen)) return false;
-    return this.#openBytes + bytes <= share * siteLimits.callBytesMax;
+  /** Whether there is room for a call after those that are ahead of it. */
+  #fits({ call, bytes, needsWindow }: WaitingCall, ahead: { calls: number; bytes: number }): boolean {
+    const share = shareOf(call);
+    if (needsWindow && ahead.bytes >= this.#window.freeBytes) return false;
+    if (this.#open.size + ahead.calls >= share * siteLimits.callsMax) return false;
+    return this.#openBytes + ahead.bytes + bytes <= share * siteLimits.callBytesMax;
   }
 
-  #start({ request, call, sinceMs, deadlineMs, done }: WaitingCall): void {
+  #start({ request, call, deadlineMs, done }: WaitingCall): void {
     const id = ++this.last;
-    const frame = encodeFrame({ type: 'call', id, call: aged(call, Math.ceil(this.#context.nowMs - sinceMs)) });
+    const frame = encodeFrame({ type: 'call', id, call });
     const bytes = frame.byteLength;
     const bytesMax = limits.answerBytesMax;
     if (bytes > bytesMax) return done(refusal(errors.bodyTooLarge({ what: 'a request to a site', bytesMax })));
@@ -107,26 +132,30 @@ export class LinkCalls {
     this.#send(encodeFrame({ type: 'call', id: this.#probe, call: { kind: 'cursor' } }));
   }
 
-  #release(): void {
-    for (const waiting of this.#waiting.values()) {
-      const isOver = this.#context.nowMs >= waiting.deadlineMs;
-      if (!isOver && !this.#fits(waiting)) continue;
-      this.#waiting.delete(waiting.request);
-      this.#waitingBytes -= waiting.bytes;
-      if (!isOver) this.#start(waiting);
+  /** Invites as many calls as there is room for. No room is reserved, since their requests may have ended. */
+  #invite(): void {
+    const { nowMs } = this.#context;
+    const invited = noLoad();
+    // Moves go first, since their agents stand still.
+    for (const waiting of [...this.#waiting.values()].sort((a, b) => shareOf(b.call) - shareOf(a.call))) {
+      if (nowMs >= waiting.deadlineMs) this.#leave(waiting);
+      else if (!waiting.isInvited && this.#fits(waiting, invited)) {
+        invited.calls += 1;
+        invited.bytes += waiting.bytes;
+        waiting.isInvited = true;
+        waiting.deadlineMs = nowMs + siteLimits.queueMs;
+        waiting.done(tryAgain);
+      }
     }
   }
 
   onAnswer(id: number, outcome: CallOutcome): void {
     if (id === this.#probe) {
       this.#window.onReply();
-      // The next probe goes behind the calls that get room now, and so confirms them as well.
-      this.#release();
       this.#probe = undefined;
       return this.#sendProbe();
     }
     const call = this.#take(id);
-    this.#release();
     call?.done(
       outcome.ok ? { ok: true, result: { value: outcome.value } } : { ok: false, error: errorOfSite(outcome.error) },
     );
@@ -134,7 +163,7 @@ export class LinkCalls {
 
   tick(): void {
     for (const [id, { deadlineMs }] of this.#open) if (this.#context.nowMs >= deadlineMs) this.#take(id);
-    this.#release();
+    this.#invite();
   }
 
   onClosed(): void {
@@ -155,16 +184,6 @@ export class LinkCalls {
 function dataBytesOf({ payload, bytes }: SiteCall): number {
   const data = payload ?? bytes;
   return data instanceof Uint8Array ? Math.ceil((data.byteLength * 4) / 3) : 0;
-}
-
-/** The call with the times that it has after a wait. */
-function aged(call: SiteCall, waitedMs: number): SiteCall {
-  const { ttlMs, sentBeforeMs } = call;
-  return {
-    ...call,
-    ...(typeof ttlMs === 'number' && { ttlMs: Math.max(1, ttlMs - waitedMs) }),
-    ...(typeof sentBeforeMs === 'number' && { sentBeforeMs: Math.min(sentBeforeMs + waitedMs, limits.taskTtlMsMax) }),
-  };
 }
 
 /** The part of a link's room that a call may use. Waiting tasks must leave room for the calls that end their wait. */

@@ -153,9 +153,14 @@ export class SiteLinks {
 
   /** Sends a call over the site's link. `request` is unique in the cluster: a known one is a repetition. */
   call(request: string, operation: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
-    const present = this.#state.sites.get(operation.site)?.link?.id;
-    const accepted = this.#links.values().find(({ id }) => id === present);
-    if (accepted === undefined) done(tryAgain);
-    else accepted.calls.add(request, operation, done);
+    const calls = this.callsTo(operation.site);
+    if (calls === undefined) done(tryAgain);
+    else calls.add(request, operation, done);
+  }
+
+  /** Undefined unless this node holds the site's link. */
+  callsTo(site: string): LinkCalls | undefined {
+    const present = this.#state.sites.get(site)?.link?.id;
+    return this.#links.values().find(({ id }) => id === present)?.calls;
   }
 }

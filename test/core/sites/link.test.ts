@@ -5,7 +5,7 @@ import { Timeouts } from '../../../node/core/log/timeouts.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Pace } from '../../../node/core/sites/pace.ts';
 import { encodeState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { decision } from '../group-log.ts';
@@ -347,35 +347,6 @@ describe('frames', () => {
       { error: { code: 'commandInvalid' } },
       { error: { code: 'notLeader' } },
     ]);
-  });
-});
-
-describe('a full link', () => {
-  const cursor = { type: 'siteCall', site: 'eu-1', call: { kind: 'cursor' }, ttlMs: 60_000 } as const;
-
-  it('calls wait for room, and are not refused to be sent again', () => {
-    const pair = new Pair().run(600);
-    const outcomes: boolean[] = [];
-    for (let at = 0; at < siteLimits.callsMax; at++)
-      for (const _repetition of [1, 2]) pair.home.sites.links.call(`r${at}`, cursor, ({ ok }) => outcomes.push(ok));
-    expect(outcomes).toEqual([]);
-    pair.run(500);
-    expect(outcomes).toEqual(Array(siteLimits.callsMax).fill(true));
-  });
-
-  it('a waiting call is sent with the rest of its time, and handed back when the link ends', () => {
-    const { home, link } = new Pair().run(600);
-    const outcomes: Outcome[] = [];
-    for (let at = 0; at < siteLimits.agentCallsShare * siteLimits.callsMax; at++)
-      home.sites.links.call(`r${at}`, { ...cursor, ttlMs: at === 0 ? 400 : 60_000 }, () => {});
-    const call = { kind: 'task', ttlMs: 1_000, sentBeforeMs: 1 };
-    for (const request of ['next', 'last'])
-      home.sites.links.call(request, { ...cursor, call }, (outcome) => outcomes.push(outcome));
-    home.step(0);
-    const sent = home.step(400).flatMap((effect) => ('bytes' in effect ? JSON.parse(fromBytes(effect.bytes)) : []));
-    expect(sent).toMatchObject([{ call: { ttlMs: 600, sentBeforeMs: 401 } }]);
-    home.sites.links.onClosed(link);
-    expect(outcomes).toMatchObject(Array(2).fill({ error: { code: 'notLeader' } }));
   });
 });
 

@@ -86,7 +86,18 @@ test.each([
   expect(decided()).toEqual(Array(4).fill('siteMoveCommitted'));
 });
 
-test('a cancellation does not overtake its task', () => {
+test('a task that waits for the line is listed until it is cancelled', () => {
+  const { sites, send, outcomesOf } = slowLine();
+  for (let at = 0; at < 5; at++) send(taskOf(`large-${at}`, 200_000));
+  const listed = () => sites.home.result({ type: 'tasks', agent: 'a0', ttlMs }).first.map(({ task }) => task);
+  expect(listed()).toContain('large-4');
+  const last = send(taskOf('last', 200_000));
+  expect(outcomesOf([send({ type: 'taskCancel', agent: 'a0', task: 'last', ttlMs })])).toEqual(['ok']);
+  expect(said(last.outcome)).toMatch(/^taskCancelled/);
+  expect(listed()).not.toContain('last');
+});
+
+test('a cancellation finds a task that has not reached the site', () => {
   const { send, outcomesOf } = slowLine();
   for (let at = 0; at < 3; at++) send(taskOf(`large-${at}`, 200_000));
   const cancel = send({ type: 'taskCancel', agent: 'a0', task: 'large-2', ttlMs });

@@ -1,7 +1,7 @@
-import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
+import type { Done, OperationOf, Outcome, TaskOperation } from '../../interface/operation.ts';
 import { errors, refusal } from '../../model/errors.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
-import { type EntryNodeAnswers, type EntryNodes, withEntryNodes } from '../entry-nodes.ts';
+import { type EntryNodeAnswers, type EntryNodes, waitingTasksOf, withEntryNodes } from '../entry-nodes.ts';
 import { outcomeFromSite } from './site-answers.ts';
 import { callSite, type SiteParts } from './site-requests.ts';
 
@@ -24,11 +24,14 @@ function listTasks(at: Parts, operation: Call, request: string, done: Done<'site
   const { site, call, ttlMs } = operation;
   const { state } = at.decisions;
   const asked = { type: 'tasks', agent: String(call.agent), ttlMs } as const;
-  const list: OnAnswers = (answers) =>
+  const list: OnAnswers = ({ tasks, silent }) => {
+    const queued = (at.sites.links.callsTo(site)?.tasksOf(asked.agent) ?? []) as unknown as TaskOperation[];
+    const answers = { tasks: [{ node: at.context.self, ...waitingTasksOf(asked.agent, queued) }, ...tasks], silent };
     callSite(at, operation, request, (outcome) => {
       const read = outcomeFromSite(asked, site, outcome, false) as Outcome<'tasks'>;
       done(read.ok ? { ok: true, result: { value: { ...withEntryNodes(state, read.result, answers) } } } : outcome);
     });
+  };
   forEachName(state, operation, (name, onAnswers) => at.entryNodes.ask(name, '', onAnswers), list);
 }
 
@@ -50,7 +53,10 @@ function cancelTask(at: Parts, operation: Call, request: string, done: Done<'sit
         state,
         operation,
         (name, onAnswers) => at.entryNodes.end(name, task, nodes, onAnswers, read.result.branch),
-        (ended) => done(ended.silent === 0 ? outcome : notReady),
+        (ended) => {
+          at.sites.links.callsTo(site)?.forget(agent, task);
+          done(ended.silent === 0 ? outcome : notReady);
+        },
       );
     });
   forEachName(state, operation, (name, onAnswers) => at.entryNodes.ask(name, task, onAnswers), cancel);
