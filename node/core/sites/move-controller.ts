@@ -67,18 +67,22 @@ const reasonOf = ({ details: { reason }, message }: ErrorBody): string =>
 
 /**
  * Why an agent cannot take along its open messages to these names; undefined if it can. They are sent again after the
- * move, and would take effect a second time at a namesake of the receiver. Only members of groups have namesakes.
+ * move, and would take effect a second time at a namesake of the receiver. An agent at a site has one if
+ * it is a member of a group, or if home was restored with an older copy of it.
  */
-function whyMisaddressed(
-  { sites }: ClusterState,
+export function whyMisaddressed(
+  { sites, agents, siteMoves }: ClusterState,
   { site }: SiteMove,
   receivers: readonly string[],
 ): string | undefined {
   const names = new Set(receivers);
+  const runsAtHome = (id: string): boolean =>
+    agents.has(id) && agents.get(id)?.sealedFor === undefined && siteMoves.openOf(id).length === 0;
   const namesake = sites
     .get(site)
     ?.status?.agents.find(
-      ({ id, group }) => group !== undefined && names.has(id) && sites.ofAgent(id)?.site.name !== site,
+      ({ id, group }) =>
+        names.has(id) && (group !== undefined || runsAtHome(id)) && sites.ofAgent(id)?.site.name !== site,
     );
   if (namesake === undefined) return undefined;
   const why = `which means different agents at home and at ${site}`;

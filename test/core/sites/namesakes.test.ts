@@ -1,0 +1,18 @@
+import { expect, test } from 'vitest';
+import type { SiteMove } from '../../../node/core/model/sites/move.ts';
+import { whyMisaddressed } from '../../../node/core/sites/move-controller.ts';
+import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+
+test.each([
+  ['an older copy, as after a restore', true, {}, []],
+  ['a sealed copy', false, { sealedFor: 1 }, []],
+  ['an agent whose move has not ended', false, {}, [{}]],
+  ['no record', false, undefined, []],
+])("home has %s under the name of a site's agent, which is a namesake: %s", (_, isNamesake, record, moves) => {
+  const state = {
+    sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => undefined },
+    agents: new Map(record && [['x', record]]),
+    siteMoves: { openOf: () => moves },
+  } as unknown as ClusterState;
+  expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
+});
