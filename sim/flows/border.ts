@@ -5,7 +5,8 @@ import type { blobCode } from './blobs/code.ts';
 /** What a function tells the checkers. `script` is missing in a run of the schedule. */
 export type Told =
   | { type: 'began'; run: string; script?: string; startedMs: number }
-  | { type: 'asked'; action: string }
+  /** `key`: that of the action's operation in its run. */
+  | { type: 'asked'; action: string; key: string }
   /** The function has the outcome of an action, as JSON. */
   | { type: 'saw'; action: string; value: string }
   | { type: 'returned'; run: string };

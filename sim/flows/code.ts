@@ -30,6 +30,8 @@ class ScriptedCode {
   /** The realm has no `AsyncLocalStorage`, so this is set only until a step's first `await`. */
   currentStep: string | undefined;
   readonly #border: Border;
+  /** By call of a function: how many operations it has asked for, which gives the key of the last. */
+  readonly #asked = new WeakMap<Run, number>();
 
   constructor(border: Border) {
     this.#border = border;
@@ -80,7 +82,9 @@ class ScriptedCode {
   /** Returns the operation's own promise, for which nothing waits yet. */
   #ask(run: Run, action: SingleAction): Promise<unknown> {
     const { id } = action;
-    this.#border.tell({ type: 'asked', action: id });
+    const count = (this.#asked.get(run) ?? 0) + 1;
+    this.#asked.set(run, count);
+    this.#border.tell({ type: 'asked', action: id, key: String(count) });
     switch (action.kind) {
       case 'step': {
         const options = action.exhausts === undefined ? {} : exhaustedOptions[action.exhausts];

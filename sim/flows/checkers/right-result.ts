@@ -1,10 +1,12 @@
+import type { RunDetail } from '../../../node/flows/model/views.ts';
 import { Violation } from '../../engine/checker.ts';
 import { eventValueOf, type FactOf, type FlowChecker, marksIn } from '../facts.ts';
 import { type Action, brokenName, exhaustedOptions } from '../script.ts';
-import type { Scripts } from '../scripts.ts';
+import { actionsIn, type Scripts } from '../scripts.ts';
 
 /** The serial number of a run in the lines of a journal, with its id where it starts. */
 const startOrEnd = /^(\d+) \{"t":"(?:ended"|started".*?"id":"([^"]+)")/gm;
+const unanswered = JSON.stringify({ approved: false, by: null });
 
 /**
  * Each action gives what the outside has given, a run's result is made of exactly these values, and its tokens are those
@@ -20,6 +22,8 @@ export class RightResult implements FlowChecker {
   readonly #producers = new Map<string, string>();
   /** By action: the earliest time on a clock at which a function asked for it. */
   readonly #askedMs = new Map<string, number>();
+  /** By action: the key of its operation. */
+  readonly #keys = new Map<string, string>();
   /** By step: the tries that have begun. */
   readonly #tries = new Map<string, number>();
   /** By root run. */
@@ -52,7 +56,8 @@ export class RightResult implements FlowChecker {
     this.#tries.set(step, (this.#tries.get(step) ?? 0) + 1);
   }
 
-  asked({ at, action }: FactOf<'asked'>): void {
+  asked({ at, action, key }: FactOf<'asked'>): void {
+    this.#keys.set(action, key);
     this.#askedMs.set(action, Math.min(at.wallMs, this.#askedMs.get(action) ?? at.wallMs));
   }
 
@@ -80,7 +85,7 @@ export class RightResult implements FlowChecker {
       case 'sleep':
         return this.#tookMs(action.id) >= action.ms;
       case 'approval':
-        return marksIn(value).length > 0 || this.#tookMs(action.id) >= (action.timeoutMs ?? Number.POSITIVE_INFINITY);
+        return value === unanswered ? this.#hasTimedOut(action) : marksIn(value).length > 0;
       case 'race':
         return action.branches.some((branch, index) => value === `[${index},${this.#resultOf(branch)}]`);
       case 'all':
@@ -89,6 +94,11 @@ export class RightResult implements FlowChecker {
     }
   }
 
+  #hasTimedOut({ id, timeoutMs = Number.POSITIVE_INFINITY }: { id: string; timeoutMs?: number }): boolean {
+    return this.#tookMs(id) >= timeoutMs;
+  }
+
+  /** An upper bound, which is loose if clocks differ. */
   #tookMs(action: string): number {
     return this.latestMs - (this.#askedMs.get(action) ?? 0);
   }
@@ -116,12 +126,27 @@ export class RightResult implements FlowChecker {
     return tokens;
   }
 
-  succeeded({ detail: { id, result, usage } }: FactOf<'succeeded'>): void {
-    const expected = this.#resultOf(this.#scripts.scripts.get(id)?.actions ?? []);
+  succeeded({ detail }: FactOf<'succeeded'>): void {
+    const { id, result, usage } = detail;
+    const actions = this.#scripts.scripts.get(id)?.actions ?? [];
+    for (const action of actionsIn(actions)) this.#judgeWait(action, detail);
+    const expected = this.#resultOf(actions);
     if (result !== expected) throw new Violation(this.name, `${id} has the result ${result} instead of ${expected}`);
     const { paid, kept } = this.#tokensOf(id);
     if (usage.tokens < kept || usage.tokens > paid)
       throw new Violation(this.name, `${id} counts ${usage.tokens} tokens; ${paid} were paid, and ${kept} kept`);
+  }
+
+  /** By the times in its own journal, a wait has lasted as long as the function asked, whatever the clocks show. */
+  #judgeWait(action: Action, { steps, retries }: RunDetail): void {
+    const { id } = action;
+    // A retry may set a timeout anew, by a clock that is behind.
+    const hasTimedOut = retries === undefined && this.#values.get(id) === unanswered;
+    const ms =
+      action.kind === 'sleep' ? action.ms : hasTimedOut && 'timeoutMs' in action ? action.timeoutMs : undefined;
+    const { openedMs = 0, closedMs } = steps.find(({ key }) => key === this.#keys.get(id)) ?? {};
+    if (ms !== undefined && closedMs !== undefined && closedMs < openedMs + ms)
+      throw new Violation(this.name, `${id} has ended after ${closedMs - openedMs} of ${ms} ms`);
   }
 
   stored({ agent, text }: FactOf<'stored'>): void {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { RunDetail } from '../../../node/flows/model/views.ts';
 import { RightResult } from '../../../sim/flows/checkers/right-result.ts';
 import type { Action } from '../../../sim/flows/script.ts';
 import { Scripts } from '../../../sim/flows/scripts.ts';
@@ -29,4 +30,26 @@ test('a step with a retry may fail only after its second try', () => {
   expect(() => see('step', '"Broken"')).toThrow('step gives "Broken"');
   checker.tried(tried);
   see('step', '"Broken"');
+});
+
+test('an approval that nobody has answered is refused, and only after its timeout', () => {
+  const { checker, see } = checkerOf({ kind: 'approval', id: 'approval', timeoutMs: 100 });
+  expect(() => see('approval', '{"approved":false,"by":null}')).toThrow('after 0 ms at most');
+  checker.latestMs = 100;
+  see('approval', '{"approved":false,"by":null}');
+  expect(() => see('approval', '{"approved":true,"by":null}')).toThrow('approval gives {"approved":true');
+});
+
+test('a sleep is measured by the times in its journal, even if another clock is far ahead', () => {
+  const { checker, see } = checkerOf({ kind: 'sleep', id: 'sleep', ms: 300 });
+  checker.asked({ type: 'asked', at, action: 'sleep', key: '1' });
+  checker.latestMs = 60_000;
+  see('sleep', 'null');
+  const succeed = (closedMs: number) => () => {
+    const steps = [{ key: '1', openedMs: 10, closedMs }];
+    const detail = { id: 'run', result: '[null]', usage: { tokens: 0 }, steps } as RunDetail;
+    checker.succeeded({ type: 'succeeded', detail });
+  };
+  expect(succeed(310)).not.toThrow();
+  expect(succeed(309)).toThrow('sleep has ended after 299 of 300 ms');
 });
