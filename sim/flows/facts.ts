@@ -41,6 +41,8 @@ export type Fact =
   | { type: 'raised'; run: string; occasion: string }
   /** An operator retries a run that did not end at its budget. */
   | { type: 'resumed'; run: string }
+  /** A user finds that the run has ended, in whatever way. */
+  | { type: 'ended'; detail: RunDetail }
   | { type: 'succeeded'; detail: RunDetail }
   | { type: 'forgotten'; agent: string; run: string };
 

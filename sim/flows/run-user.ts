@@ -5,7 +5,7 @@ import type { FlowSettings } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { eventValueOf, type Fact } from './facts.ts';
 import type { FlowRequests } from './requests.ts';
-import { brokenName, type Script } from './script.ts';
+import { brokenName, budgetTokens, type Script } from './script.ts';
 import { actionsIn } from './scripts.ts';
 import type { Services } from './services.ts';
 
@@ -120,6 +120,7 @@ export class RunUser {
 
   #onEnd(detail: RunDetail | null): void {
     const { note } = this.#parts;
+    if (detail?.endedMs !== undefined) note({ type: 'ended', detail });
     if (detail === null) note({ type: 'forgotten', agent: this.#agent, run: this.script.id });
     else if (detail.status === 'succeeded') note({ type: 'succeeded', detail });
     else if (detail.endedMs === undefined) return this.#follow(false);
@@ -133,10 +134,11 @@ export class RunUser {
   }
 
   /** Throws if nothing in the simulation explains the failure. */
-  #isWorthRetrying({ id, status, error }: RunDetail): boolean {
+  #isWorthRetrying({ id, status, error, usage, budget }: RunDetail): boolean {
     const { name = '', message } = error ?? {};
     this.lastError = `${name}: ${message}`;
-    if (status === 'cancelled' || [brokenName, 'BudgetExceeded', 'Crashed'].includes(name)) return true;
+    if (status === 'cancelled' || [brokenName, 'Crashed'].includes(name)) return true;
+    if (name === 'BudgetExceeded' && usage.tokens >= Math.max(budgetTokens, budget?.tokens ?? Infinity)) return true;
     if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)
       return ++this.#limitFailures <= limitRetriesMax;
     // A called run that failed may be forgotten before its caller is retried.

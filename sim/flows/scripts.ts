@@ -7,6 +7,8 @@ export interface Listed {
   action: Action;
   /** The run that a user started. */
   root: string;
+  /** The action itself if the root run takes it, and otherwise the call of the root run that leads to it. */
+  outermost: string;
   /** The ids of the scripts with a budget that it is part of. */
   budgets: readonly string[];
 }
@@ -59,13 +61,14 @@ export class Scripts {
     return listed;
   }
 
-  add(script: Script, root = script.id, above: readonly string[] = []): Script {
+  add(script: Script, root = script.id, above: readonly string[] = [], call?: string): Script {
     const budgets = 'budget' in scriptedFlows[script.flow] ? [...above, script.id] : above;
     this.scripts.set(script.id, script);
     this.bytesMax = Math.max(this.bytesMax, JSON.stringify(JSON.stringify(script)).length);
     for (const action of actionsIn(script.actions)) {
-      this.#actions.set(action.id, { action, root, budgets });
-      if (action.kind === 'call') this.add(action.script, root, budgets);
+      const outermost = call ?? action.id;
+      this.#actions.set(action.id, { action, root, outermost, budgets });
+      if (action.kind === 'call') this.add(action.script, root, budgets, outermost);
     }
     return script;
   }

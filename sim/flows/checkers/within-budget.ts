@@ -1,26 +1,34 @@
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 import { budgetTokens } from '../script.ts';
-import type { Scripts } from '../scripts.ts';
+import { actionsIn, type Scripts } from '../scripts.ts';
 
 interface Account {
   /** The tokens of the kept answers, by step. An answer that a crash has lost is in no journal, so it cannot count. */
   costs: Map<string, number>;
-  /** The occasions on which a person has allowed as much again. */
+  /** The tokens of all answers, which no journal's count exceeds. */
+  paid: number;
+  /** The occasions on which a person has allowed more, and the highest limit that they explain. */
   raises: Set<string>;
+  limit: number;
 }
 
 const sumOf = (amounts: Iterable<number>): number => [...amounts].reduce((sum, amount) => sum + amount, 0);
 
-/** No step begins once a budget is spent, and a run with all that it calls passes its budget by less than one step. */
+/**
+ * No step begins once a budget is spent, and a run with all that it calls passes its budget by less than one step. Only a
+ * person raises a budget.
+ */
 export class WithinBudget implements FlowChecker {
   readonly name = 'anytime-within-budget';
   readonly #scripts: Scripts;
   readonly #accounts = new Map<string, Account>();
   readonly #scriptOfRun = new Map<string, string>();
   readonly #begun = new Set<string>();
-  /** The root runs that ended in the middle of their steps. Their cost may be counted only after the next ones began. */
-  readonly #resumed = new Set<string>();
+  /** By action: whether a function has had its outcome. */
+  readonly #isSeen = new Map<string, boolean>();
+  /** The steps and calls that were open when their root run ended. Their cost may be counted after later steps began. */
+  readonly #interrupted = new Set<string>();
 
   constructor(scripts: Scripts) {
     this.#scripts = scripts;
@@ -31,11 +39,34 @@ export class WithinBudget implements FlowChecker {
   }
 
   raised({ run, occasion }: FactOf<'raised'>): void {
-    this.#accountOf(this.#scriptOfRun.get(run) ?? run).raises.add(occasion);
+    const account = this.#accountOf(this.#scriptOfRun.get(run) ?? run);
+    if (account.raises.has(occasion)) return;
+    account.raises.add(occasion);
+    // A budget that was passed by far may be raised until it has room.
+    account.limit = budgetTokens + Math.max(account.limit, account.paid - (account.paid % budgetTokens));
+  }
+
+  asked({ action }: FactOf<'asked'>): void {
+    if (!this.#isSeen.has(action)) this.#isSeen.set(action, false);
+  }
+
+  saw({ action }: FactOf<'saw'>): void {
+    this.#isSeen.set(action, true);
+  }
+
+  paid({ step, tokens }: FactOf<'paid'>): void {
+    for (const script of this.#scripts.of(step).budgets) this.#accountOf(script).paid += tokens;
+  }
+
+  ended({ detail: { id, budget } }: FactOf<'ended'>): void {
+    const { limit } = this.#accountOf(id);
+    if ((budget?.tokens ?? 0) > limit)
+      throw new Violation(this.name, `${id} has a budget of ${budget?.tokens} tokens, and persons allowed ${limit}`);
   }
 
   resumed({ run }: FactOf<'resumed'>): void {
-    this.#resumed.add(run);
+    for (const { id } of actionsIn(this.#scripts.scripts.get(run)?.actions ?? []))
+      if (this.#isSeen.get(id) === false) this.#interrupted.add(id);
   }
 
   tried({ at, step }: FactOf<'tried'>): void {
@@ -61,15 +92,12 @@ export class WithinBudget implements FlowChecker {
   }
 
   #budgetsOf(step: string) {
-    const { root, budgets } = this.#scripts.of(step);
-    return (this.#resumed.has(root) ? [] : budgets).map((script) => {
-      const { costs, raises } = this.#accountOf(script);
-      return { script, costs, limit: budgetTokens * (1 + raises.size) };
-    });
+    const { outermost, budgets } = this.#scripts.of(step);
+    return (this.#interrupted.has(outermost) ? [] : budgets).map((script) => ({ script, ...this.#accountOf(script) }));
   }
 
   #accountOf(script: string): Account {
-    const account = this.#accounts.get(script) ?? { costs: new Map(), raises: new Set() };
+    const account = this.#accounts.get(script) ?? { costs: new Map(), paid: 0, raises: new Set(), limit: budgetTokens };
     this.#accounts.set(script, account);
     return account;
   }
