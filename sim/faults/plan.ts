@@ -139,6 +139,8 @@ export interface FlowSettings {
   overlapChance?: number;
   /** Probability that a step that fails does so by its timeout or by using up its retries, and not by a final error. */
   exhaustChance?: number;
+  /** Probability that a run has a call that never answers, so that its user cancels the run for good. */
+  abandonChance?: number;
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;

@@ -103,11 +103,12 @@ export class SimExecutor implements Executor {
     this.#isOver = true;
   }
 
-  /** The reports that are on their way are lost. */
-  crash(): void {
+  /** The reports that are on their way are lost. `onCrashed` gets the runs that the executor had. */
+  crash(onCrashed: (runs: string[]) => void): void {
     this.#init.host.later(0, () => {
       if (this.#isOver) return;
       this.close();
+      onCrashed([...this.runs.values()]);
       this.#init.events.broken('its process was ended by SIGKILL');
     });
   }

@@ -1,4 +1,5 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
+import type { CommandResult } from '../../node/flows/model/requests.ts';
 import type { EventPage, RunDetail } from '../../node/flows/model/views.ts';
 import type { Told } from './border.ts';
 
@@ -41,6 +42,10 @@ export type Fact =
   | { type: 'raised'; run: string; occasion: string }
   /** An operator retries a run that did not end at its budget. */
   | { type: 'resumed'; run: string }
+  | { type: 'cancelSent'; run: string }
+  | { type: 'cancelAnswered'; run: string; result: CommandResult }
+  /** An executor has crashed with these runs. */
+  | { type: 'crashed'; runs: string[] }
   /** A user finds that the run has ended, in whatever way. */
   | { type: 'ended'; detail: RunDetail }
   | { type: 'succeeded'; detail: RunDetail }

@@ -1,5 +1,6 @@
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
+import type { RunFilter } from '../../node/flows/model/requests.ts';
 import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../clients/demand.ts';
 import { deploymentOf } from '../clients/deployment.ts';
@@ -14,6 +15,7 @@ import { FlowBackups } from './backups.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
 import { BoundedJournal } from './checkers/bounded-journal.ts';
 import { DurableFirst } from './checkers/durable-first.ts';
+import { ExplainedEnds } from './checkers/explained-ends.ts';
 import { FiredOnce } from './checkers/fired-once.ts';
 import { OneAnswer } from './checkers/one-answer.ts';
 import { PaidOnce } from './checkers/paid-once.ts';
@@ -40,6 +42,7 @@ const restingMs = 1_500;
 /** Longer than a run with a call takes in a healthy cluster, ms. */
 const callAgainMs = 5_000;
 const fanOutMs = 1_500;
+const lookAgainMs = 500;
 
 /** A run that waits through all faults: its event comes at the end. */
 const parked: Script = {
@@ -74,6 +77,7 @@ export class Flows {
   readonly #scripts: Scripts;
   readonly #checkers: readonly FlowChecker[];
   readonly #schedule = new FiredOnce();
+  readonly #ends = new ExplainedEnds();
   readonly #results: RightResult;
   readonly #approvers: Approvers[];
   readonly #backups: FlowBackups;
@@ -116,6 +120,7 @@ export class Flows {
       new Positions(),
       new StaysForgotten(),
       new WithinBudget(scripts),
+      this.#ends,
       this.#schedule,
       this.#results,
     ];
@@ -250,7 +255,7 @@ export class Flows {
     const [executor, { node, agent }] = random.pick(working);
     this.#world.act('fault', node, `an executor of ${agent} crashes`);
     this.counts.executorCrashes += 1;
-    executor.crash();
+    executor.crash((runs) => this.#note({ type: 'crashed', runs }));
   }
 
   #liveExecutors(): [SimExecutor, Place][] {
@@ -276,18 +281,34 @@ export class Flows {
       const [user] = this.#users;
       return user && `${user.script.id} has not ended; its last error: ${user.lastError}`;
     });
+    if (this.#parts.settings.abandonChance) this.#awaitCalledRuns(withinMs);
     // A full agent skips the times of the schedule or fails their runs, so it owes only one after the users' runs.
     const fromMs = this.#parts.settings.limits && this.#nextTimeMs();
     this.#await(withinMs, () => this.#schedule.missing(fromMs ?? owedMs, fromMs));
     for (const approvers of this.#approvers) approvers.stop();
   }
 
-  #await(withinMs: number, missing: () => string | undefined): void {
+  /** The users' runs have ended, so the runs that they called have to end too, also those that would wait for ever. */
+  #awaitCalledRuns(withinMs: number): void {
+    const filter: RunFilter = { statuses: ['queued', 'running', 'waiting'] };
+    const missing = new Map(this.agents.map((agent) => [agent, `${agent} does not list its runs`]));
+    const look = (agent: string): void =>
+      this.#parts.requests.query(agent, { kind: 'runs', filter, limit: flowLimits.listedMax }, (runs) => {
+        const orphan = runs.find(({ parent }) => parent !== undefined);
+        if (orphan === undefined) return void missing.delete(agent);
+        missing.set(agent, `${orphan.id} is ${orphan.status} at ${agent}, and the run that a user started has ended`);
+        this.#world.timeline.after(lookAgainMs, () => look(agent));
+      });
+    for (const agent of this.agents) look(agent);
+    this.#await(withinMs, () => missing.values().next().value, 'eventually-cancelled');
+  }
+
+  #await(withinMs: number, missing: () => string | undefined, checker = 'eventually-right-result'): void {
     const world = this.#world;
     const endMs = world.nowMs + withinMs;
     while (missing() !== undefined && world.nowMs < endMs) world.runFor(100);
     const what = missing();
-    if (what !== undefined) throw world.failure(what, new Violation('eventually-right-result', what));
+    if (what !== undefined) throw world.failure(what, new Violation(checker, what));
   }
 
   /** What a new cluster gets; undefined unless a backup has unfinished runs. */
@@ -304,6 +325,7 @@ export class Flows {
         scripts: this.#scripts,
         services,
         results: this.#results,
+        ends: this.#ends,
       }
     );
   }

@@ -10,6 +10,7 @@ import type { FlowBackup } from './backups.ts';
 import { BlobRealm } from './blobs/blob-realm.ts';
 import { BlobPrograms } from './blobs/programs.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
+import { ExplainedEnds } from './checkers/explained-ends.ts';
 import { OneAnswer } from './checkers/one-answer.ts';
 import { PaidOnce } from './checkers/paid-once.ts';
 import { RestoredRuns } from './checkers/restored-runs.ts';
@@ -35,6 +36,7 @@ export interface Inheritance extends FlowBackup {
   scripts: Scripts;
   services: Services;
   results: RightResult;
+  ends: ExplainedEnds;
 }
 
 /** The flows of a backup in a new cluster. Create them before the restore begins. */
@@ -58,7 +60,15 @@ export class RestoredFlows {
     this.#parts = { world, settings, random, requests: new FlowRequests(client, unique), services, note };
     this.#results = old.results.continued();
     this.#restored = new RestoredRuns(old.runs);
-    this.#checkers = [this.#restored, new StepOnce(), new PaidOnce(), new BegunOnce(), new OneAnswer(), this.#results];
+    this.#checkers = [
+      this.#restored,
+      new StepOnce(),
+      new PaidOnce(),
+      new BegunOnce(),
+      new OneAnswer(),
+      new ExplainedEnds(old.ends),
+      this.#results,
+    ];
     const executors = new Map<SimExecutor, string>();
     const program = flowProgram({
       ...this.#parts,

@@ -20,13 +20,17 @@ export interface UserParts {
 
 const waitMs = 2_000;
 const rereadChance = 0.15;
+const giveUpChance = 0.6;
 const aimedCancelsMax = 2;
 /** A try that began before its cause was mended may end the run once more. */
 const sameFailuresMax = 3;
 /** A retry helps if other runs had filled the agent, and never if the run is too large by itself. */
 const limitRetriesMax = 2;
 
-/** A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded or met a limit. */
+/**
+ * A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded or met a limit. An
+ * endless run is cancelled, and in the end left so.
+ */
 export class RunUser {
   readonly script: Script;
   /** The last failure, for the report about a run that does not end. */
@@ -51,7 +55,7 @@ export class RunUser {
 
   /** `holdsEvents`: the events wait for `sendEvents`. */
   start(holdsEvents = false): void {
-    const { world, requests, random, settings } = this.#parts;
+    const { requests, random, settings } = this.#parts;
     const { id: run, flow } = this.script;
     const start = { kind: 'start', run, flow, input: JSON.stringify(this.script), by: 'user' } as const;
     requests.command(this.#agent, start, (result) => {
@@ -61,7 +65,7 @@ export class RunUser {
       this.#read(0, (isOver) => this.#follow(isOver));
       if (holdsEvents) return;
       this.sendEvents();
-      if (random.chance(settings.cancelChance)) world.timeline.after(random.between(0, 1_000), () => this.#cancel());
+      if (this.script.isEndless || random.chance(settings.cancelChance)) this.#cancelSoon();
     });
   }
 
@@ -70,6 +74,7 @@ export class RunUser {
     this.#isRetried = isRetried;
     this.#follow(false);
     this.sendEvents();
+    if (this.script.isEndless) this.#cancelSoon();
   }
 
   /** A step of the run, or of one that it called, has a result or a piece, which a cancellation may now overtake. */
@@ -81,8 +86,19 @@ export class RunUser {
     this.#cancel();
   }
 
+  #cancelSoon(): void {
+    const { world, random } = this.#parts;
+    world.timeline.after(random.between(0, 1_000), () => this.#cancel());
+  }
+
   #cancel(): void {
-    if (!this.#isOver) this.#parts.requests.command(this.#agent, { kind: 'cancel', run: this.script.id, by: 'user' });
+    if (this.#isOver) return;
+    const { requests, note } = this.#parts;
+    const run = this.script.id;
+    note({ type: 'cancelSent', run });
+    requests.command(this.#agent, { kind: 'cancel', run, by: 'user' }, (result) =>
+      note({ type: 'cancelAnswered', run, result }),
+    );
   }
 
   sendEvents(): void {
@@ -124,8 +140,12 @@ export class RunUser {
     if (detail === null) note({ type: 'forgotten', agent: this.#agent, run: this.script.id });
     else if (detail.status === 'succeeded') note({ type: 'succeeded', detail });
     else if (detail.endedMs === undefined) return this.#follow(false);
-    else if (this.#isWorthRetrying(detail)) return this.#retry(detail);
+    else if (this.#isWorthRetrying(detail) && !this.#givesUp()) return this.#retry(detail);
     this.#finish();
+  }
+
+  #givesUp(): boolean {
+    return this.script.isEndless === true && this.#parts.random.chance(giveUpChance);
   }
 
   #finish(): void {
@@ -137,6 +157,7 @@ export class RunUser {
   #isWorthRetrying({ id, status, error, usage, budget }: RunDetail): boolean {
     const { name = '', message } = error ?? {};
     this.lastError = `${name}: ${message}`;
+    // `ExplainedEnds` judges cancellations and crashes.
     if (status === 'cancelled' || [brokenName, 'Crashed'].includes(name)) return true;
     if (name === 'BudgetExceeded' && usage.tokens >= Math.max(budgetTokens, budget?.tokens ?? Infinity)) return true;
     if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)
@@ -166,7 +187,10 @@ export class RunUser {
     world.timeline.after(random.pick([0, 50, 600]), () => {
       // An impatient operator asks twice.
       if (random.chance(0.2)) requests.command(this.#agent, retry);
-      requests.command(this.#agent, retry, () => this.#follow(false));
+      requests.command(this.#agent, retry, () => {
+        this.#follow(false);
+        if (this.script.isEndless) this.#cancelSoon();
+      });
     });
   }
 }

@@ -5,6 +5,8 @@ export interface Script {
   id: string;
   flow: keyof typeof scriptedFlows;
   actions: Action[];
+  /** The run never succeeds: it waits for a call that only a cancellation ends. */
+  isEndless?: true;
 }
 
 export interface StepAction {

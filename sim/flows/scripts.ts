@@ -28,7 +28,7 @@ const depthMax = 2;
 const evenTokens = 30;
 
 /** A chance that is missing draws nothing, so a stored plan keeps its scripts. */
-type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance'>;
+type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance' | 'abandonChance'>;
 
 const happens = (random: Random, chance = 0): boolean => chance > 0 && random.chance(chance);
 
@@ -77,7 +77,17 @@ export class Scripts {
     const flow = random.pick(['plain', 'plain', 'narrow', 'thrifty', 'asking'] as const);
     const style = flow === 'thrifty' || flow === 'asking' ? random.pick(['even', 'even', 'serial'] as const) : 'free';
     const actions = this.#drawActions(random, 2 + random.below(3), { depth: 0, isRoot: true, style });
-    return this.add({ id: `run-${++this.#count}`, flow, actions });
+    const id = `run-${++this.#count}`;
+    if (!happens(random, this.#chances.abandonChance)) return this.add({ id, flow, actions });
+    const branches = [actions, [this.#endlessCall(1 + random.below(depthMax))]];
+    return this.add({ id, flow, actions: [{ kind: 'all', id: `all-of-${id}`, branches }], isEndless: true });
+  }
+
+  /** The innermost of `depth` calls waits for an event that nobody sends. */
+  #endlessCall(depth: number): Action {
+    const id = `call-${++this.#count}`;
+    const action: Action = depth > 1 ? this.#endlessCall(depth - 1) : { kind: 'event', id: `event-of-${id}` };
+    return { kind: 'call', id, script: { id: `run-of-${id}`, flow: 'plain', actions: [action] } };
   }
 
   /** A short run with a step that asks a model, an event and a sleep, and perhaps a call. */

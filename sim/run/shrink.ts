@@ -223,7 +223,7 @@ const simpler: readonly Candidate[] = [
     gateways?.hasMixedCalls ? { ...plan, gateways: { ...gateways, hasMixedCalls: false } } : undefined,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
-  ...(['blobs', 'newNodes', 'limits', 'inFlightMax', 'overlapChance', 'exhaustChance'] as const).map(
+  ...(['blobs', 'newNodes', 'limits', 'inFlightMax', 'overlapChance', 'exhaustChance', 'abandonChance'] as const).map(
     (setting): Candidate =>
       (plan) => {
         if (!plan.flows?.[setting]) return undefined;
