@@ -1,11 +1,11 @@
 import { decodeMailbox } from '../../node/core/model/mailbox.ts';
-import { Journal } from '../../node/flows/journal/journal.ts';
 import type { Run } from '../../node/flows/journal/run.ts';
 import { backupOf } from '../clients/backup/backup-operator.ts';
 import type { Backup } from '../clients/backup/restorer.ts';
 import { type Taken, takeBackup } from '../clients/backup/taking.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
+import { journalOf } from './journal-of.ts';
 
 const pauseMsMax = 2_000;
 
@@ -20,10 +20,7 @@ const unfinishedIn = (runs: readonly Run[] = []): number => runs.filter(({ end }
 function runsOf(agent: string, { checkpoints }: Backup): Run[] {
   const { state } = checkpoints.get(agent) ?? {};
   if (state === undefined) return [];
-  const journal = new Journal({ agent, type: '', nowMs: () => 0 });
-  journal.restore(state.subarray(0, decodeMailbox(state).length));
-  journal.endRestore();
-  return [...journal.runs.values()];
+  return [...journalOf(agent, state.subarray(0, decodeMailbox(state).length)).runs.values()];
 }
 
 /** An operator who takes backups of a cluster with flows. */

@@ -17,6 +17,7 @@ import { BoundedJournal } from './checkers/bounded-journal.ts';
 import { DurableFirst } from './checkers/durable-first.ts';
 import { ExplainedEnds } from './checkers/explained-ends.ts';
 import { FiredOnce } from './checkers/fired-once.ts';
+import { ListedBlobs } from './checkers/listed-blobs.ts';
 import { OneAnswer } from './checkers/one-answer.ts';
 import { PaidOnce } from './checkers/paid-once.ts';
 import { Positions } from './checkers/positions.ts';
@@ -116,6 +117,7 @@ export class Flows {
       new PaidOnce(),
       new BegunOnce(),
       new BoundedJournal({ ...flowLimits, ...settings.limits }, () => this.#scripts.bytesMax),
+      new ListedBlobs(),
       new OneAnswer(),
       new Positions(),
       new StaysForgotten(),

@@ -1,7 +1,8 @@
-import { Journal, type JournalLimits } from '../../../node/flows/journal/journal.ts';
+import type { JournalLimits } from '../../../node/flows/journal/journal.ts';
 import type { Run } from '../../../node/flows/journal/run.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
+import { journalOf } from '../journal-of.ts';
 
 /** A limit is not checked at every record. Apart from the inputs of calls, runs pass it by about 1 kB. */
 const slackBytes = 3_000;
@@ -56,12 +57,7 @@ export class BoundedJournal implements FlowChecker {
   }
 }
 
-function runsIn(agent: string, state: Uint8Array): Run[] {
-  const journal = new Journal({ agent, type: '', nowMs: () => 0 });
-  journal.restore(state);
-  journal.endRestore();
-  return [...journal.runs.values()];
-}
+const runsIn = (agent: string, state: Uint8Array): Run[] => [...journalOf(agent, state).runs.values()];
 
 const unfinishedBytesOf = (runs: readonly Run[]): number =>
   runs.reduce((sum, { end, bytes }) => (end === undefined ? sum + bytes : sum), 0);

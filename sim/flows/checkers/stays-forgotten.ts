@@ -1,6 +1,6 @@
-import { Journal } from '../../../node/flows/journal/journal.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
+import { journalOf } from '../journal-of.ts';
 
 /**
  * An agent says that it has no such run only from a state whose restore does not bring the run back. The checker restores
@@ -10,10 +10,7 @@ export class StaysForgotten implements FlowChecker {
   readonly name = 'anytime-stays-forgotten';
 
   denied({ agent, run, to, state }: FactOf<'denied'>): void {
-    const journal = new Journal({ agent, type: '', nowMs: () => 0 });
-    journal.restore(state);
-    journal.endRestore();
-    if (journal.runs.has(run))
+    if (journalOf(agent, state).runs.has(run))
       throw new Violation(this.name, `${agent} tells ${to} that ${run} is gone, and a restart would bring it back`);
   }
 }
