@@ -40,6 +40,7 @@ export interface SimExecutorInit {
   random: Random;
   events: ExecutorEvents;
   nowMs(): number;
+  onOrder(order: ExecutorOrder): void;
   tell(told: Told): void;
   work(work: Work, done: (reply: Reply) => void): void;
 }
@@ -96,6 +97,7 @@ export class SimExecutor implements Executor {
   send(order: ExecutorOrder): void {
     if (order.type === 'begin') this.runs.set(order.execution, order.run);
     if (order.type === 'drop') this.runs.delete(order.execution);
+    this.#init.onOrder(order);
     this.#order(order);
   }
 

@@ -26,6 +26,8 @@ export type Fact =
   | { type: 'grown'; agent: string; state: Uint8Array }
   /** An agent refuses a start with `journalFull`. */
   | { type: 'full'; agent: string; state: Uint8Array }
+  /** An executor gets a run. `flows`: that of each run which the executors of the instance have now. */
+  | { type: 'executing'; at: Place; flows: string[] }
   | { type: 'tried'; at: Place; step: string; key: string }
   /** A step may return this value. */
   | { type: 'produced'; step: string; value: string }

@@ -25,6 +25,7 @@ import { RightResult } from './checkers/right-result.ts';
 import { StaysForgotten } from './checkers/stays-forgotten.ts';
 import { StepOnce } from './checkers/step-once.ts';
 import { WithinBudget } from './checkers/within-budget.ts';
+import { WithinParallel } from './checkers/within-parallel.ts';
 import { ExecutorRealm, type SimExecutor } from './executor.ts';
 import { type Fact, type FlowChecker, type Place, tellAll } from './facts.ts';
 import { flowProgram, sourceOfVersion } from './program.ts';
@@ -122,6 +123,7 @@ export class Flows {
       new Positions(),
       new StaysForgotten(),
       new WithinBudget(scripts),
+      new WithinParallel(),
       this.#ends,
       this.#schedule,
       this.#results,

@@ -55,6 +55,8 @@ class FlowInstance implements Running {
   readonly #host: ProgramHost;
   readonly #code: FlowAgent;
   readonly #underWay: Caller['underWay'] = new Map();
+  /** The flows of the runs in executors, by execution. */
+  readonly #executed = new Map<number, string>();
   /** The state before `#changes`, which are applied only when a checker needs them. */
   #stored: Uint8Array;
   readonly #changes: StateChange[] = [];
@@ -192,6 +194,12 @@ class FlowInstance implements Running {
       random,
       events,
       nowMs: wallMs,
+      onOrder: (order) => {
+        if (order.type === 'drop') this.#executed.delete(order.execution);
+        if (order.type !== 'begin') return;
+        this.#executed.set(order.execution, order.flow);
+        note({ type: 'executing', at: caller.place(), flows: [...this.#executed.values()] });
+      },
       tell: (told) => note({ ...told, at: caller.place() }),
       work: (work, done) => services.work(caller, work, done),
     });
