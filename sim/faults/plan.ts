@@ -141,6 +141,8 @@ export interface FlowSettings {
   exhaustChance?: number;
   /** Probability that a run has a call that never answers, so that its user cancels the run for good. */
   abandonChance?: number;
+  /** Probability that a function catches a failure or shares the name of an event, in place of an ordinary action or end. */
+  catchChance?: number;
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;

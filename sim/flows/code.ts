@@ -11,6 +11,7 @@ import {
   type StepAction,
   scheduledFlow,
   scriptedFlows,
+  undoneName,
 } from './script.ts';
 
 /**
@@ -18,8 +19,12 @@ import {
  * promises the world can drain before its time goes on.
  */
 
-/** A timeout becomes the error by which an operator knows a broken step. */
-function onFailed({ id, fails, exhausts }: StepAction, error: Error): string {
+/** Gives the name of an error that the function catches. A timeout becomes the error by which an operator knows a broken step. */
+function onFailed(action: Action, error: Error): string {
+  if (action.kind === 'call' && action.isCaught && error.name === brokenName) return error.name;
+  if (action.kind === 'event' && error.name === 'TimeoutError') return error.name;
+  if (action.kind !== 'step') throw error;
+  const { id, fails, exhausts } = action;
   if (exhausts === 'timeout' && error.name === 'TimeoutError') Object.assign(error, { name: brokenName, message: id });
   if (fails === 'caught') return error.name;
   throw error;
@@ -60,6 +65,7 @@ class ScriptedCode {
   #do(run: Run, action: Action): Promise<unknown> {
     if (action.kind === 'all') return Promise.all(action.branches.map((branch) => this.#follow(run, branch)));
     if (action.kind === 'late') return this.#awaitLate(run, action.early, action.meanwhile);
+    if (action.kind === 'undo') return this.#undo(run, ...action.steps);
     if (action.kind !== 'race') return this.#receive(action, this.#ask(run, action));
     const branches = action.branches.map(async (branch, index) => [index, await this.#follow(run, branch)]);
     return this.#receive(action, Promise.race(branches));
@@ -72,9 +78,17 @@ class ScriptedCode {
     return values;
   }
 
+  async #undo(run: Run, failing: StepAction, undoing: StepAction): Promise<never> {
+    const outcome = this.#ask(run, failing);
+    await this.#receive(failing, outcome);
+    await this.#do(run, undoing);
+    throw Object.assign((await outcome.catch((error) => error)) as Error, { name: undoneName });
+  }
+
   async #receive(action: Action, outcome: Promise<unknown>): Promise<unknown> {
-    const value =
-      (await (action.kind === 'step' ? outcome.catch((error) => onFailed(action, error)) : outcome)) ?? null;
+    const mayCatch =
+      action.kind === 'step' || 'isCaught' in action || (action.kind === 'event' && 'timeoutMs' in action);
+    const value = (await (mayCatch ? outcome.catch((error) => onFailed(action, error)) : outcome)) ?? null;
     this.#border.tell({ type: 'saw', action: action.id, value: JSON.stringify(value) });
     return value;
   }
@@ -97,7 +111,7 @@ class ScriptedCode {
       case 'approval':
         return run.approval(id, action.timeoutMs === undefined ? {} : { timeout: action.timeoutMs });
       case 'event':
-        return run.event(id);
+        return run.event(action.name ?? id, action.timeoutMs === undefined ? {} : { timeout: action.timeoutMs });
       case 'sleep':
         return run.sleep(action.ms);
     }

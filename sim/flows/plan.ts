@@ -65,6 +65,7 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     overlapChance: random.fork('overlaps').pick([0, 0.15, 0.3]),
     exhaustChance: random.fork('exhaustion').pick([0, 0.5]),
     abandonChance: random.fork('abandonment').pick([0, 0.2]),
+    catchChance: random.fork('catches').pick([0, 0.15]),
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),

@@ -5,7 +5,7 @@ import type { FlowSettings } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { eventValueOf, type Fact } from './facts.ts';
 import type { FlowRequests } from './requests.ts';
-import { brokenName, budgetTokens, type Script } from './script.ts';
+import { brokenName, budgetTokens, type Script, undoneName } from './script.ts';
 import { actionsIn } from './scripts.ts';
 import type { Services } from './services.ts';
 
@@ -43,6 +43,7 @@ export class RunUser {
   #position = 0;
   #aimedCancels = 0;
   #limitFailures = 0;
+  #undoneFailures = 0;
   #isRetried = false;
   #isOver = false;
 
@@ -103,17 +104,18 @@ export class RunUser {
 
   sendEvents(): void {
     const { world, random } = this.#parts;
-    for (const { kind, id } of actionsIn(this.script.actions)) {
-      if (kind === 'event') world.timeline.after(random.pick([0, 300, 1_500]), () => this.#signal(id));
+    for (const action of actionsIn(this.script.actions)) {
+      if (action.kind === 'event')
+        world.timeline.after(random.pick([0, 300, 1_500]), () => this.#signal(action.id, action.name));
     }
   }
 
   /** A run that has failed refuses events until it is retried. */
-  #signal(name: string): void {
+  #signal(id: string, name = id): void {
     if (this.#isOver) return;
     const { world, requests } = this.#parts;
-    const signal = { kind: 'signal', run: this.script.id, name, id: name, value: eventValueOf(name) } as const;
-    requests.command(this.#agent, signal, ({ ok }) => ok || world.timeline.after(300, () => this.#signal(name)));
+    const signal = { kind: 'signal', run: this.script.id, name, id, value: eventValueOf(id) } as const;
+    requests.command(this.#agent, signal, ({ ok }) => ok || world.timeline.after(300, () => this.#signal(id, name)));
   }
 
   #follow(isOver: boolean): void {
@@ -160,6 +162,8 @@ export class RunUser {
     // `ExplainedEnds` judges cancellations and crashes.
     if (status === 'cancelled' || [brokenName, 'Crashed'].includes(name)) return true;
     if (name === 'BudgetExceeded' && usage.tokens >= Math.max(budgetTokens, budget?.tokens ?? Infinity)) return true;
+    // One retry shows that the step which was undone is not repeated.
+    if (name === undoneName) return ++this.#undoneFailures === 1;
     if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)
       return ++this.#limitFailures <= limitRetriesMax;
     // A called run that failed may be forgotten before its caller is retried.

@@ -28,13 +28,17 @@ export const exhaustedOptions = { retries: { retries: 1 }, timeout: { retries: 1
 export type SingleAction =
   | StepAction
   | { kind: 'stream'; id: string; pieces: number }
-  | { kind: 'call'; id: string; script: Script }
+  /** `isCaught`: a step of the called run always fails, and the caller goes on. */
+  | { kind: 'call'; id: string; script: Script; isCaught?: true }
   | { kind: 'approval'; id: string; timeoutMs?: number }
-  | { kind: 'event'; id: string }
+  /** `name`: the id when omitted. The function catches a timeout. */
+  | { kind: 'event'; id: string; name?: string; timeoutMs?: number }
   | { kind: 'sleep'; id: string; ms: number };
 
 export type Action =
   | SingleAction
+  /** Takes the `steps`, of which the first fails and the second undoes it, and throws the error of the first again. */
+  | { kind: 'undo'; id: string; steps: [StepAction, StepAction] }
   | { kind: 'all'; id: string; branches: Action[][] }
   /** Gives the number and the values of the first branch that ends. The others go on, and nothing waits for them. */
   | { kind: 'race'; id: string; branches: Action[][] }
@@ -59,3 +63,6 @@ export const periodOf = (version: number): number => (version % 3 === 0 ? 4 : 2)
 
 /** The name of the error of a step that `fails`. Its message is the id of the step. */
 export const brokenName = 'Broken';
+
+/** The name of that error after an `undo`. No retry mends such a run. */
+export const undoneName = 'Undone';

@@ -28,12 +28,13 @@ const depthMax = 2;
 const evenTokens = 30;
 
 /** A chance that is missing draws nothing, so a stored plan keeps its scripts. */
-type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance' | 'abandonChance'>;
+type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance' | 'abandonChance' | 'catchChance'>;
 
 const happens = (random: Random, chance = 0): boolean => chance > 0 && random.chance(chance);
 
 function partsOf(action: Action): Action[] {
   if (action.kind === 'late') return [...action.early, ...action.meanwhile];
+  if (action.kind === 'undo') return action.steps;
   return 'branches' in action ? action.branches.flat() : [];
 }
 
@@ -78,9 +79,15 @@ export class Scripts {
     const style = flow === 'thrifty' || flow === 'asking' ? random.pick(['even', 'even', 'serial'] as const) : 'free';
     const actions = this.#drawActions(random, 2 + random.below(3), { depth: 0, isRoot: true, style });
     const id = `run-${++this.#count}`;
+    if (happens(random, this.#chances.catchChance))
+      return this.add({ id, flow, actions: [...actions, this.#undo(id)] });
     if (!happens(random, this.#chances.abandonChance)) return this.add({ id, flow, actions });
     const branches = [actions, [this.#endlessCall(1 + random.below(depthMax))]];
     return this.add({ id, flow, actions: [{ kind: 'all', id: `all-of-${id}`, branches }], isEndless: true });
+  }
+
+  #undo(run: string): Action {
+    return { kind: 'undo', id: `undo-of-${run}`, steps: [{ ...this.#freeStep(), fails: 'caught' }, this.#freeStep()] };
   }
 
   /** The innermost of `depth` calls waits for an event that nobody sends. */
@@ -122,6 +129,7 @@ export class Scripts {
     const { depth, isRoot, style } = frame;
     if (style === 'free' && depth < depthMax && happens(random, this.#chances.overlapChance))
       return random.chance(0.6) ? this.#drawLate(random, frame) : this.#drawRace(random);
+    if (happens(random, this.#chances.catchChance)) return this.#drawCatch(random, frame);
     const kind = random.pick(kinds);
     const id = `${kind}-${++this.#count}`;
     if (kind === 'stream') return { kind, id, pieces: 1 + random.below(4) };
@@ -140,6 +148,21 @@ export class Scripts {
     const inner = { depth: depth + 1, isRoot: false, style: flow === 'asking' && style === 'free' ? 'even' : style };
     const actions = this.#drawActions(random, 1 + random.below(3), inner as Frame);
     return { kind, id, script: { id: `run-of-${id}`, flow, actions } };
+  }
+
+  /** A call that fails, or two waits for events of one name. Nobody sends events to a called run, so there both time out. */
+  #drawCatch(random: Random, { isRoot, style }: Frame): Action {
+    if (style === 'free' && random.chance(0.5)) {
+      const id = `call-${++this.#count}`;
+      const actions: Action[] = [{ ...this.#freeStep(), fails: 'untilRetry' }];
+      return { kind: 'call', id, script: { id: `run-of-${id}`, flow: 'plain', actions }, isCaught: true };
+    }
+    const id = `all-${++this.#count}`;
+    const event = (): Action => {
+      const timeout = (!isRoot || random.chance(0.5)) && { timeoutMs: random.pick([100, 600]) };
+      return { kind: 'event', id: `event-${++this.#count}`, name: `event-of-${id}`, ...timeout };
+    };
+    return { kind: 'all', id, branches: random.chance(0.5) ? [[event(), event()]] : [[event()], [event()]] };
   }
 
   /** A step fails while other branches open one operation after the other, so some open while the failure is on its way. */

@@ -223,7 +223,18 @@ const simpler: readonly Candidate[] = [
     gateways?.hasMixedCalls ? { ...plan, gateways: { ...gateways, hasMixedCalls: false } } : undefined,
   ({ backups, ...plan }) => backups && plan,
   ({ upgrades, ...plan }) => upgrades && plan,
-  ...(['blobs', 'newNodes', 'limits', 'inFlightMax', 'overlapChance', 'exhaustChance', 'abandonChance'] as const).map(
+  ...(
+    [
+      'blobs',
+      'newNodes',
+      'limits',
+      'inFlightMax',
+      'overlapChance',
+      'exhaustChance',
+      'abandonChance',
+      'catchChance',
+    ] as const
+  ).map(
     (setting): Candidate =>
       (plan) => {
         if (!plan.flows?.[setting]) return undefined;

@@ -7,6 +7,7 @@ import { actionsIn, type Scripts } from '../scripts.ts';
 /** The serial number of a run in the lines of a journal, with its id where it starts. */
 const startOrEnd = /^(\d+) \{"t":"(?:ended"|started".*?"id":"([^"]+)")/gm;
 const unanswered = JSON.stringify({ approved: false, by: null });
+const timedOut = '"TimeoutError"';
 
 /**
  * Each action gives what the outside has given, a run's result is made of exactly these values, and its tokens are those
@@ -24,6 +25,8 @@ export class RightResult implements FlowChecker {
   readonly #askedMs = new Map<string, number>();
   /** By action: the key of its operation. */
   readonly #keys = new Map<string, string>();
+  /** By the value of an event: the action that has taken it. */
+  readonly #takers = new Map<string, string>();
   /** By step: the tries that have begun. */
   readonly #tries = new Map<string, number>();
   /** By root run. */
@@ -79,9 +82,9 @@ export class RightResult implements FlowChecker {
       case 'stream':
         return isProduced() && marksIn(value).length === action.pieces;
       case 'call':
-        return value === this.#resultOf(action.script.actions);
+        return value === (action.isCaught ? `"${brokenName}"` : this.#resultOf(action.script.actions));
       case 'event':
-        return value === eventValueOf(action.id);
+        return value === timedOut ? this.#hasTimedOut(action) : this.#takeEvent(action, value);
       case 'sleep':
         return this.#tookMs(action.id) >= action.ms;
       case 'approval':
@@ -90,8 +93,18 @@ export class RightResult implements FlowChecker {
         return action.branches.some((branch, index) => value === `[${index},${this.#resultOf(branch)}]`);
       case 'all':
       case 'late':
+      case 'undo':
         return true;
     }
+  }
+
+  /** Whether the value was sent under the action's name, and no other action has had it. */
+  #takeEvent({ id, name }: { id: string; name?: string }, value: string): boolean {
+    const taker = this.#takers.get(value) ?? id;
+    this.#takers.set(value, taker);
+    const all = actionsIn(this.#scripts.scripts.get(this.#scripts.of(id).root)?.actions ?? []);
+    const namesakes = all.filter((each) => each.kind === 'event' && (each.name ?? each.id) === (name ?? id));
+    return taker === id && namesakes.some((each) => value === eventValueOf(each.id));
   }
 
   #hasTimedOut({ id, timeoutMs = Number.POSITIVE_INFINITY }: { id: string; timeoutMs?: number }): boolean {
@@ -141,7 +154,7 @@ export class RightResult implements FlowChecker {
   #judgeWait(action: Action, { steps, retries }: RunDetail): void {
     const { id } = action;
     // A retry may set a timeout anew, by a clock that is behind.
-    const hasTimedOut = retries === undefined && this.#values.get(id) === unanswered;
+    const hasTimedOut = retries === undefined && [unanswered, timedOut].includes(this.#values.get(id) ?? '');
     const ms =
       action.kind === 'sleep' ? action.ms : hasTimedOut && 'timeoutMs' in action ? action.timeoutMs : undefined;
     const { openedMs = 0, closedMs } = steps.find(({ key }) => key === this.#keys.get(id)) ?? {};

@@ -53,3 +53,17 @@ test('a sleep is measured by the times in its journal, even if another clock is 
   expect(succeed(310)).not.toThrow();
   expect(succeed(309)).toThrow('sleep has ended after 299 of 300 ms');
 });
+
+test('each event goes to one of the waits for its name', () => {
+  const event = (id: string, name: string): Action => ({ kind: 'event', id, name });
+  const { see } = checkerOf({
+    kind: 'all',
+    id: 'all',
+    branches: [[event('a', 'x'), event('b', 'x'), event('c', 'y')]],
+  });
+  see('a', '"sent for b"');
+  see('a', '"sent for b"');
+  for (const wrong of ['"sent for b"', '"sent for c"', '"TimeoutError"'])
+    expect(() => see('b', wrong)).toThrow(`b gives ${wrong}`);
+  see('b', '"sent for a"');
+});
