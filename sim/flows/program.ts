@@ -104,11 +104,11 @@ class FlowInstance implements Running {
     if (refusal !== undefined) return { ok: false, value: reasonBytes(refusal), state };
     if (change) {
       this.#changes.push(change);
-      this.#parts.note({ type: 'stored', agent: this.#context.agent, task, text: fromBytes(change.inserted) });
+      this.#note({ type: 'stored', agent: this.#context.agent, task, text: fromBytes(change.inserted) });
       this.#noteGrowth(change);
     }
     if ((result as { error?: ErrorBody } | null)?.error?.code === 'journalFull')
-      this.#parts.note({ type: 'full', agent: this.#context.agent, state: this.#currentState() });
+      this.#note({ type: 'full', agent: this.#context.agent, state: this.#currentState() });
     if ((result as { receipt?: Receipt } | null)?.receipt === 'gone') {
       const { run, from } = (JSON.parse(fromBytes(payload)) as Envelope)['conclave.notes'];
       this.#deny(run, `the run ${from}`);
@@ -136,16 +136,27 @@ class FlowInstance implements Running {
     this.#code.stop();
   }
 
+  /** The world takes an error inside an agent's code for a crash of the agent, so a checker's error is thrown outside. */
+  #note(fact: Fact): void {
+    try {
+      this.#parts.note(fact);
+    } catch (error) {
+      this.#parts.world.timeline.after(0, () => {
+        throw error;
+      });
+    }
+  }
+
   /** The checker reads the whole state, so a large one is shown to it less often. */
   #noteGrowth({ previousLength, removed, inserted }: StateChange): void {
     if (removed === 0) this.#addedBytes += inserted.byteLength;
     if (this.#addedBytes < Math.max(1_000, previousLength / 4)) return;
     this.#addedBytes = 0;
-    this.#parts.note({ type: 'grown', agent: this.#context.agent, state: this.#currentState() });
+    this.#note({ type: 'grown', agent: this.#context.agent, state: this.#currentState() });
   }
 
   #deny(run: string, to: string): void {
-    this.#parts.note({ type: 'denied', agent: this.#context.agent, run, to, state: this.#currentState() });
+    this.#note({ type: 'denied', agent: this.#context.agent, run, to, state: this.#currentState() });
   }
 
   #currentState(): Uint8Array {
@@ -179,7 +190,7 @@ class FlowInstance implements Running {
   }
 
   #openExecutor({ blob }: Code, events: ExecutorEvents): SimExecutor {
-    const { realm, random, services, note, onExecutor } = this.#parts;
+    const { realm, random, services, onExecutor } = this.#parts;
     const { agent, wallMs } = this.#context;
     const host = this.#host;
     const caller: Caller = {
@@ -198,9 +209,9 @@ class FlowInstance implements Running {
         if (order.type === 'drop') this.#executed.delete(order.execution);
         if (order.type !== 'begin') return;
         this.#executed.set(order.execution, order.flow);
-        note({ type: 'executing', at: caller.place(), flows: [...this.#executed.values()] });
+        this.#note({ type: 'executing', at: caller.place(), flows: [...this.#executed.values()] });
       },
-      tell: (told) => note({ ...told, at: caller.place() }),
+      tell: (told) => this.#note({ ...told, at: caller.place() }),
       work: (work, done) => services.work(caller, work, done),
     });
     onExecutor(executor, caller.place());
