@@ -151,10 +151,9 @@ export class RightResult implements FlowChecker {
   }
 
   /** By the times in its own journal, a wait has lasted as long as the function asked, whatever the clocks show. */
-  #judgeWait(action: Action, { steps, retries }: RunDetail): void {
+  #judgeWait(action: Action, { steps }: RunDetail): void {
     const { id } = action;
-    // A retry may set a timeout anew, by a clock that is behind.
-    const hasTimedOut = retries === undefined && [unanswered, timedOut].includes(this.#values.get(id) ?? '');
+    const hasTimedOut = [unanswered, timedOut].includes(this.#values.get(id) ?? '');
     const ms =
       action.kind === 'sleep' ? action.ms : hasTimedOut && 'timeoutMs' in action ? action.timeoutMs : undefined;
     const { openedMs = 0, closedMs } = steps.find(({ key }) => key === this.#keys.get(id)) ?? {};
