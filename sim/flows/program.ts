@@ -60,6 +60,11 @@ class FlowInstance implements Running {
   /** The state before `#changes`, which are applied only when a checker needs them. */
   #stored: Uint8Array;
   readonly #changes: StateChange[] = [];
+  /**
+   * Set while the world passes a step to the node in chunks. A live node has the whole step before any answer that shows
+   * it, so these answers wait.
+   */
+  #heldAnswers: (() => void)[] | undefined;
   #epoch: number;
   /** The bytes that steps have added since the last fact `grown`. */
   #addedBytes = 0;
@@ -100,6 +105,7 @@ class FlowInstance implements Running {
 
   handle(payload: Uint8Array, _cancelled?: boolean, task = ''): Answer {
     const { state } = this;
+    this.#heldAnswers = [];
     const { result, change, refusal, send = [], timers = [] } = this.#code.run(task, payload);
     if (refusal !== undefined) return { ok: false, value: reasonBytes(refusal), state };
     if (change) {
@@ -124,11 +130,14 @@ class FlowInstance implements Running {
   query(question: string, answer: (bytes: Uint8Array) => void): void {
     this.#code.query(question, (bytes) => {
       if (fromBytes(bytes) === 'null') this.#deny((JSON.parse(question) as { run: string }).run, 'a user');
-      answer(bytes);
+      if (this.#heldAnswers === undefined) answer(bytes);
+      else this.#heldAnswers.push(() => answer(bytes));
     });
   }
 
   stepped(): void {
+    for (const answer of this.#heldAnswers ?? []) answer();
+    this.#heldAnswers = undefined;
     this.#code.stepped();
   }
 
