@@ -3,7 +3,7 @@ import { idPattern } from '../interface/operation-check.ts';
 import { keys } from '../log/records.ts';
 import { branchPattern, closedNumber, instanceName, isApart, isBranch } from '../model/branch.ts';
 import { quotaOf, replicatedBytesMax } from '../model/settings.ts';
-import type { Holder, Kept } from '../replication/holder.ts';
+import { type Holder, type Kept, knowsAll } from '../replication/holder.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { BranchHere, BranchRecord, Message, NodeId } from '../wire/message.ts';
@@ -26,9 +26,6 @@ export interface KeptBranch extends BranchRecord {
   /** Whether a majority was heard: no step is added any more, under whatever number. */
   closed: boolean;
 }
-
-/** The position of a node that lacks nothing, so that the holder hands over no state. */
-const knowsAll = { epoch: Number.MAX_SAFE_INTEGER, sequence: 0, checksum: 0 };
 
 /**
  * The branches that this node keeps. For each, the node has a record of where the branch began, and a copy of its

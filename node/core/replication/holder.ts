@@ -35,10 +35,14 @@ export interface Kept {
   results: TaskResult[];
 }
 
-/** Whether a node that has the step `known` needs nothing from this holder: the step here is older, or the same. */
-function isKnown({ epoch, sequence, stored }: StoredReplica, known: Known): boolean {
+/** With this step in a seal, a holder leaves its state out of the answer. */
+export const knowsAll: Known = { epoch: Number.MAX_SAFE_INTEGER, sequence: 0, checksum: 0 };
+
+/** Whether a node that has the step `known` needs nothing from a holder: the holder's step is older, or the same. */
+export function isKnown({ epoch, sequence, checksum }: Known, known: Known | undefined): boolean {
+  if (known === undefined) return false;
   if (epoch !== known.epoch) return epoch < known.epoch;
-  return sequence < known.sequence || (sequence === known.sequence && stored.state.checksum === known.checksum);
+  return sequence < known.sequence || (sequence === known.sequence && checksum === known.checksum);
 }
 
 /**
@@ -131,9 +135,8 @@ export class Holder {
       return;
     }
     const held = this.#hold(agent);
-    const isAsked = held.epoch > 0 && !(known !== undefined && isKnown(held, known));
-    const checkpoint = isAsked ? this.#checkpoint(held) : undefined;
     const kept = { epoch: held.epoch, sequence: held.sequence, checksum: held.stored.state.checksum };
+    const checkpoint = held.epoch > 0 && !isKnown(kept, known) ? this.#checkpoint(held) : undefined;
     const more = { ...(held.epoch > 0 && { kept }), ...(checkpoint && { checkpoint }) };
     const sealed = { agent, epoch, granted: true, sealedEpoch: epoch, ...more };
     if (epoch > held.sealedEpoch) {

@@ -2,8 +2,8 @@ import type { Context } from '../interface/context.ts';
 import { type AgentLoss, isLeftover } from '../model/agent-loss.ts';
 import { type Quorum, recoveryQuorumOf } from '../model/quorum.ts';
 import { noBytes } from '../primitives/bytes.ts';
-import type { Checkpoint, HolderStep, MessageOf, NodeId } from '../wire/message.ts';
-import type { Holder, Kept } from './holder.ts';
+import type { Checkpoint, HolderStep, Known, MessageOf, NodeId } from '../wire/message.ts';
+import { type Holder, isKnown, type Kept, knowsAll } from './holder.ts';
 import { isSameVersion, StateCopy } from './state-copy.ts';
 import { decodeManifest } from './state-manifest.ts';
 
@@ -68,6 +68,8 @@ export class StateRecovery {
   readonly #keptSteps = new Map<NodeId, KeptStep>();
   /** The steps of holders that an operator gave up. */
   readonly #givenUp = new Map<NodeId, KeptStep>();
+  /** The last request to each holder whose answer is awaited. A probe is a seal that asks for no state. */
+  readonly #requests = new Map<NodeId, 'state' | 'probe'>();
   /** The state of the instance on this node contradicts what a holder got from it. */
   #isRunningStateWrong = false;
   readonly #ownStep: Kept | undefined;
@@ -132,16 +134,35 @@ export class StateRecovery {
     return (this.#init.quorum ?? recoveryQuorumOf)(this.#init.previousHolders.length);
   }
 
-  /** Asks the holders that have not answered. They need not send a state that this node has already. */
+  /**
+   * Asks the holders that have not answered. A repetition is only a probe, since a large answer may still be on a slow
+   * line. A connection keeps the order, so the state is lost if the answer to the probe comes first.
+   */
   seal(): void {
-    const { context, holder, agent, epoch, previousHolders, givenUpHolders = [] } = this.#init;
-    const here = this.#newestHere();
-    const known = here && { epoch: here.epoch, sequence: here.sequence, checksum: here.state.checksum };
+    const { context, previousHolders, givenUpHolders = [] } = this.#init;
     for (const node of [...previousHolders, ...givenUpHolders]) {
       if (this.#sealedCheckpoints.has(node) || this.#givenUp.has(node)) continue;
-      if (node === context.self) holder.seal(agent, epoch, known, (sealed) => this.onSealed(node, sealed));
-      else context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch, ...(known && { known }) } });
+      this.#ask(node, node !== context.self && this.#requests.has(node) ? 'probe' : 'state');
     }
+  }
+
+  #ask(node: NodeId, request: 'state' | 'probe'): void {
+    const { context, holder, agent, epoch } = this.#init;
+    const known = request === 'probe' ? knowsAll : this.#knownHere();
+    this.#requests.set(node, request);
+    if (node === context.self) holder.seal(agent, epoch, known, (sealed) => this.onSealed(node, sealed));
+    else context.out.sendUrgent(node, { type: 'seal', body: { agent, epoch, ...(known && { known }) } });
+  }
+
+  /** The step up to which holders need not send their state. */
+  #knownHere(): Known | undefined {
+    const here = this.#newestHere();
+    return here && { epoch: here.epoch, sequence: here.sequence, checksum: here.state.checksum };
+  }
+
+  /** Whether an answer leaves out a state that this node lacks. Its holder must not count as sealed yet. */
+  #lacksState(kept: Known | undefined, checkpoint: Checkpoint | undefined): boolean {
+    return checkpoint === undefined && kept !== undefined && !isKnown(kept, this.#knownHere());
   }
 
   onSealed(from: NodeId, { epoch, granted, checkpoint: offered, kept }: MessageOf<'sealed'>): void {
@@ -159,6 +180,11 @@ export class StateRecovery {
       return;
     }
     this.#init.holder.window.silent.heard(from);
+    if (this.#lacksState(this.#ofThisAgent(kept), checkpoint)) {
+      if (this.#requests.get(from) === 'probe') this.#ask(from, 'state');
+      return;
+    }
+    this.#requests.delete(from);
     this.#sealedCheckpoints.set(from, checkpoint);
     this.#keptSteps.set(from, step);
     if (this.#currentFetch !== undefined) {

@@ -107,3 +107,35 @@ test('a step whose only holder falls silent is given up once a majority of the o
   timeOut();
   expect(found).toEqual([7]);
 });
+
+test('a seal is repeated as a probe, whose answer does not count but shows that the state was lost', () => {
+  const context = nodeContext({ self: 'n9' });
+  const found: (number | undefined)[] = [];
+  const recovery = new StateRecovery({
+    context,
+    holder: new Holder(context, restore(new Map()), () => false),
+    agent: 'a',
+    epoch: 6,
+    previousHolders: ['n1'],
+    onFound: (best) => void found.push(best?.sequence),
+    onDeposed: () => {},
+  });
+  const asked = (): string[] =>
+    context.out.take().flatMap((effect) => {
+      if (effect.type !== 'send' || effect.message.type !== 'seal') return [];
+      return effect.message.body.known === undefined ? 'state' : 'probe';
+    });
+  recovery.seal();
+  recovery.tick();
+  recovery.tick();
+  expect(asked()).toEqual(['state', 'probe', 'probe']);
+
+  const kept = { epoch: 4, sequence: 7, checksum: 1 };
+  const sealed = { agent: 'a', epoch: 6, granted: true, sealedEpoch: 6, kept };
+  recovery.onSealed('n1', sealed);
+  recovery.onSealed('n1', sealed);
+  expect(found).toEqual([]);
+  expect(asked()).toEqual(['state']);
+  recovery.onSealed('n1', { ...sealed, checkpoint: { ...kept, state: toBytes('state'), results: [] } });
+  expect(found).toEqual([7]);
+});
