@@ -530,6 +530,7 @@ export class Node {
       if (this.#removed.has(node)) return;
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
+      this.#holder.onConnected(node);
       this.#detector.onHeard(node);
     },
     disconnected: ({ node }) => {

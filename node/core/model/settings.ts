@@ -107,7 +107,7 @@ export interface Settings extends TaskLimits {
    * one.
    */
   recoveryTimeoutMs: number;
-  /** A replication or seal request without an answer is sent again after this time. */
+  /** A replication or seal request without an answer is sent again after this time; see `retryMsOf` for large ones. */
   holderRetryMs: number;
   /** A task without an answer is sent again after this time; the delays then grow. */
   taskRetryMs: number;

@@ -302,8 +302,14 @@ export class Holder {
     return piecesFor(request, has ? state : undefined, this.#context.settings.stateChunkBytes);
   }
 
+  /** What was sent to that node while there was no connection may be lost. */
+  onConnected(node: NodeId): void {
+    this.stepWindows.onConnectionChanged(node);
+  }
+
   /** The parts that were requested from that node will not come. */
   onDisconnected(node: NodeId): void {
+    this.stepWindows.onConnectionChanged(node);
     this.window.silent.add(node, this.#context.nowMs);
   }
 

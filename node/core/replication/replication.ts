@@ -31,6 +31,8 @@ interface Progress {
 
 interface InFlight {
   sequence: number;
+  /** The size of the message. */
+  bytes: number;
   sentMs: number;
   /** When the holder was first sent something that it has not answered. */
   sinceMs: number;
@@ -201,13 +203,13 @@ export class Replication {
 
   /** Sends the missing steps to every holder that has no message in flight. */
   pump(): void {
-    const { nowMs, settings } = this.#context;
+    const { stepWindows } = this.#holder;
     const { sequence } = this.#source.newest();
     for (const [node, progress] of this.#progress) {
       if (progress.acked >= sequence) continue;
       const { inFlight } = progress;
-      if (inFlight !== undefined && nowMs - inFlight.sentMs < settings.holderRetryMs) continue;
-      if (!this.#holder.stepWindows.isWaiting(node, progress)) this.#send(node, progress);
+      if (inFlight !== undefined && !stepWindows.isLost(node, inFlight.bytes, inFlight.sentMs)) continue;
+      if (!stepWindows.isWaiting(node, progress)) this.#send(node, progress);
     }
   }
 
@@ -224,10 +226,11 @@ export class Replication {
     if (inFlight?.offered !== undefined) return this.#offer(node, progress);
     if (step === undefined && isLarge) return this.#offerLater(node, progress, state.parts.length);
     const { nowMs, self } = this.#context;
-    // A step that waits for room is on its way, too.
-    progress.inFlight = { sequence, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
     const results = step?.results ?? this.#source.all();
-    if (!this.#takeRoom(node, progress, bytesOf(step?.changes ?? state, results))) return;
+    const bytes = bytesOf(step?.changes ?? state, results);
+    // A step that waits for room is on its way, too.
+    progress.inFlight = { sequence, bytes, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
+    if (!this.#takeRoom(node, progress, bytes)) return;
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,
       epoch: this.#epoch,
@@ -271,7 +274,7 @@ export class Replication {
     const { offer, state } = offered;
     const { nowMs } = this.#context;
     const { sinceMs = nowMs } = progress.inFlight ?? {};
-    progress.inFlight = { sequence: offer.sequence, sentMs: nowMs, sinceMs, offered };
+    progress.inFlight = { sequence: offer.sequence, bytes: 0, sentMs: nowMs, sinceMs, offered };
     const { self, out } = this.#context;
     if (node !== self) out.sendUrgent(node, { type: 'stateOffer', body: offer });
     else this.#holder.offer(self, offer, (answer) => this.onReplicated(node, answer), state);

@@ -6,6 +6,15 @@ const smallShare = 1 / 64;
 /** The largest window, as a multiple of the smallest. */
 const growthMax = 64;
 
+/** Bytes that even a slow and shared line is expected to carry in one retry interval. */
+const bytesPerRetry = 128 * 1024;
+/** The longest wait for an answer, in retry intervals. */
+const retriesMax = 8;
+
+/** The time after which a message of this size without an answer is sent again, ms. */
+export const retryMsOf = (bytes: number, { holderRetryMs }: WindowContext['settings']): number =>
+  holderRetryMs * Math.min(retriesMax, Math.max(1, bytes / bytesPerRetry));
+
 /** What the windows read of their node. The values may change while it runs. */
 export interface WindowContext {
   readonly nowMs: number;
@@ -28,13 +37,15 @@ interface Window {
  */
 export class SendWindows {
   readonly #context: WindowContext;
-  readonly #lostAfterMs: () => number;
+  readonly #lostAfterMs: (bytes: number) => number;
   readonly #windows = new Map<NodeId, Window>();
+  /** When the connection to a node began or ended, for as long as earlier messages may be awaited. */
+  readonly #connectionChangesMs = new Map<NodeId, number>();
   /** The sender whose turn it is. */
   #served: object | undefined;
 
   /** `lostAfterMs`: the time after which a message without an answer takes no room any more. */
-  constructor(context: WindowContext, lostAfterMs = () => context.settings.holderRetryMs) {
+  constructor(context: WindowContext, lostAfterMs = (bytes: number) => retryMsOf(bytes, context.settings)) {
     this.#context = context;
     this.#lostAfterMs = lostAfterMs;
   }
@@ -61,6 +72,16 @@ export class SendWindows {
 
   isWaiting(node: NodeId, sender: object): boolean {
     return this.#windows.get(node)?.waiting.has(sender) === true;
+  }
+
+  /** Whether a message without an answer counts as lost. A large one has more time, unless its connection is gone. */
+  isLost(node: NodeId, bytes: number, sentMs: number): boolean {
+    const isCut = sentMs <= (this.#connectionChangesMs.get(node) ?? Number.NEGATIVE_INFINITY);
+    return this.#context.nowMs - sentMs >= this.#lostAfterMs(isCut ? 0 : bytes);
+  }
+
+  onConnectionChanged(node: NodeId): void {
+    this.#connectionChangesMs.set(node, this.#context.nowMs);
   }
 
   /** Removes a sender's message from the window, or the sender from the queue. */
@@ -107,9 +128,12 @@ export class SendWindows {
 
   tick(): void {
     const { nowMs } = this.#context;
-    const lostAfterMs = this.#lostAfterMs();
+    const longestMs = this.#lostAfterMs(Number.POSITIVE_INFINITY);
+    for (const [node, atMs] of this.#connectionChangesMs) {
+      if (nowMs - atMs >= longestMs) this.#connectionChangesMs.delete(node);
+    }
     for (const [node, { sent, waiting, throughput }] of this.#windows) {
-      for (const [sender, { atMs }] of sent) if (nowMs - atMs >= lostAfterMs) this.leave(node, sender);
+      for (const [sender, { bytes, atMs }] of sent) if (this.isLost(node, bytes, atMs)) this.leave(node, sender);
       this.#serve(node);
       if (sent.size + waiting.size + throughput.bytesAt(nowMs, this.#queueMsMax) === 0) this.#windows.delete(node);
     }

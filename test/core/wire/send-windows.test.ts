@@ -57,3 +57,15 @@ test('a window grows with what the holder confirms, and shrinks when it is idle'
   for (const name of ['a', 'b', 'c'] as const) send(name);
   expect(sent).toEqual(['a']);
 });
+
+test('a large step keeps its room for longer, unless its connection has changed', () => {
+  const { context, windows, sent, send } = stage();
+  send('a', 1024 * 1024);
+  send('b');
+  context.nowMs += 2 * holderRetryMs;
+  windows.tick();
+  expect(sent).toEqual(['a']);
+  windows.onConnectionChanged('n2');
+  windows.tick();
+  expect(sent).toEqual(['a', 'b']);
+});
