@@ -6,6 +6,8 @@ export interface WaitingOffer {
   version: StateVersion;
   bytes: number;
   parts: number;
+  /** The time after which its host repeats the offer. */
+  retryMs: number;
   /** Handles the offer as if it arrived again. */
   repeat: () => void;
 }
@@ -25,8 +27,8 @@ interface Fitting {
 /** The copies that are under way, by agent. */
 type Copies = ReadonlyMap<string, { copy: { bytes: number } }>;
 
-/** Number of retry intervals after which an offer gets no room until it is repeated: its host may have ended. */
-const freshRetries = 3;
+/** An offer whose repetition is this many retry intervals late gets no room until it comes: its host may have ended. */
+const lateRetries = 2;
 
 /**
  * Offers of large states that wait until a holder receives fewer bytes, one for each agent. Free room goes to the oldest
@@ -90,9 +92,8 @@ export class CopyQueue {
   /** Returns a job for each queued offer that fits now. `run` begins its copy; `parts` is the size of its state. */
   due(): { run: () => void; parts: number }[] {
     if (this.#waiting.size === 0) return [];
-    const { nowMs, settings } = this.#context;
-    const forgetMs = this.#freshMs + settings.copyIdleMs;
-    for (const [agent, { offeredMs }] of this.#waiting) if (nowMs - offeredMs >= forgetMs) this.#waiting.delete(agent);
+    const { copyIdleMs } = this.#context.settings;
+    for (const [agent, offer] of this.#waiting) if (this.#staleMs(offer) >= copyIdleMs) this.#waiting.delete(agent);
     return [...this.#fitting()].map(({ offer }) => ({
       parts: offer.parts,
       run: () => {
@@ -106,13 +107,12 @@ export class CopyQueue {
 
   /** The fresh offers that fit beside the copies under way and each other, the oldest first. */
   *#fitting(): Generator<Fitting> {
-    const oldestMs = this.#context.nowMs - this.#freshMs;
     let taken = this.#bytesOf(this.#copies.keys());
     let blocked: QueuedOffer | undefined;
     /** The size of the blocked offer's state, and of the copies that pass it. */
     let reserved = 0;
     for (const offer of this.#waiting.values()) {
-      if (offer.offeredMs <= oldestMs) continue;
+      if (this.#staleMs(offer) >= 0) continue;
       if (this.#fits(offer.bytes, Math.max(taken, reserved))) {
         yield { offer, passes: blocked };
         taken += offer.bytes;
@@ -131,8 +131,10 @@ export class CopyQueue {
     return bytes;
   }
 
-  get #freshMs(): number {
-    return freshRetries * this.#context.settings.holderRetryMs;
+  /** The time for which an offer has been stale; negative while it is fresh. */
+  #staleMs({ offeredMs, retryMs }: QueuedOffer): number {
+    const { nowMs, settings } = this.#context;
+    return nowMs - offeredMs - retryMs - lateRetries * settings.holderRetryMs;
   }
 
   #fits(bytes: number, taken: number): boolean {

@@ -2,9 +2,10 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { Write } from '../interface/effect.ts';
 import { quotaOf } from '../model/settings.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
+import { retryMsOf, takesRoom } from '../wire/send-windows.ts';
 import { CopyQueue } from './copy-queue.ts';
 import type { StateBytes, StatePart } from './state-bytes.ts';
-import { type FetchWindow, isSameVersion, StateCopy } from './state-copy.ts';
+import { bytesOfOffer, type FetchWindow, isSameVersion, StateCopy } from './state-copy.ts';
 import { decodeManifest, partsIn } from './state-manifest.ts';
 import type { ResultsAhead, StoredResults } from './stored-results.ts';
 import type { StoredState } from './stored-state.ts';
@@ -91,8 +92,21 @@ export class HolderCopies {
    * Handles an offer by calling `begin` in a later turn. The repetition of a queued offer takes no turn: hundreds of them
    * would delay every new offer, and would expire in the queue while they wait for their own turns.
    */
-  onOffer(offer: Offer, begin: () => void): void {
+  onOffer(from: NodeId, offer: Offer, begin: () => void): void {
+    this.#sendReceipt(from, offer);
     if (!this.#queue.renew(offer, begin)) this.later(offer.agent, partsIn(offer.parts), begin);
+  }
+
+  /**
+   * A request for no parts tells the host that an offer has left the line, so that its next offer need not wait for this
+   * node's turn. The repetition for a copy under way gets none: such repetitions should be slow.
+   */
+  #sendReceipt(from: NodeId, offer: Offer): void {
+    const { agent, epoch, sequence, checksum } = offer;
+    const { self, settings, out } = this.#context;
+    if (from === self || !takesRoom(bytesOfOffer(offer), settings)) return;
+    if (this.#incomingCopies.has(agent) || this.#turnedAway.has(agent)) return;
+    out.sendUrgent(from, { type: 'stateFetch', body: { agent, epoch, sequence, checksum, places: [], copied: 0 } });
   }
 
   /**
@@ -125,7 +139,8 @@ export class HolderCopies {
     const known = [stored.state.parts, stored.stagedParts(), local?.parts ?? []];
     const init = { context: this.#context, window: this.#window, manifest, known, sources: [from] };
     const copy = new StateCopy({ ...init, version: offer });
-    const waiting = { version: offer, bytes: copy.bytes, parts: partsIn(offer.parts), repeat };
+    const retryMs = retryMsOf(bytesOfOffer(offer), this.#context.settings);
+    const waiting = { version: offer, bytes: copy.bytes, parts: partsIn(offer.parts), retryMs, repeat };
     const mayBegin =
       !this.#isFull(agent, copy.bytes, stored.state.length) && this.#queue.admit(waiting, before !== undefined);
     if (!mayBegin) return this.#take(agent, stored.unstage());

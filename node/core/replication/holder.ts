@@ -59,6 +59,8 @@ export class Holder {
   readonly window: FetchWindow;
   /** The limit on the steps that this node's agents have sent to other holders. */
   readonly stepWindows: SendWindows;
+  /** The same for offers of large states. A busy holder leaves these without an answer, and steps must not wait for that. */
+  readonly offerWindows: SendWindows;
   readonly #copies: HolderCopies;
   readonly #sweep = new Sweep();
 
@@ -73,6 +75,7 @@ export class Holder {
     this.#isOver = isOver;
     this.window = new FetchWindow(context.settings.stateFetchBytesMax);
     this.stepWindows = new SendWindows(context);
+    this.offerWindows = new SendWindows(context);
     this.#copies = new HolderCopies(context, this.window, this.#sweep, () => this.#heldBytes(), isLost);
     if (restored.strays.length > 0) {
       context.out.persist(restored.strays.map((key) => ({ key, value: undefined })));
@@ -235,7 +238,7 @@ export class Holder {
       const full = { agent, epoch, sequence, accepted: false, needsFull: true, sealedEpoch, isFull: true };
       if (this.#copies.isTurnedAway(agent)) answer(full);
     };
-    this.#copies.onOffer(offer, begin);
+    this.#copies.onOffer(from, offer, begin);
   }
 
   /** Answers at once if there is nothing to take over: the epoch is refused here, or the step is stored already. */
@@ -305,17 +308,20 @@ export class Holder {
   /** What was sent to that node while there was no connection may be lost. */
   onConnected(node: NodeId): void {
     this.stepWindows.onConnectionChanged(node);
+    this.offerWindows.onConnectionChanged(node);
   }
 
   /** The parts that were requested from that node will not come. */
   onDisconnected(node: NodeId): void {
     this.stepWindows.onConnectionChanged(node);
+    this.offerWindows.onConnectionChanged(node);
     this.window.silent.add(node, this.#context.nowMs);
   }
 
   tick(): void {
     this.#copies.tick();
     this.stepWindows.tick();
+    this.offerWindows.tick();
     const swept = this.#sweep.tick();
     if (swept.length > 0) this.#context.out.persist(swept);
   }

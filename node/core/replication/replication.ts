@@ -5,9 +5,10 @@ import type { Quorum } from '../model/quorum.ts';
 import type { StateChange } from '../model/state-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import type { HolderStep, MessageOf, NodeId, TaskResult } from '../wire/message.ts';
+import type { SendWindows } from '../wire/send-windows.ts';
 import type { Holder } from './holder.ts';
 import type { StateBytes } from './state-bytes.ts';
-import { isSameVersion, piecesFor } from './state-copy.ts';
+import { bytesOfOffer, bytesOfResults, isSameVersion, piecesFor } from './state-copy.ts';
 import { encodeManifest } from './state-manifest.ts';
 
 export const all: Quorum = (n) => n;
@@ -137,14 +138,23 @@ export class Replication {
     this.#progress.clear();
   }
 
-  /** Withdraws the steps that wait for room. */
+  /** Withdraws the steps and offers that wait for room. */
   leaveWindows(): void {
-    for (const [node, progress] of this.#progress) this.#holder.stepWindows.leave(node, progress);
+    for (const [node, progress] of this.#progress) this.#leaveWindows(node, progress);
+  }
+
+  #leaveWindows(node: NodeId, progress: Progress): void {
+    this.#holder.stepWindows.leave(node, progress);
+    this.#holder.offerWindows.leave(node, progress);
   }
 
   /** Copies the state to one more node, which does not count for durability; undefined ends such a copy. */
   prepare(target: NodeId | undefined): void {
-    for (const [node, { counts }] of this.#progress) if (!counts && node !== target) this.#progress.delete(node);
+    for (const [node, progress] of this.#progress) {
+      if (progress.counts || node === target) continue;
+      this.#leaveWindows(node, progress);
+      this.#progress.delete(node);
+    }
     if (target !== undefined && !this.#progress.has(target)) this.#progress.set(target, newProgress(false));
   }
 
@@ -203,13 +213,13 @@ export class Replication {
 
   /** Sends the missing steps to every holder that has no message in flight. */
   pump(): void {
-    const { stepWindows } = this.#holder;
     const { sequence } = this.#source.newest();
     for (const [node, progress] of this.#progress) {
       if (progress.acked >= sequence) continue;
       const { inFlight } = progress;
-      if (inFlight !== undefined && !stepWindows.isLost(node, inFlight.bytes, inFlight.sentMs)) continue;
-      if (!stepWindows.isWaiting(node, progress)) this.#send(node, progress);
+      const windows = inFlight?.offered === undefined ? this.#holder.stepWindows : this.#holder.offerWindows;
+      if (inFlight !== undefined && !windows.isLost(node, inFlight.bytes, inFlight.sentMs)) continue;
+      if (!windows.isWaiting(node, progress)) this.#send(node, progress);
     }
   }
 
@@ -230,7 +240,7 @@ export class Replication {
     const bytes = bytesOf(step?.changes ?? state, results);
     // A step that waits for room is on its way, too.
     progress.inFlight = { sequence, bytes, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
-    if (!this.#takeRoom(node, progress, bytes)) return;
+    if (!this.#takeRoom(this.#holder.stepWindows, node, progress, bytes)) return;
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,
       epoch: this.#epoch,
@@ -250,10 +260,10 @@ export class Replication {
     else this.#context.out.sendUrgent(node, { type: 'replicate', body });
   }
 
-  #takeRoom(node: NodeId, progress: Progress, bytes: number): boolean {
+  #takeRoom(windows: SendWindows, node: NodeId, progress: Progress, bytes: number): boolean {
     // In a minority, a holder may answer only for branches. They must not wait behind the steps that it ignores.
     if (node === this.#context.self || isBranch(this.#agent)) return true;
-    return this.#holder.stepWindows.take(node, progress, bytes, () => {
+    return windows.take(node, progress, bytes, () => {
       if (this.#progress.get(node) === progress) this.#send(node, progress);
     });
   }
@@ -274,7 +284,9 @@ export class Replication {
     const { offer, state } = offered;
     const { nowMs } = this.#context;
     const { sinceMs = nowMs } = progress.inFlight ?? {};
-    progress.inFlight = { sequence: offer.sequence, bytes: 0, sentMs: nowMs, sinceMs, offered };
+    const bytes = bytesOfOffer(offer);
+    progress.inFlight = { sequence: offer.sequence, bytes, sentMs: nowMs, sinceMs, offered };
+    if (!this.#takeRoom(this.#holder.offerWindows, node, progress, bytes)) return;
     const { self, out } = this.#context;
     if (node !== self) out.sendUrgent(node, { type: 'stateOffer', body: offer });
     else this.#holder.offer(self, offer, (answer) => this.onReplicated(node, answer), state);
@@ -296,10 +308,14 @@ export class Replication {
     const { inFlight } = progress ?? {};
     if (progress === undefined || inFlight?.offered === undefined) return undefined;
     if (!isSameVersion(inFlight.offered.offer, request)) return undefined;
-    progress.isFull = false;
-    inFlight.sentMs = this.#context.nowMs;
-    progress.heardMs = inFlight.sentMs;
-    inFlight.offered.copied = request.copied;
+    // A request for no parts is only the receipt for the offer.
+    if (request.places.length > 0) {
+      progress.isFull = false;
+      inFlight.sentMs = this.#context.nowMs;
+      progress.heardMs = inFlight.sentMs;
+      inFlight.offered.copied = request.copied;
+    }
+    this.#holder.offerWindows.answered(from, progress);
     return piecesFor(request, inFlight.offered.state, this.#context.settings.stateChunkBytes);
   }
 
@@ -319,7 +335,7 @@ export class Replication {
     progress.heardMs = this.#context.nowMs;
     progress.isFull = answer.isFull === true;
     // The state is offered again after a while.
-    if (progress.isFull) return;
+    if (progress.isFull) return this.#holder.offerWindows.answered(from, progress);
     this.#durable = undefined;
     const offered = progress.inFlight?.offered?.offer;
     if (offered === undefined && isSecond(answer, progress)) return;
@@ -331,6 +347,7 @@ export class Replication {
     // An answer about an earlier step does not end the copy of a later one.
     if (offered === undefined || progress.acked >= offered.sequence) progress.inFlight = undefined;
     this.#holder.stepWindows.answered(from, progress);
+    if (progress.inFlight === undefined) this.#holder.offerWindows.answered(from, progress);
     this.#onProgress();
     this.pump();
   }
@@ -341,8 +358,7 @@ function bytesOf(content: readonly StateChange[] | StateBytes, results: readonly
   let bytes = 0;
   if ('parts' in content) bytes += content.length;
   else for (const { inserted } of content) bytes += inserted.byteLength;
-  for (const { task, value } of results) bytes += task.length + value.byteLength;
-  return bytes;
+  return bytes + bytesOfResults(results);
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { Context } from '../interface/context.ts';
-import type { MessageOf, NodeId } from '../wire/message.ts';
+import type { MessageOf, NodeId, TaskResult } from '../wire/message.ts';
 import { SilentSources } from './silent-sources.ts';
 import { partOf, StateBytes, type StatePart } from './state-bytes.ts';
 import { isNamed, type PartName, partsHere } from './state-manifest.ts';
@@ -14,6 +14,14 @@ export interface StateVersion {
 
 export const isSameVersion = (a: StateVersion, b: StateVersion): boolean =>
   a.agent === b.agent && a.epoch === b.epoch && a.sequence === b.sequence && a.checksum === b.checksum;
+
+/** The size of results in a message. */
+export const bytesOfResults = (results: readonly TaskResult[]): number =>
+  results.reduce((bytes, { task, value }) => bytes + task.length + value.byteLength, 0);
+
+/** The size of an offer, without its small fields. */
+export const bytesOfOffer = ({ parts, results }: MessageOf<'stateOffer'>): number =>
+  parts.byteLength + bytesOfResults(results);
 
 /** If each of this many answers in a row took at least this long, the cause is the distance and not a busy node. */
 const far = { answers: 16, ms: 20 };
@@ -198,6 +206,8 @@ export class StateCopy {
     this.#sources = [source, ...this.#sources.filter((other) => other !== source)];
     if (isHeard(source)) while (this.#request(source, settings.stateChunkBytes));
     else if (this.#request(source, 1)) silent.probed(source, nowMs);
+    // A copy that only waits for room is not idle.
+    if (isHeard(source) && this.#requestedParts.size === 0) this.#heardMs = nowMs;
   }
 
   /** Requests parts until they have that many bytes. False if none is missing, or there is no room. */

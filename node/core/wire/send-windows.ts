@@ -15,6 +15,10 @@ const retriesMax = 8;
 export const retryMsOf = (bytes: number, { holderRetryMs }: WindowContext['settings']): number =>
   holderRetryMs * Math.min(retriesMax, Math.max(1, bytes / bytesPerRetry));
 
+/** Whether a message of this size is large enough to count in a window. */
+export const takesRoom = (bytes: number, { stepWindowBytes }: WindowContext['settings']): boolean =>
+  bytes > smallShare * stepWindowBytes;
+
 /** What the windows read of their node. The values may change while it runs. */
 export interface WindowContext {
   readonly nowMs: number;
@@ -54,7 +58,7 @@ export class SendWindows {
   take(node: NodeId, sender: object, bytes: number, send: () => void): boolean {
     const { nowMs, settings } = this.#context;
     this.leave(node, sender);
-    if (bytes <= smallShare * settings.stepWindowBytes) return true;
+    if (!takesRoom(bytes, settings)) return true;
     let window = this.#windows.get(node);
     if (window === undefined) {
       window = { bytes: 0, throughput: new Throughput(), sent: new Map(), waiting: new Map() };

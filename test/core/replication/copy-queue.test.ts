@@ -43,9 +43,10 @@ class Crowd {
       return { sequence, state: StateBytes.of(toBytes(parts.join('')), statePartBytes) };
     };
     let newest = stepAt(1);
+    const windows = { stepWindows: new SendWindows(this.#host), offerWindows: new SendWindows(this.#host) };
     const replication = new Replication({
       context: this.#host,
-      holder: { later: (_key, _parts, run) => run(), stepWindows: new SendWindows(this.#host) } as Holder,
+      holder: { later: (_key, _parts, run) => run(), ...windows } as Holder,
       agent,
       epoch: 1,
       holders: ['n2'],

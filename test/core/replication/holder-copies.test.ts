@@ -7,7 +7,7 @@ import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/core/replication/state-copy.ts';
 import { encodeManifest } from '../../../node/core/replication/state-manifest.ts';
-import type { MessageOf } from '../../../node/core/wire/message.ts';
+import type { MessageOf, TaskResult } from '../../../node/core/wire/message.ts';
 import { nodeContext } from '../node-context.ts';
 
 const settings = {
@@ -248,7 +248,7 @@ describe('a holder that is offered a large state', () => {
   ])('a holder accepts no part of %s', (_name, wrong) => {
     const stage = new Stage();
     stage.offer({ ...offerOf(state, 4), ...wrong });
-    expect([stage.asked, stage.answers]).toEqual([[], []]);
+    expect([stage.asked.flatMap(({ fetch }) => fetch.places), stage.answers]).toEqual([[], []]);
   });
 
   test('a part that occurs several times is restored everywhere, also when one occurrence changes', () => {
@@ -375,5 +375,31 @@ describe('a holder with room for several copies', () => {
       if (turn % 3 === 0) stage.answerAll(state);
     }
     expect(lacking()).toEqual([]);
+  });
+});
+
+describe('an offer with many results', () => {
+  const state = stateOf(long);
+  const result = { task: 't', sequence: 1, value: new Uint8Array(1024 * 1024) } as TaskResult;
+  const large = { ...offerOf(state, 4), agent: 'b', results: [result] };
+  const requestsOf = ({ asked }: Stage): number[] =>
+    asked.flatMap(({ fetch }) => (fetch.agent === 'b' ? fetch.places.length : []));
+
+  test('gets a receipt at once, and keeps its place in the queue until its slow repetition', () => {
+    const stage = new Stage(undefined, state.length);
+    stage.offer(offerOf(state, 4));
+    stage.offer(large);
+    expect(requestsOf(stage)).toEqual([0]);
+    stage.later(settings.copyIdleMs);
+    stage.later(1);
+    expect(requestsOf(stage).length).toBeGreaterThan(1);
+  });
+
+  test('is not given up while its copy waits for the fetch window', () => {
+    const stage = new Stage();
+    stage.holder.window.charge(settings.stateFetchBytesMax);
+    stage.offer(large);
+    for (let ms = 0; ms <= settings.copyIdleMs; ms += settings.tickMs) stage.later(settings.tickMs);
+    expect(stage.holder.keptBytes).toBe(state.length);
   });
 });

@@ -25,9 +25,10 @@ function hostOf(sequence: number) {
     after: () => ({ changes: [], results: [] }),
   };
   const events = { onProgress: () => {}, onDeposed: () => {} };
+  const windows = { stepWindows: new SendWindows(context), offerWindows: new SendWindows(context) };
   const replication = new Replication({
     context,
-    holder: { later: (_name, _parts, run) => run(), stepWindows: new SendWindows(context) } as Holder,
+    holder: { later: (_name, _parts, run) => run(), ...windows } as Holder,
     agent: 'a',
     epoch: 7,
     holders: ['n2'],

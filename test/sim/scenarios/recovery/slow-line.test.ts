@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { backlogBytesMin } from '../../../../node/core/wire/send-queue.ts';
+import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { World } from '../../../../sim/world/world.ts';
+import { settleWithinMs } from '../../cluster.ts';
+import { jsonProgram } from '../../json-program.ts';
+
+const agents = Array.from({ length: 10 }, (_, at) => `a-${at + 1}`);
+const resultBytes = 60_000;
+const results = 6;
+
+/**
+ * One of five nodes crashes, and the others send at 5 Mbit/s. Returns how often a message of this type with all results
+ * of an agent is sent, on average, until the line has been quiet for some seconds.
+ */
+function copiesSent(type: 'sealed' | 'replicate' | 'stateOffer', state: string): number {
+  const programs = { a: jsonProgram(state, (same) => ({ state: same, value: 'r'.repeat(resultBytes) })) };
+  const world = new World({ seed: 'slow line', nodes: 5, programs });
+  awaitSettled(world, [], settleWithinMs);
+  const what = { agentType: 'a', source: 'simulated', name: 'a', count: agents.length, holders: 3 };
+  world.request('n1', { type: 'deploy', strategy: 'round_robin', capabilities: [], ...what });
+  awaitSettled(world, agents, settleWithinMs);
+  const askAll = (task: string): void => {
+    const what = { task, payload: toBytes('0'), ttlMs: 30_000 };
+    const asked = agents.map((agent) => world.request('n1', { type: 'task', agent, ...what }));
+    world.runUntil(() => asked.every(({ outcome }) => outcome?.ok), 30_000, 'all answers');
+  };
+  for (let at = 0; at < results; at++) askAll(`task-${at}`);
+
+  for (const node of world.nodes) world.network.throttle(node, { bytesPerMs: 625, backlogBytesMin });
+  const sent: string[] = [];
+  let lastMs = world.nowMs;
+  world.watch({
+    sent: (node, _cluster, message, to) => {
+      if (message.type !== type) return;
+      const { body } = message;
+      if (('granted' in body ? body.checkpoint : body)?.results.length !== results) return;
+      sent.push(`${body.agent} ${body.epoch} ${node} ${to}`);
+      lastMs = world.nowMs;
+    },
+  });
+  world.crash('n3');
+  world.runUntil(() => world.nowMs - lastMs > 5_000, 60_000, 'a quiet line');
+  const copies = sent.length / new Set(sent).size;
+  awaitSettled(world, agents, settleWithinMs);
+  return copies;
+}
+
+test('a holder sends its large answer to a seal once', () => {
+  expect(copiesSent('sealed', 'small')).toBe(1);
+});
+
+test('a step that takes longer than the retry interval on the line is seldom repeated', () => {
+  expect(copiesSent('replicate', 'small')).toBeLessThan(1.6);
+});
+
+test('offers of large states with many results are seldom repeated', () => {
+  const state = Array.from({ length: 30_000 }, (_, at) => at).join();
+  expect(copiesSent('stateOffer', state)).toBeLessThan(1.6);
+});
