@@ -13,7 +13,7 @@ function incomingStream(roundTripMs: number) {
   onTestFinished(() => muxer.abort(new Error('the test is over')));
   const stream = (muxer as unknown as { onCreateStream(options: object): Stream }).onCreateStream({});
   const inner = stream as unknown as { recvWindowCapacity: number; sendWindowUpdate(): void };
-  const updates = vi.fn();
+  const updates = vi.fn<(frame: { length: number }) => void>();
   Object.assign(stream, { getRTT: () => roundTripMs, sendFrame: updates });
   controlWindow(stream);
   inner.sendWindowUpdate();
