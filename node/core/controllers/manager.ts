@@ -647,7 +647,7 @@ export class Manager {
   pendingNow(): (agent: AgentRecord) => Pending | undefined {
     const { state } = this.#decisions;
     let isCurrent = false;
-    return pendingViews(state, (agent, isWhole) => {
+    return pendingViews(state, this.#endedWaits, (agent, isWhole) => {
       if (!isCurrent) this.#placer.look();
       isCurrent = true;
       const placed = this.rollouts.placedAs(agent);

@@ -6,7 +6,6 @@ import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
-import { isActive } from '../state-machine/agent-silence.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -53,6 +52,7 @@ export type Pending = Pick<AgentView, 'reason' | 'decision'>;
  */
 export function pendingViews(
   state: ClusterState,
+  endedWaits: WeakSet<Decision>,
   decide: (agent: AgentRecord, isWhole: boolean) => Decision,
 ): (agent: AgentRecord) => Pending | undefined {
   const known = new Map<Need, Map<string | undefined, Pending>>();
@@ -60,7 +60,7 @@ export function pendingViews(
     const { decision, placement, gaveWay } = agent;
     const isPlaced = placement !== undefined && gaveWay === undefined && state.stands(placement);
     if (decision === undefined || decision.node !== undefined || waitsForOthers(agent)) return undefined;
-    if (isPlaced && !isActive(state, agent)) return undefined;
+    if (isPlaced && !endedWaits.has(decision)) return undefined;
     // The host was silent for a while and has kept the agent. No log entry says that the wait is over.
     if (isPlaced) return { reason: stayedText(state, placement.host), decision: undecided(agent) };
     const need = agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);

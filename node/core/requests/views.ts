@@ -330,8 +330,8 @@ export class Views {
     const view = agentView(this.#decisions.state, agent, handed, task);
     return {
       ...view,
-      ...(view.status === 'active' && this.#withoutEngine(agent)),
       ...pendingOf(agent),
+      ...(view.status === 'active' && this.#withoutEngine(agent)),
       failures,
       size: this.#holders.sizeOf(agent, ownNow),
       stuck: this.#holders.stuck(agent),

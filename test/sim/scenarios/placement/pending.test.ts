@@ -81,6 +81,7 @@ test('an agent whose host answers again is not said to wait, until that host is 
   expect(cluster.ask(leader, deployment('choosy', { constraints: { affinities } })).ok).toBe(true);
   world.cut(host, leader);
   world.runUntil(() => written.size === 1, 30_000, 'that the agent waits');
+  expect(JSON.stringify(cluster.ask(leader, { type: 'agents', consistency: 'leader' }))).toContain('does not answer');
   world.heal();
   world.runFor(3_000);
   expect.soft(cluster.ask(leader, { type: 'agents', consistency: 'leader' })).toMatchObject({
