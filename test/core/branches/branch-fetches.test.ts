@@ -78,3 +78,10 @@ test('a request is not sent while the same one is open, nor after it was forgott
   answer(0, 100);
   expect(asked).toEqual(['0', '1']);
 });
+
+test('a request that is never answered does not keep the room from the others', () => {
+  const { asked, request, pass } = stage();
+  pass(2 * defaultSettings.holderRetryMs);
+  for (const agent of [0, 1, 2, 3]) request(agent);
+  expect(asked).toEqual(['0', '1', '0', '2']);
+});
