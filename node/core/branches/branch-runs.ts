@@ -16,6 +16,9 @@ import { type BranchFetches, patienceMax } from './branch-fetches.ts';
 import { BranchRoom } from './branch-room.ts';
 import type { BranchStore, SendMessage } from './branch-store.ts';
 
+/** The longest pause before the first repetition of a record, as a multiple of `holderRetryMs`. */
+const firstPauseRetriesMax = 3;
+
 export type BranchOrder = MessageOf<'branchOrder'>;
 
 /** A branch that this node was ordered to run. */
@@ -254,7 +257,8 @@ export class BranchRuns {
   /** The pause before a record is repeated. It grows with the size, and doubles with each repetition. */
   #pauseMs({ baseState }: BranchRecord, repetitions: number): number {
     const { holderRetryMs, stepWindowBytes } = this.#parts.context.settings;
-    const windows = Math.floor(baseState.byteLength / stepWindowBytes);
+    // The first repetition must come before the manager gives the start up.
+    const windows = Math.min(Math.floor(baseState.byteLength / stepWindowBytes), firstPauseRetriesMax);
     return holderRetryMs * Math.min(windows * 2 ** Math.min(repetitions, patienceMax), patienceMax);
   }
 
