@@ -212,7 +212,14 @@ function bundles() {
       outfile: 'dist/survey.mjs',
       minifyWhitespace: true,
     },
-    { ...program, entryPoints: ['sim/main.ts'], outfile: 'dist/sim.mjs', minifyWhitespace: true, minifySyntax: true, lineLimit: 160 },
+    {
+      ...program,
+      entryPoints: ['sim/main.ts'],
+      outfile: 'dist/sim.mjs',
+      minifyWhitespace: true,
+      minifySyntax: true,
+      lineLimit: 160,
+    },
     {
       ...shared,
       platform: 'browser',

@@ -356,7 +356,7 @@ describe('agents that wait for a node, in the log', () => {
     log.place('placed', 'n1');
     let looks = 0;
     const reasons = (): (string | undefined)[] => {
-      const pendingOf = pendingViews(log.state, ({ id }) => {
+      const pendingOf = pendingViews(log.state, new WeakSet(), ({ id }) => {
         looks += 1;
         return log.decide(id);
       });
