@@ -41,6 +41,8 @@ const lineBlows = {
   refused: lasting((line) => line.refuse()),
   // Beyond 5 s a link counts as silent, though its frames still arrive.
   delayed: lasting((line, random) => line.delay(random.pick([200, 1_000, 2_500, 6_000]))),
+  // The frames of these runs are small, so only such narrow lines make accounts and receipts wait behind calls.
+  throttled: lasting((line, random) => line.throttle(random.pick([0.5, 2, 8]))),
   reset: ({ random }, line) => line.reset(random.pick(['both', 'site', 'home'] as const)),
   silent: (_scene, line) => line.silence(),
 } satisfies Record<string, LineBlow>;
@@ -147,6 +149,7 @@ export const sitesFaults = {
   lineOneWay: onLine('oneWay', lineBlows.oneWay),
   lineRefused: onLine('reset', lineBlows.refused),
   lineDelayed: onLine('slowLink', lineBlows.delayed),
+  lineThrottled: onLine('throttle', lineBlows.throttled),
   lineReset: onLine('reset', lineBlows.reset),
   lineSilent: onLine('halfReset', lineBlows.silent),
   allLinesCut: {

@@ -33,6 +33,7 @@ interface Trouble {
   cuts?: readonly Direction[];
   refuses?: true;
   delayMs?: number;
+  bytesPerMs?: number;
 }
 
 /**
@@ -43,8 +44,6 @@ export class Line implements LinkTransport {
   readonly name: string;
   /** Whether home reads the site's keys at its leader before it accepts a link, as the real transport does. */
   readsKeys = false;
-  /** The bandwidth of each direction of a link; undefined for no limit. */
-  bytesPerMs: number | undefined;
   #home: World;
   #site: World;
   readonly #random: Random;
@@ -90,6 +89,11 @@ export class Line implements LinkTransport {
     return this.#begin({ delayMs }, `delays frames by ${Math.round(delayMs)} ms`);
   }
 
+  /** Limits the bandwidth of each direction of a link. */
+  throttle(bytesPerMs: number): Mend {
+    return this.#begin({ bytesPerMs }, `carries ${bytesPerMs} kB/s`);
+  }
+
   /** Closes the open links, with the frames on them. An end that is not `told` sees only silence. */
   reset(told: 'both' | 'site' | 'home' = 'both'): void {
     this.#act('fault', `is reset, and ${told === 'both' ? 'both ends notice' : `only the end at ${told} notices`}`);
@@ -131,7 +135,11 @@ export class Line implements LinkTransport {
   }
 
   #deliverAll(): void {
-    for (const link of this.#links) for (const direction of ['up', 'down'] as const) link.deliver(direction);
+    for (const link of this.#links)
+      for (const direction of ['up', 'down'] as const) {
+        if (this.bytesPerMs === undefined) link.flush(direction);
+        link.deliver(direction);
+      }
   }
 
   #act(kind: 'fault' | 'mend', what: string): void {
@@ -140,6 +148,11 @@ export class Line implements LinkTransport {
 
   isCut(direction: Direction): boolean {
     return this.#troubles.values().some(({ cuts }) => cuts?.includes(direction));
+  }
+
+  get bytesPerMs(): number | undefined {
+    const limits = [...this.#troubles].flatMap(({ bytesPerMs }) => bytesPerMs ?? []);
+    return limits.length === 0 ? undefined : Math.min(...limits);
   }
 
   latencyMs(): number {

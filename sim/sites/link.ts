@@ -82,6 +82,14 @@ export class Link {
     leaveAt(this.#freeAtMs[direction], bytes);
   }
 
+  /** Makes the frames due that wait for a limit on the bandwidth, which has ended. */
+  flush(direction: Direction): void {
+    const { nowMs } = this.home.world;
+    if (this.#freeAtMs[direction] <= nowMs) return;
+    this.#freeAtMs[direction] = nowMs;
+    for (const segment of this.#underWay[direction]) segment.atMs = Math.min(segment.atMs, nowMs);
+  }
+
   /** Closes one end. The other end gets what was sent before, and then learns of it. */
   close(end: End): void {
     if (!end.isOpen) return;

@@ -33,7 +33,7 @@ function slowLine({ stateBytes = 1, agents = 1, isAtSite = true } = {}) {
   // A new link knows nothing of the earlier bandwidth.
   sites.line().reset();
   sites.runFor(1_000);
-  sites.line().bytesPerMs = twoMbitPerS;
+  sites.line().throttle(twoMbitPerS);
   const kinds: string[] = [];
   world.watch({ reported: (_node, { kind }) => void kinds.push(kind) });
   const send = (operation: Operation) => world.request(sites.line().homeNode as string, operation);
