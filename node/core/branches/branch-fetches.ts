@@ -87,7 +87,7 @@ export class BranchFetches {
 
   #send(node: NodeId, source: Source): void {
     for (const [key, body] of source.waiting) {
-      if (source.open.difference(source.doubtful).size >= source.room) return;
+      if ([...source.open].filter((open) => !source.doubtful.has(open)).length >= source.room) return;
       if (source.doubtful.has(key) && source.open.size >= source.room) continue;
       if (source.open.size === 0) source.sinceMs = this.#context.nowMs;
       source.waiting.delete(key);
@@ -126,7 +126,7 @@ export class BranchFetches {
     for (const [node, source] of this.#sources) {
       const silentMs = nowMs - source.sinceMs;
       if (source.open.size > 0 && silentMs >= source.patienceMs) {
-        source.doubtful = source.doubtful.union(source.open).intersection(this.#requests);
+        source.doubtful = new Set([...source.doubtful, ...source.open].filter((key) => this.#requests.has(key)));
         source.open.clear();
         source.waiting.clear();
         source.room = 1;
