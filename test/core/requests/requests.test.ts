@@ -11,6 +11,7 @@ import type { MessageOf } from '../../../node/core/wire/message.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
 const within = (_span: unknown, work: () => void): void => work();
+const memberState = () => ({ sites: new SiteTable(), sessionOf: () => '7', sessions: { isDone: () => false } });
 
 /** An entry node that leads, is a member, and gets these refusals, one for each try. */
 function entryNodeThatMeets(refusals: ConclaveError[]) {
@@ -18,7 +19,7 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
   const serials: number[] = [];
   const parts = {
     context,
-    decisions: { mayLead: () => true, within, leader: 'n1', state: { sites: new SiteTable(), sessionOf: () => '7' } },
+    decisions: { mayLead: () => true, within, leader: 'n1', state: memberState() },
     peers: { canReach: () => true },
     operator: {
       delete(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
@@ -185,7 +186,7 @@ test('a command whose message to the leader was lost is sent again within two se
   const context = { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out };
   const parts = {
     context,
-    decisions: { mayLead: () => false, leader: 'n2', state: { sites: new SiteTable(), sessionOf: () => '7' } },
+    decisions: { mayLead: () => false, leader: 'n2', state: memberState() },
     peers: { canReach: () => true },
   };
   const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
