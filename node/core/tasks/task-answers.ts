@@ -52,10 +52,10 @@ export class TaskAnswers {
   /**
    * The limit that keeps one more task from being accepted; undefined if there is room. A task that is done gets twice
    * the room, so that it is not reported as refused. The agent's own tasks always have room: they are few, and may be
-   * what makes room for others.
+   * what makes room for others. So has a merge, which a lasting flood would otherwise put off for ever.
    */
-  whatIsFull({ task, payload, wasTaken }: QueuedTask, isDone: boolean): Full | undefined {
-    if (wasTaken || isOwnTask(task)) return undefined;
+  whatIsFull({ task, payload, wasTaken, merge }: QueuedTask, isDone: boolean): Full | undefined {
+    if (wasTaken || isOwnTask(task) || merge !== undefined) return undefined;
     const share = isDone ? 2 : 1;
     const what = `tasks of agent ${this.#agent}`;
     if (this.#unansweredTasks.size >= this.#queueMax * share) return { full: what, fullMax: this.#queueMax };

@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
+import { mergeTaskOf } from '../../../node/core/model/branch.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
@@ -135,6 +136,9 @@ describe('a full queue', () => {
     stage.submit('~t:a:7-1-0');
     stage.submit('~m:a:7-1-0-0-r');
     expect(stage.answers).toHaveLength(1);
+    const answered = vi.fn<() => void>();
+    stage.submit(mergeTaskOf('b1', 1), { merge: { answered } as never });
+    expect(answered).not.toHaveBeenCalled();
   });
 
   const payload = new Uint8Array(limits.payloadBytesMax);
