@@ -1,5 +1,5 @@
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
+import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { retried } from '../clients/retried.ts';
@@ -9,6 +9,7 @@ import { isScarce, type Plan } from '../faults/plan.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
+const shortBacklogMax = 4;
 
 /** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
 export function slownessOf({ settings, processor }: Plan): number {
@@ -51,6 +52,8 @@ export interface PromptAllowances {
   judgesTasks?: boolean;
   /** See `isLogSlow`. */
   mayBeOverloaded?: boolean;
+  /** The leader may have so few uncommitted entries that the moves of one drain take them all. */
+  hasShortBacklog?: boolean;
   /** Time after which a move to or from a site is answered while it waits for room or for a link, ms. */
   moveWaitMs?: number;
 }
@@ -58,6 +61,7 @@ export interface PromptAllowances {
 export const allowancesOf = (plan: Plan): PromptAllowances => ({
   slowness: slownessOf(plan),
   mayBeOverloaded: isLogSlow(plan),
+  hasShortBacklog: (plan.settings?.consensusLimits?.backlogEntriesMax ?? Number.POSITIVE_INFINITY) <= shortBacklogMax,
   moveWaitMs: moveWaitMsOf(plan),
 });
 
@@ -101,14 +105,16 @@ export class Prompt implements Checker {
     const askedMs = this.#askedMs.get(request);
     if (askedMs === undefined) return;
     this.#askedMs.delete(request);
-    const { slowness = 1, mayBeOverloaded, moveWaitMs = 0 } = this.#allowances;
+    const { slowness = 1, mayBeOverloaded, hasShortBacklog, moveWaitMs = 0 } = this.#allowances;
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
     const waitsMs = type === 'siteMove' ? moveWaitMs : 0;
     // A drain may change the leader while a move waits. The new leader restarts the wait, so the request may time out.
-    const isExcused = (code: ErrorCode): boolean =>
-      (waitsMs > 0 && code === 'outcomeUnknown') || (mayBeOverloaded === true && overload.has(code));
-    if (!outcome.ok && retried.has(outcome.error.code) && !isExcused(outcome.error.code))
+    const isExcused = ({ code, details }: ErrorBody): boolean =>
+      (hasShortBacklog === true && code === 'backlogFull' && details['what'] === 'decisions') ||
+      (waitsMs > 0 && code === 'outcomeUnknown') ||
+      (mayBeOverloaded === true && overload.has(code));
+    if (!outcome.ok && retried.has(outcome.error.code) && !isExcused(outcome.error))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > waitsMs + promptMs * slowness)
       throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
