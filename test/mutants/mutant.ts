@@ -35,7 +35,7 @@ export interface Mutant {
   harmless?: true;
   /** Tested with the swarm of consensus alone, which sees far more entries and elections than the whole program. */
   alone?: true;
-  /** Number of seeds after which an ordinary swarm found the defect, when the whole catalogue was run last. */
+  /** Number of seeds after which an ordinary swarm found the defect, when it was run last. */
   foundAfter?: number;
 }
 

@@ -16,7 +16,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 13,
+    foundAfter: 11,
   },
   {
     name: 'figure-eight',
@@ -30,7 +30,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 2,
+    foundAfter: 3,
   },
   {
     name: 'leader-counts-itself-before-fsync',
@@ -53,7 +53,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 43,
+    foundAfter: 71,
   },
   {
     name: 'earlier-replies-confirm-a-read',
@@ -62,7 +62,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound)', to: '> 0)' }],
     alone: true,
-    foundAfter: 10,
+    foundAfter: 12,
   },
   {
     name: 'reply-of-an-earlier-term-confirms-a-read',

@@ -71,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 19,
+    foundAfter: 34,
   },
   {
     name: 'changes-during-a-copy-count-as-copied',
