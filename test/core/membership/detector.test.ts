@@ -5,6 +5,23 @@ import { Detector } from '../../../node/core/membership/detector.ts';
 import type { Peers } from '../../../node/core/membership/peers.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 
+/** A detector that watches these nodes, and is connected to all of them or to none. */
+function watching(context: object, nodes: readonly string[], isConnected: boolean, leader: string): Detector {
+  const peers = {
+    isConnected: () => isConnected,
+    canReach: () => isConnected,
+    nameOf: (node: string) => node,
+  } as unknown as Peers;
+  const detector = new Detector(context as unknown as Context, peers, {
+    accusationsChanged: () => {},
+    patience: () => 1,
+    voters: () => [],
+    leader: () => leader,
+  });
+  detector.watch(new Map(nodes.map((node) => [node, 1])));
+  return detector;
+}
+
 const nodes = Array.from({ length: 20 }, (_, i) => `m${String(i).padStart(2, '0')}`);
 
 /** The view of one node in a cluster of twenty. */
@@ -18,15 +35,7 @@ function detectorOf(self: string): Detector {
     settings: defaultSettings,
     out: new Outbox(),
   };
-  const peers = { isConnected: () => false, canReach: () => false, nameOf: (node: string) => node } as unknown as Peers;
-  const detector = new Detector(context as unknown as Context, peers, {
-    accusationsChanged: () => {},
-    patience: () => 1,
-    voters: () => [],
-    leader: () => '',
-  });
-  detector.watch(new Map(nodes.map((node) => [node, 1])));
-  return detector;
+  return watching(context, nodes, false, '');
 }
 
 test('in a large cluster each node watches its neighbours on the ring, and others in place of silent ones', () => {
@@ -99,14 +108,7 @@ test('a suspicion that lasts is gossiped although the leader seems to be in reac
     out,
     random: () => 0,
   };
-  const peers = { isConnected: () => true, canReach: () => true, nameOf: (node: string) => node } as unknown as Peers;
-  const detector = new Detector(context as unknown as Context, peers, {
-    accusationsChanged: () => {},
-    patience: () => 1,
-    voters: () => [],
-    leader: () => 'm10',
-  });
-  detector.watch(new Map(nodes.map((node) => [node, 1])));
+  const detector = watching(context, nodes, true, 'm10');
   const gossipedUntil = (ms: number): unknown[] => {
     for (; context.nowMs < ms; context.nowMs += 100) detector.tick();
     return out.take().flatMap((effect) => (effect.type === 'publish' ? [effect.message.body] : []));

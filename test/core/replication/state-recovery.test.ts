@@ -74,7 +74,8 @@ describe('an agent is recovered', () => {
   });
 });
 
-test('a step whose only holder falls silent is given up once a majority of the others is sealed', () => {
+/** A recovery on a node that has no copy. `found` gets the sequence of its result. */
+function recoveryFrom(previousHolders: string[]) {
   const context = nodeContext({ self: 'n9' });
   const found: (number | undefined)[] = [];
   const recovery = new StateRecovery({
@@ -82,10 +83,15 @@ test('a step whose only holder falls silent is given up once a majority of the o
     holder: new Holder(context, restore(new Map()), () => false),
     agent: 'a',
     epoch: 6,
-    previousHolders: ['n1', 'n2', 'n3', 'n4', 'n5'],
+    previousHolders,
     onFound: (best) => void found.push(best?.sequence),
     onDeposed: () => {},
   });
+  return { context, found, recovery };
+}
+
+test('a step whose only holder falls silent is given up once a majority of the others is sealed', () => {
+  const { context, found, recovery } = recoveryFrom(['n1', 'n2', 'n3', 'n4', 'n5']);
   const sealed = (node: string, sequence: number): void => {
     const state = StateBytes.of(toBytes(`state of step ${sequence}`), 4);
     const kept = { epoch: 4, sequence, checksum: state.checksum };
@@ -109,17 +115,7 @@ test('a step whose only holder falls silent is given up once a majority of the o
 });
 
 test('a seal is repeated as a probe, whose answer does not count but shows that the state was lost', () => {
-  const context = nodeContext({ self: 'n9' });
-  const found: (number | undefined)[] = [];
-  const recovery = new StateRecovery({
-    context,
-    holder: new Holder(context, restore(new Map()), () => false),
-    agent: 'a',
-    epoch: 6,
-    previousHolders: ['n1'],
-    onFound: (best) => void found.push(best?.sequence),
-    onDeposed: () => {},
-  });
+  const { context, found, recovery } = recoveryFrom(['n1']);
   const asked = (): string[] =>
     context.out.take().flatMap((effect) => {
       if (effect.type !== 'send' || effect.message.type !== 'seal') return [];
