@@ -120,7 +120,7 @@ export class BranchFetches {
     source.patienceMs = Math.min(Math.max(patienceMs, settings.holderRetryMs), patienceMax * settings.holderRetryMs);
   }
 
-  /** Gives up all requests to a silent node, so that their parts can ask another one. A late copy is still taken. */
+  /** Gives up all requests to a silent node, so that the callers can ask another one. A late copy is still accepted. */
   tick(): void {
     const { nowMs, settings } = this.#context;
     for (const [node, source] of this.#sources) {
@@ -145,7 +145,7 @@ export class BranchFetches {
     for (const key of this.#requests.keys()) this.#forget(key);
   }
 
-  /** An open request keeps its room, since its copy is on the line all the same. */
+  /** A request that was sent still counts against the limit, since its answer uses the bandwidth anyway. */
   #forget(key: string): void {
     this.#sources.get(this.#requests.get(key)?.node ?? '')?.waiting.delete(key);
     this.#requests.delete(key);

@@ -35,7 +35,7 @@ export interface Kept {
   results: TaskResult[];
 }
 
-/** With this step in a seal, a holder leaves its state out of the answer. */
+/** A position beyond every real one. A holder that gets it in a seal request answers without its state. */
 export const knowsAll: Known = { epoch: Number.MAX_SAFE_INTEGER, sequence: 0, checksum: 0 };
 
 /** Whether a node that has the step `known` needs nothing from a holder: the holder's step is older, or the same. */

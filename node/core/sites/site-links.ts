@@ -79,7 +79,7 @@ export class SiteLinks {
       this.#close(accepted);
       this.#ask({ type: 'siteLeft', siteId: accepted.siteId }, () => {});
     }
-    // The leader knows only of accounts, and would take a busy line for a cut one.
+    // Accounts are the only heartbeats that the leader sees, so it would mistake congestion for a partition.
     const repeated = accepted.late?.onFrame(frame, bytes.byteLength, accepted.line.heartbeatMs);
     if (repeated !== undefined) this.#passOn(accepted, repeated, () => {});
   }

@@ -16,7 +16,7 @@ export const textForHome = (text: string): string =>
 export function noteForHome(state: ClusterState, command: Command, news: News): void {
   const { home } = state;
   if (home.record === undefined) return;
-  // Only the former record of a replaced agent is gone. The agent stays home's, so there is nothing to tell or release.
+  // A restore has replaced the agent, and only its old record is deleted. Home keeps the agent and gets no event.
   const isReplaced = command.kind === 'agentGone' && state.agents.has(command.agent);
   if (isReplaced && state.logVersion >= logVersionFor.replacedAgentsOfHome) return;
   if (command.kind === 'agentsCreate' && home.groups.has(command.group?.name ?? ''))
