@@ -36,11 +36,12 @@ async function story(testbed: Testbed): Promise<void> {
     return got?.status === 200 ? (got.body as AgentJson) : undefined;
   };
 
+  await testbed.until('the survivor has a step', async () => (await view())?.failures?.caught_up === 3);
   await Promise.all(lost.map((name) => testbed.fleet.kill(name)));
   let stuck: AgentJson['stuck'] = null;
-  await testbed.until('the agent says that it is stuck', async () => {
+  await testbed.until('the agent says that it is stuck, and what the survivor has', async () => {
     stuck = (await view())?.stuck ?? null;
-    return stuck !== null;
+    return stuck !== null && stuck.survivors.length > 0;
   });
   const { missing = [], survivors = [] } = (stuck as AgentJson['stuck']) ?? {};
   expect(missing).toHaveLength(2);
@@ -67,10 +68,8 @@ async function story(testbed: Testbed): Promise<void> {
   await give('e');
   const { body } = await testbed.call(admin, `/agents/${agent}/state`);
   const { done } = (body as { state: { done: string[] } }).state;
-  // The last step before the loss may not have reached the survivor.
-  expect(['a', 'b', 'c'].slice(0, done.length - 2)).toEqual(done.slice(0, -2));
-  expect(done.length).toBeGreaterThanOrEqual(4);
-  expect(done.slice(-2)).toEqual(['d', 'e']);
+  // A step waits only for a majority, so the survivor may lack any number of them. Each task was one step.
+  expect(done).toEqual([...['a', 'b', 'c'].slice(0, sequence), 'd', 'e']);
 }
 
 test('an agent that lost most of its holders continues once an operator accepts the loss, on five processes', {
