@@ -23,10 +23,13 @@ const simulated = /\/sim\/(regressions|fresh-seeds)\.test\.ts$/;
 const minuteMs = 60_000;
 /** Some take a CI for a terminal with colours; the tests read plain text. */
 const env = { NO_COLOR: '1' };
+/** By default `expect.poll` gives up after a second, which one stall of a busy machine exceeds. */
+const expect = { poll: { timeout: minuteMs } };
 
 /** Real processes and containers. */
 const real = {
   env,
+  expect,
   exclude,
   testTimeout: 15 * minuteMs,
   hookTimeout: 5 * minuteMs,
@@ -36,6 +39,7 @@ const real = {
 /** Tests with processes, sockets and files of their own. */
 const services = {
   env,
+  expect,
   exclude,
   // Two shared cores: what takes a second alone may take ten beside others, and twice that on a slow machine.
   testTimeout: 2 * minuteMs,

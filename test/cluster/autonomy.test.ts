@@ -82,11 +82,10 @@ async function awaitReplicas(testbed: Testbed, agent: string, count: number): Pr
 async function story(testbed: Testbed, cut: Cut): Promise<void> {
   await testbed.up(5);
   const deploy = { agent_type: 'ledger', name: 'ledger', source, partition: 'autonomous' };
-  expect((await testbed.call(testbed.nodes[0]?.admin ?? '', '/agents/deploy', deploy)).status).toBe(201);
+  await testbed.ask('POST', '/agents/deploy', deploy);
   // Holders on every node: both sides have the state, and the majority has most of the holders.
   const plain = { ...deploy, agent_type: 'plain', name: 'plain', source: plainSource, holders: 5 };
-  if (cut.majorityLives)
-    expect((await testbed.call(testbed.nodes[0]?.admin ?? '', '/agents/deploy', plain)).status).toBe(201);
+  if (cut.majorityLives) await testbed.ask('POST', '/agents/deploy', plain);
   await answerOf(testbed, testbed.nodes[0]?.name ?? '', 'before');
   if (cut.majorityLives) await awaitReplicas(testbed, 'plain', plain.holders);
   const { nodes, agents } = await testbed.status();

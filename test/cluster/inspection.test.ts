@@ -60,6 +60,7 @@ test('a node that is not the host shows history, output and timers, also after a
     // A new agent of the same name does not inherit the lines.
     await testbed.ask('DELETE', '/agents/diary');
     await deployDiary();
+    await testbed.until('the new agent is active', async () => (await testbed.status()).agents[0]?.status === 'active');
     await testbed.ask('POST', '/agents/diary/migrate', { target });
     await give('diary', 'third', { print: 'three' });
     await expect

@@ -17,9 +17,7 @@ const agent = 'ledger';
 
 async function story(testbed: Testbed): Promise<void> {
   await testbed.up(5);
-  const [first] = testbed.nodes;
-  const deployed = await testbed.call(first?.admin ?? '', '/agents/deploy', { agent_type: agent, name: agent, source });
-  expect(deployed.status).toBe(201);
+  await testbed.ask('POST', '/agents/deploy', { agent_type: agent, name: agent, source });
   const give = (id: string) => testbed.ask('POST', `/agents/${agent}/tasks`, { id, payload: { id }, ttl_ms: 5_000 });
   for (const id of ['a', 'b', 'c']) await give(id);
 

@@ -47,10 +47,8 @@ describe('a task that fills the memory of its process', () => {
     await Testbed.with('processes', async (testbed) => {
       await testbed.up(3);
       const { admin } = testbed.nodes[0] as { admin: string };
-      for (const name of ['greedy', ...beside]) {
-        const deployed = await testbed.call(admin, '/agents/deploy', { agent_type: 'fragile', name, source });
-        expect(deployed.status).toBe(201);
-      }
+      for (const name of ['greedy', ...beside])
+        await testbed.ask('POST', '/agents/deploy', { agent_type: 'fragile', name, source });
       const processes = async () =>
         (await testbed.fleet.list()).map(({ name, state, handle }) => [name, state, handle]);
       const before = await processes();

@@ -55,8 +55,7 @@ describe('a task that kills the process of every host', () => {
       const begunFile = join(tmpdir(), `conclave-poison-${process.pid}`);
       onTestFinished(() => rm(begunFile, { force: true }));
       const deploy = { agent_type: 'fragile', name: 'fragile', source: sourceFor(begunFile) };
-      const deployed = await testbed.call(testbed.nodes[0]?.admin ?? '', '/agents/deploy', deploy);
-      expect(deployed.status).toBe(201);
+      await testbed.ask('POST', '/agents/deploy', deploy);
       expect((await answerTo(testbed, 'before', { add: 1 })).body.result).toBe(1);
 
       let isOver = false;

@@ -2,7 +2,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { ReportJson } from '../../node/cli/commands/events.ts';
-import type { AgentJson, StatusJson } from '../../node/cli/commands/status.ts';
+import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
 import { Printed } from '../cli/run.ts';
 import { Testbed } from './harness/testbed.ts';
@@ -57,9 +57,12 @@ class Story {
   }
 
   async #deploy(name: string): Promise<readonly string[]> {
-    const asked = { agent_type: 'trading', name };
-    const { body } = await this.testbed.call(this.testbed.nodes[0]?.admin ?? '', '/agents/deploy', asked);
-    return (body as { agent: AgentJson }).agent.holders;
+    const { testbed } = this;
+    await testbed.ask('POST', '/agents/deploy', { agent_type: 'trading', name });
+    // A slow deployment is answered before the agent has its holders.
+    const holders = async () => (await testbed.status()).agents.find(({ id }) => id === name)?.holders ?? [];
+    await testbed.until(`${name} is placed`, async () => (await holders()).length > 0);
+    return holders();
   }
 
   /** Two holders of the agent `ledger` survive, and one of the agent `other`. */
