@@ -531,6 +531,7 @@ export class Node {
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
       this.#holder.onConnected(node);
+      this.#autonomy.onConnected(node);
       this.#detector.onHeard(node);
     },
     disconnected: ({ node }) => {

@@ -230,6 +230,11 @@ export class Autonomy {
 
   // ---- messages ----
 
+  /** What was sent to that node before this connection may be lost. */
+  onConnected(node: NodeId): void {
+    this.fetches.onConnected(node);
+  }
+
   /** A node that hears a majority has closed the branches that it keeps, and so does every node that hears of that. */
   onReport(from: NodeId, body: MessageOf<'autonomy'>): void {
     const branches = [...body.branches, ...body.moreBranches];

@@ -32,6 +32,8 @@ interface Source {
 const openMax = 16;
 /** The bytes that the open requests to one node are expected to bring, as a multiple of `stepWindowBytes`. */
 const openWindows = 4;
+/** The wait for the first two copies, which may be large, as a multiple of `holderRetryMs`. */
+const patienceFirst = 2;
 /** The longest wait for an answer about a large state, as a multiple of `holderRetryMs`. */
 export const patienceMax = 16;
 
@@ -67,8 +69,7 @@ export class BranchFetches {
       waiting: new Map(),
       room: 2,
       sinceMs: nowMs,
-      // The first two copies may be large.
-      patienceMs: 2 * settings.holderRetryMs,
+      patienceMs: patienceFirst * settings.holderRetryMs,
     };
     this.#sources.set(node, source);
     if (!source.open.has(key)) source.waiting.set(key, wanted);
@@ -118,6 +119,16 @@ export class BranchFetches {
     const { nowMs, settings } = this.#context;
     source.sinceMs = nowMs;
     source.patienceMs = Math.min(Math.max(patienceMs, settings.holderRetryMs), patienceMax * settings.holderRetryMs);
+  }
+
+  /**
+   * The silence of a node without a connection says nothing about its line, so the patience begins anew. Open requests
+   * are not given up at once: in a large cluster they may have waited for this connection.
+   */
+  onConnected(node: NodeId): void {
+    const source = this.#sources.get(node);
+    if (source === undefined) return;
+    source.patienceMs = Math.min(source.patienceMs, patienceFirst * this.#context.settings.holderRetryMs);
   }
 
   /** Gives up all requests to a silent node, so that the callers can ask another one. A late copy is still accepted. */

@@ -85,3 +85,17 @@ test('a request that is never answered does not keep the room from the others', 
   for (const agent of [0, 1, 2, 3]) request(agent);
   expect(asked).toEqual(['0', '1', '0', '2']);
 });
+
+test('a request is given up when its node connects again, but not one that has only waited for the connection', () => {
+  const { fetches, request, pass } = stage();
+  const firstMs = 2 * defaultSettings.holderRetryMs;
+  fetches.onConnected('n1');
+  pass(firstMs - 1);
+  expect(fetches.awaitedFrom('99', 'b1')).toBe('n1');
+  pass(1);
+  request(99);
+  pass(firstMs);
+  fetches.onConnected('n1');
+  pass(0);
+  expect(fetches.awaitedFrom('99', 'b1')).toBeUndefined();
+});
