@@ -233,6 +233,7 @@ export class Autonomy {
   /** What was sent to that node before this connection may be lost. */
   onConnected(node: NodeId): void {
     this.fetches.onConnected(node);
+    this.runs.onConnected(node);
   }
 
   /** A node that hears a majority has closed the branches that it keeps, and so does every node that hears of that. */

@@ -63,7 +63,11 @@ export class BranchRuns {
   constructor(parts: BranchParts) {
     const { context } = parts;
     this.#parts = parts;
-    this.#windows = new SendWindows(context, () => patienceMax * context.settings.holderRetryMs);
+    // The windows ask about 0 bytes for a record whose connection is gone.
+    this.#windows = new SendWindows(
+      context,
+      (bytes) => (bytes === 0 ? 1 : patienceMax) * context.settings.holderRetryMs,
+    );
   }
 
   /** The instance of an agent's branch that answers on this node. */
@@ -273,6 +277,11 @@ export class BranchRuns {
 
   #leaveWindows(run: BranchRun): void {
     for (const node of (run.more?.order ?? run.order).keepers) this.#windows.leave(node, run);
+  }
+
+  /** Frees the room of lost records. Doing so when a connection ends would only lose the waiting records as well. */
+  onConnected(node: NodeId): void {
+    this.#windows.onConnectionChanged(node);
   }
 
   onKept(from: NodeId, kept: MessageOf<'branchKept'>): void {
