@@ -607,7 +607,6 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   }
 
   onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
-    if (this.#phase === 'ended') return;
     this.replication.onReplicated(from, answer);
   }
 
@@ -724,7 +723,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (this.#phase === 'ended') return [];
     this.#phase = 'ended';
     this.recovery?.end();
-    this.replication.leaveWindows();
+    this.replication.end();
     this.runner.stop();
     this.#epoch.reads.end();
     this.#mail.clear();

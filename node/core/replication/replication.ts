@@ -93,6 +93,7 @@ export class Replication {
   readonly #progress = new Map<NodeId, Progress>();
   /** Cached result of `durableSequence`, which is read several times in every step; undefined: to be counted again. */
   #durable: number | undefined;
+  #hasEnded = false;
   readonly #source: Source;
   readonly #quorum: Quorum;
   readonly #onProgress: () => void;
@@ -132,14 +133,12 @@ export class Replication {
     for (const [node, progress] of this.#progress) progress.base = onTheWay?.(node) ?? base;
   }
 
-  /** Stops replication when another epoch begins: late answers are ignored, and nothing more is sent. */
+  /**
+   * Stops replication when its epoch or its instance ends: late answers are ignored, and nothing more is sent. The
+   * progress stays, since a deposed instance reports its holders until the log replaces it.
+   */
   end(): void {
-    this.leaveWindows();
-    this.#progress.clear();
-  }
-
-  /** Withdraws the steps and offers that wait for room. */
-  leaveWindows(): void {
+    this.#hasEnded = true;
     for (const [node, progress] of this.#progress) this.#leaveWindows(node, progress);
   }
 
@@ -224,6 +223,7 @@ export class Replication {
   }
 
   #send(node: NodeId, progress: Progress): void {
+    if (this.#hasEnded) return;
     const { sequence, state } = this.#source.newest();
     const { acked } = progress;
     const base = acked >= 0 ? { epoch: this.#epoch, sequence: acked } : progress.base;
@@ -273,6 +273,7 @@ export class Replication {
     // The local holder defers the copy itself.
     if (node === this.#context.self) return this.#offer(node, progress);
     this.#holder.later(`offer of ${this.#agent} to ${node}`, parts, () => {
+      if (this.#hasEnded) return;
       const isDue = this.#progress.get(node) === progress && progress.inFlight?.offered === undefined;
       if (isDue && progress.acked < this.#source.newest().sequence) this.#offer(node, progress);
     });
@@ -326,7 +327,7 @@ export class Replication {
 
   onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
     const progress = this.#progress.get(from);
-    if (progress === undefined || answer.epoch !== this.#epoch) return;
+    if (this.#hasEnded || progress === undefined || answer.epoch !== this.#epoch) return;
     if (!answer.accepted && !answer.needsFull) {
       // A node that is only being prepared cannot say that this epoch is over.
       if (progress.counts) this.#onDeposed();

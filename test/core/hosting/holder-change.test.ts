@@ -392,3 +392,18 @@ describe('an agent whose holders change', () => {
     expect(suspended.instance.changeHolders(next())).toBe(false);
   });
 });
+
+test('an instance that has ended does not send the offers that it had deferred', () => {
+  const stage = new Stage();
+  stage.instance.begin();
+  stage.instance.onStarted(new Uint8Array(defaultSettings.stateChunkBytes + 1));
+  stage.instance.end();
+  const { context, holder } = stage.node('n1');
+  // The local holder answers meanwhile, which must not lead to new offers either.
+  for (let turn = 0; turn < 3; turn++) {
+    context.nowMs += 1;
+    holder.tick();
+    stage.settle();
+  }
+  expect(stage.wanted.flatMap((effect) => (effect.type === 'send' ? [effect.message.type] : []))).toEqual([]);
+});
