@@ -85,6 +85,10 @@ export class CopyQueue {
     return this.#waiting.has(agent);
   }
 
+  versionOf(agent: string): StateVersion | undefined {
+    return this.#waiting.get(agent)?.version;
+  }
+
   remove(agent: string): void {
     this.#waiting.delete(agent);
   }

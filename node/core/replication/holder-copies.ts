@@ -55,8 +55,8 @@ export class HolderCopies {
   readonly #sweep: Sweep;
   readonly #incomingCopies = new Map<string, Incoming>();
   readonly #queue: CopyQueue;
-  /** Work that waits for a later turn, by key, and when it was queued. */
-  readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number }>();
+  /** Work that waits for a later turn, by key, and when it was queued. An offer has its epoch, and its agent as key. */
+  readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number; epoch: number }>();
 
   /** Total size of the states that are stored here. */
   readonly #heldBytes: () => number;
@@ -84,8 +84,8 @@ export class HolderCopies {
    * Queues work on that many parts for a later turn, once for each key: going through a large state takes long compared
    * with other work. Small states share a turn.
    */
-  later(key: string, parts: number, run: () => void): void {
-    this.#later.set(key, { run, parts, sinceMs: this.#context.nowMs });
+  later(key: string, parts: number, run: () => void, epoch = 0): void {
+    this.#later.set(key, { run, parts, sinceMs: this.#context.nowMs, epoch });
   }
 
   /**
@@ -94,7 +94,7 @@ export class HolderCopies {
    */
   onOffer(from: NodeId, offer: Offer, begin: () => void): void {
     this.#sendReceipt(from, offer);
-    if (!this.#queue.renew(offer, begin)) this.later(offer.agent, partsIn(offer.parts), begin);
+    if (!this.#queue.renew(offer, begin)) this.later(offer.agent, partsIn(offer.parts), begin, offer.epoch);
   }
 
   /**
@@ -260,16 +260,15 @@ export class HolderCopies {
   }
 
   /**
-   * Stops a copy from an epoch below `below`, whose host is fenced. Parts that are here stay for the next copy, which
-   * usually comes soon.
+   * Stops the copy and drops the offers from epochs below `below`, whose hosts are fenced. An offer may arrive before the
+   * seal of its own epoch, and stays. Parts that are here stay for the next copy, which usually comes soon.
    */
   stop(agent: string, below: number): void {
-    const { offer, copy } = this.#incomingCopies.get(agent) ?? {};
-    // An offer may arrive before the seal of its epoch, and its host repeats the same offer.
-    if (offer !== undefined && offer.epoch >= below) return;
-    this.#later.delete(agent);
-    this.#queue.remove(agent);
-    copy?.end();
+    const isFenced = (offer: { epoch: number } | undefined): boolean => offer !== undefined && offer.epoch < below;
+    if (isFenced(this.#later.get(agent))) this.#later.delete(agent);
+    if (isFenced(this.#queue.versionOf(agent))) this.#queue.remove(agent);
+    const incoming = this.#incomingCopies.get(agent);
+    if (isFenced(incoming?.offer)) incoming?.copy.end();
   }
 
   isUnderWay(agent: string): boolean {
@@ -283,9 +282,11 @@ export class HolderCopies {
     this.#turnedAway.delete(agent);
   }
 
+  /** Gives up a copy. A newer offer of its agent keeps waiting for its turn. */
   #give(incoming: Incoming): void {
     const { agent } = incoming.offer;
-    this.forget(agent);
+    incoming.copy.end();
+    this.#remove(agent);
     this.#take(agent, incoming.stored.unstage());
   }
 

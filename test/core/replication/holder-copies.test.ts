@@ -210,6 +210,19 @@ describe('a holder that is offered a large state', () => {
     expect(stage.answers.at(-1)).toMatchObject({ epoch: 9, sequence: 5, accepted: true });
   });
 
+  test.each<[string, (stage: Stage) => void]>([
+    ['the seal of its own epoch', (stage) => stage.holder.seal('a', 9, undefined, () => {})],
+    ['the end of an older copy', (stage) => void stage.answer(undefined)],
+  ])('an offer that waits for its turn outlasts %s', (_name, happen) => {
+    const stage = new Stage();
+    stage.offer(offerOf(state, 4));
+    stage.holder.offer('n1', offerOf(state, 5, 9), (answer) => stage.answers.push(answer));
+    happen(stage);
+    stage.later(1);
+    stage.answerAll(state);
+    expect(stage.answers).toMatchObject([{ epoch: 9, sequence: 5, accepted: true }]);
+  });
+
   test('a holder that was sealed during a copy says so at the end, and requests nothing more', () => {
     const stage = new Stage();
     stage.offer(offerOf(state, 4));
@@ -305,6 +318,12 @@ describe('a holder with room for one copy at a time', () => {
     const { stage, copyNext } = crowded('b', 'c');
     end(stage);
     expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'c', undefined]);
+  });
+
+  test('an offer keeps its place when the seal of its own epoch arrives', () => {
+    const { stage, copyNext } = crowded('b', 'c');
+    stage.holder.seal('b', 1, undefined, () => {});
+    expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'b', 'c']);
   });
 
   test('an offer that its host does not repeat gets no room', () => {
