@@ -11,7 +11,7 @@ import { LogUpgrade } from '../membership/log-upgrade.ts';
 import { VoterChanges } from '../membership/voter-changes.ts';
 import type { StepName } from '../model/branch.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
-import { isKnownToWait, type Pending, pendingViews, whyPending } from '../placement/explanation.ts';
+import { isKnownToWait, type Pending, pendingViews, waitsForSilentHost, whyPending } from '../placement/explanation.ts';
 import { FirstReservations } from '../placement/first-reservations.ts';
 import { Health } from '../placement/health.ts';
 import { type Found, LastResort } from '../placement/last-resort.ts';
@@ -146,6 +146,7 @@ export class Manager {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #loads: LoadBoard;
+  readonly #detector: Detector;
   readonly #deadMembers: DeadMembers;
   readonly #holderNeeds: HolderNeeds;
   readonly #placer: Placer;
@@ -194,6 +195,7 @@ export class Manager {
     this.#context = context;
     this.#decisions = decisions;
     this.#loads = loads;
+    this.#detector = detector;
     this.#deadMembers = deadMembers;
     this.health = health;
     this.holders = holders;
@@ -563,9 +565,12 @@ export class Manager {
     return given?.epoch === placement?.epoch ? given?.reason : undefined;
   }
 
+  #hasGoneOn({ decision }: AgentRecord): boolean {
+    return decision !== undefined && this.#endedWaits.has(decision);
+  }
+
   #leavePending(agent: AgentRecord, decision: Decision, pass: Pass): void {
-    const hasGoneOn = agent.decision !== undefined && this.#endedWaits.has(agent.decision);
-    if (isKnownToWait(agent) && !hasGoneOn) return;
+    if (isKnownToWait(agent) && !this.#hasGoneOn(agent)) return;
     const summary = brief(decision);
     const reason = whyPending(agent, summary, () => this.#placer.decide(agent, { isWhole: true }));
     pass.inFlight += 1;
@@ -647,7 +652,12 @@ export class Manager {
   pendingNow(): (agent: AgentRecord) => Pending | undefined {
     const { state } = this.#decisions;
     let isCurrent = false;
-    return pendingViews(state, this.#endedWaits, (agent, isWhole) => {
+    // No log entry tells a follower that the leader hears the host again, so the follower goes by what it hears itself.
+    const hasStayed = (agent: AgentRecord, host: NodeId): boolean =>
+      this.#decisions.mayLead()
+        ? this.#hasGoneOn(agent)
+        : waitsForSilentHost(state, agent) && !this.#detector.isSuspect(host);
+    return pendingViews(state, hasStayed, (agent, isWhole) => {
       if (!isCurrent) this.#placer.look();
       isCurrent = true;
       const placed = this.rollouts.placedAs(agent);

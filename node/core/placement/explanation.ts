@@ -1,11 +1,14 @@
 import type { Need } from '../../../strategies/need.ts';
+import { reasonText } from '../../../strategies/reason.ts';
 import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentView, ExplanationView } from '../interface/operation.ts';
+import { isOvertaken } from '../model/agent-loss.ts';
 import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
+import { isActive } from '../state-machine/agent-silence.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -23,6 +26,16 @@ const nodesNamedMax = 8;
  */
 export function isKnownToWait({ decision, seat, together }: AgentRecord): boolean {
   return decision !== undefined && decision.node === undefined && (seat === undefined || together === true);
+}
+
+/** Whether an agent waits, by the log, only because its host did not answer the leader. */
+export function waitsForSilentHost(state: ClusterState, agent: AgentRecord): boolean {
+  const { decision, placement } = agent;
+  if (decision === undefined || !isActive(state, agent) || isOvertaken(agent)) return false;
+  const host = decision.rejected.find(({ node }) => node === placement?.host);
+  // For very many nodes a decision has only counts.
+  if (host === undefined) return (decision.rejections?.silent ?? 0) > 0;
+  return host.reason.includes(reasonText({ code: 'silent' }));
 }
 
 /**
@@ -48,11 +61,11 @@ export type Pending = Pick<AgentView, 'reason' | 'decision'>;
 
 /**
  * Returns a function that says why an agent that waits for a node has none now, and undefined if the log is up to date.
- * Agents with the same needs share one decision.
+ * Agents with the same needs share one decision. `hasStayed`: whether the wait of an agent on that host is over.
  */
 export function pendingViews(
   state: ClusterState,
-  endedWaits: WeakSet<Decision>,
+  hasStayed: (agent: AgentRecord, host: NodeId) => boolean,
   decide: (agent: AgentRecord, isWhole: boolean) => Decision,
 ): (agent: AgentRecord) => Pending | undefined {
   const known = new Map<Need, Map<string | undefined, Pending>>();
@@ -60,7 +73,7 @@ export function pendingViews(
     const { decision, placement, gaveWay } = agent;
     const isPlaced = placement !== undefined && gaveWay === undefined && state.stands(placement);
     if (decision === undefined || decision.node !== undefined || waitsForOthers(agent)) return undefined;
-    if (isPlaced && !endedWaits.has(decision)) return undefined;
+    if (isPlaced && !hasStayed(agent, placement.host)) return undefined;
     // The host was silent for a while and has kept the agent. No log entry says that the wait is over.
     if (isPlaced) return { reason: stayedText(state, placement.host), decision: undecided(agent) };
     const need = agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
@@ -81,8 +94,9 @@ function pendingView(
   return { reason: whyPending(agent, decision, () => decide(agent, true)), decision };
 }
 
+/** Names the cause, since a follower says this also while only the link between the host and the leader is cut. */
 const stayedText = (state: ClusterState, host: NodeId): string =>
-  `it stayed on ${nameOf(state, host)}, since no other node could take it`;
+  `it stayed on ${nameOf(state, host)} when that node did not answer the leader, since no other node could take it`;
 
 const isNextText = (state: ClusterState, node: NodeId): string =>
   `${nameOf(state, node)} can take it: it is placed there next`;

@@ -1,7 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { drainsProgress } from '../../../node/core/controllers/drain-progress.ts';
-import { explanationOf, isKnownToWait, pendingViews, whyPending } from '../../../node/core/placement/explanation.ts';
+import {
+  explanationOf,
+  isKnownToWait,
+  pendingViews,
+  waitsForSilentHost,
+  whyPending,
+} from '../../../node/core/placement/explanation.ts';
 import { Placer } from '../../../node/core/placement/placer.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { type AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -356,10 +362,14 @@ describe('agents that wait for a node, in the log', () => {
     log.place('placed', 'n1');
     let looks = 0;
     const reasons = (): (string | undefined)[] => {
-      const pendingOf = pendingViews(log.state, new WeakSet(), ({ id }) => {
-        looks += 1;
-        return log.decide(id);
-      });
+      const pendingOf = pendingViews(
+        log.state,
+        () => false,
+        ({ id }) => {
+          looks += 1;
+          return log.decide(id);
+        },
+      );
       return [...alike, 'placed'].map((name) => pendingOf(log.agent(name))?.reason);
     };
     const lacking =
@@ -389,4 +399,17 @@ test('the explanation says that the spread over machines outweighs a better scor
   placer.look();
   const [first] = placer.decide(log.agent('w'), { isWhole: false }).ranked;
   expect(first).toMatchObject({ node: 'n3', why: 'spreads type t: 1 on this machine, 2 on the machine of n1' });
+});
+
+test.each<[string, Partial<Decision>, boolean]>([
+  ['its host was silent', { rejected: [{ node: 'n1', name: 'n1', reason: 'does not answer right now' }] }, true],
+  ['the nodes are only counted', { rejections: { silent: 1 } }, true],
+  ['its host answers but is unfit', { rejected: [{ node: 'n1', name: 'n1', reason: 'is degraded' }] }, false],
+])('the log tells whether an active agent waits for a silent host when %s', (_name, refusals, expected) => {
+  const log = new Log({});
+  log.create('x');
+  log.place('x', 'n1');
+  const decision = { strategy: 'round_robin', node: undefined, ranked: [], rejected: [], ...refusals };
+  log.apply({ kind: 'agentPending', agent: 'x', reason: 'no node can take it', decision });
+  expect(waitsForSilentHost(log.state, log.agent('x'))).toBe(expected);
 });

@@ -79,21 +79,21 @@ test('an agent whose host answers again is not said to wait, until that host is 
   const host = world.nodes.find((node) => node !== leader) ?? '';
   const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
   expect(cluster.ask(leader, deployment('choosy', { constraints: { affinities } })).ok).toBe(true);
+  const viewOn = (node: string): AgentView | undefined =>
+    (cluster.ask(node, { type: 'agents' }) as { result: AgentView[] }).result.find(({ id }) => id === 'choosy');
   world.cut(host, leader);
   world.runUntil(() => written.size === 1, 30_000, 'that the agent waits');
-  expect(JSON.stringify(cluster.ask(leader, { type: 'agents', consistency: 'leader' }))).toContain('does not answer');
+  expect(viewOn(leader)?.reason).toContain('does not answer');
+  for (const node of world.nodes) if (node !== host) expect(viewOn(node)?.reason, node).toContain('not answer');
   world.heal();
   world.runFor(3_000);
-  expect.soft(cluster.ask(leader, { type: 'agents', consistency: 'leader' })).toMatchObject({
-    result: expect.arrayContaining([
-      expect.objectContaining({
-        id: 'choosy',
-        status: 'active',
-        reason: `it stayed on ${host}, since no other node could take it`,
-        decision: expect.objectContaining({ node: host, rejected: [] }),
-      }),
-    ]),
-  });
+  for (const node of world.nodes) {
+    expect.soft(viewOn(node), node).toMatchObject({
+      status: 'active',
+      reason: `it stayed on ${host} when that node did not answer the leader, since no other node could take it`,
+      decision: { node: host, rejected: [] },
+    });
+  }
   expect(written.size).toBe(1);
 
   world.crash(host);
