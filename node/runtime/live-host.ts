@@ -4,8 +4,8 @@ import { decode, encode } from '../core/interface/codec.ts';
 import {
   type Effect,
   type EffectOf,
-  passesBacklog,
   passesWrites,
+  precedenceOf,
   type Report,
   type Write,
 } from '../core/interface/effect.ts';
@@ -345,7 +345,7 @@ export class LiveHost {
     switch (effect.type) {
       case 'send':
         return this.#encoded(effect, (bytes) =>
-          transport.send(effect.to, bytes, effect.waits, passesBacklog(effect.message)),
+          transport.send(effect.to, bytes, effect.waits, precedenceOf(effect.message)),
         );
       case 'sendBeside':
         return this.#encoded(effect, (bytes) => transport.sendBeside(effect.to, bytes));

@@ -1,4 +1,5 @@
 import type { NodeId, Topic } from '../../node/core/wire/message.ts';
+import type { Precedence } from '../../node/core/wire/send-queue.ts';
 import type { Random } from './random.ts';
 import { between, type Cut, Reach } from './reach.ts';
 import type { Timeline } from './timeline.ts';
@@ -202,15 +203,22 @@ export class Network {
 
   /**
    * Sends bytes to a node. They are lost if it is not connected, unless they may wait for a connection. `type` is only for
-   * observers. `passes`: see `passesBacklog`.
+   * observers.
    */
-  send(from: NodeId, to: NodeId, bytes: Uint8Array, type = 'frame', waits = false, passes = false): void {
+  send(
+    from: NodeId,
+    to: NodeId,
+    bytes: Uint8Array,
+    type = 'frame',
+    waits = false,
+    precedence: Precedence = 'normal',
+  ): void {
     const end = this.#end(from, to);
     if (end?.isOpen !== true) return waits ? this.#wait(from, to, bytes, type) : this.onFrame?.(from, to, type, true);
     const uplink = this.#uplinks.get(from);
     if (uplink === undefined) return this.#transmit(end, bytes, type);
     const leave = (): void => this.#transmit(end, bytes, type);
-    if (!uplink.send(end, { byteLength: bytes.byteLength, leave }, passes)) this.onFrame?.(from, to, type, true);
+    if (!uplink.send(end, { byteLength: bytes.byteLength, leave }, precedence)) this.onFrame?.(from, to, type, true);
   }
 
   /** Lets the faults act on a message that leaves through this end. */

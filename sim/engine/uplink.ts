@@ -1,4 +1,4 @@
-import { SendQueue } from '../../node/core/wire/send-queue.ts';
+import { type Precedence, SendQueue } from '../../node/core/wire/send-queue.ts';
 import type { Timeline } from './timeline.ts';
 
 /** The speed of a node's network interface. */
@@ -46,10 +46,10 @@ export class Uplink<Connection> {
     this.#bandwidth = bandwidth;
   }
 
-  /** Returns false if the queue is full and the frame is dropped. `passes`: see `passesBacklog`. */
-  send(connection: Connection, frame: Frame, passes: boolean): boolean {
+  /** Returns false if the queue is full and the frame is dropped. */
+  send(connection: Connection, frame: Frame, precedence: Precedence): boolean {
     const outgoing = this.#outgoing.get(connection) ?? this.#newOutgoing();
-    if (!outgoing.queue.add(frame, passes)) return false;
+    if (!outgoing.queue.add(frame, precedence)) return false;
     this.#outgoing.set(connection, outgoing);
     this.#fillBuffer(outgoing, this.#bandwidth.backlogBytesMin);
     if (!this.#isSending) this.#sendNext();

@@ -2,8 +2,8 @@ import { decode, encode } from '../../node/core/interface/codec.ts';
 import {
   type Effect,
   type EffectOf,
-  passesBacklog,
   passesWrites,
+  precedenceOf,
   type Write,
 } from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
@@ -450,7 +450,7 @@ export class Host {
     trace.effect(timeline.nowMs, this.id, effect, hashBytes(bytes));
     events.sent(this.id, cluster, message, effect.type === 'send' ? effect.to : undefined);
     if (effect.type === 'send')
-      network.send(this.id, effect.to, bytes, message.type, effect.waits, passesBacklog(message));
+      network.send(this.id, effect.to, bytes, message.type, effect.waits, precedenceOf(message));
     else {
       network.publish(this.id, effect.topic, bytes);
       if (this.#parts.processor !== undefined) this.#post(() => {}, workMs.signature);

@@ -5,6 +5,7 @@ import type { Registrant } from '../model/registrants/registrant.ts';
 import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
 import type { RunnableCode, VersionChange } from '../model/version-change.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
+import type { Precedence } from '../wire/send-queue.ts';
 import type { Outcome } from './operation.ts';
 import type { Report } from './report.ts';
 import type { SpanNumber, SpanParent, SpanWork } from './span.ts';
@@ -174,10 +175,13 @@ export function passesWrites(effect: Effect): boolean {
 }
 
 /**
- * Whether a message overtakes the backlog of its connection. Nodes take the delay of these for a failure, so a burst of
- * large answers would cost a healthy node its lead or its agents.
+ * Heartbeats and probes overtake the backlog of their connection: nodes take their delay for a failure, so a burst of large
+ * answers would cost a healthy node its lead or its agents. Progress is expendable, since nothing slows its sender down.
  */
-export function passesBacklog(message: Message): boolean {
+export function precedenceOf(message: Message): Precedence {
   const { type } = message;
-  return type === 'probe' || type === 'probeAck' || type === 'probeAsk' || isRaftMessage(message);
+  if (type === 'taskProgress') return 'expendable';
+  return type === 'probe' || type === 'probeAck' || type === 'probeAsk' || isRaftMessage(message)
+    ? 'passing'
+    : 'normal';
 }

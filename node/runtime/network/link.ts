@@ -1,6 +1,6 @@
 import type { Connection, Stream } from '@libp2p/interface';
 import { briefBytesMax } from '../../core/wire/brief-bytes.ts';
-import { SendQueue } from '../../core/wire/send-queue.ts';
+import { type Precedence, SendQueue } from '../../core/wire/send-queue.ts';
 import { AnswerCheck } from './answer-check.ts';
 import { encodeFrames, framedBytes } from './frame.ts';
 import type { SendTurns } from './send-turns.ts';
@@ -115,13 +115,13 @@ export class Link {
     else this.#connection?.abort(new Error('replaced before it was used'));
   }
 
-  /** While the link has no stream, the frame waits for the next one. `passes`: see `passesBacklog`. */
-  send(bytes: Uint8Array, passes = false): void {
+  /** While the link has no stream, the frame waits for the next one. */
+  send(bytes: Uint8Array, precedence: Precedence = 'normal'): void {
     // A small frame that has to wait for the peer is copied: it would keep the whole buffer alive that it shares with
     // others (`briefBytes`).
     const waits = this.#isDraining || this.#stream === undefined;
     const frame = waits && bytes.byteLength <= briefBytesMax ? bytes.slice() : bytes;
-    if (!this.#queue.add(frame, passes)) {
+    if (!this.#queue.add(frame, precedence)) {
       this.droppedCount += 1;
       return;
     }

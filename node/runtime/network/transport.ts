@@ -8,6 +8,7 @@ import { type Multiaddr, multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { frameBytesMax } from '../../core/interface/codec.ts';
 import type { NodeId, Topic } from '../../core/wire/message.ts';
+import type { Precedence } from '../../core/wire/send-queue.ts';
 import type { Transport, TransportEvents } from '../runner/ports.ts';
 import { everySecond } from './every-second.ts';
 import { encodeFrames, FrameReader } from './frame.ts';
@@ -547,8 +548,8 @@ class Libp2pTransport implements Transport {
     for (const connection of this.#libp2p.getConnections().filter(isToNode)) void this.#shutOut.dismiss(connection);
   }
 
-  send(node: NodeId, bytes: Uint8Array, waits = false, passes = false): void {
-    if (this.#connectedNodes.has(node)) this.#links.get(node)?.send(bytes, passes);
+  send(node: NodeId, bytes: Uint8Array, waits = false, precedence: Precedence = 'normal'): void {
+    if (this.#connectedNodes.has(node)) this.#links.get(node)?.send(bytes, precedence);
     else if (waits) this.#waitingFrames.add(node, bytes, performance.now());
   }
 

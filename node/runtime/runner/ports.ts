@@ -4,6 +4,7 @@ import type { RemoteTarget } from '../../core/model/registrants/remote-spec.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import type { RunnableCode, VersionChange } from '../../core/model/version-change.ts';
 import type { NodeId, Topic, TraceContext } from '../../core/wire/message.ts';
+import type { Precedence } from '../../core/wire/send-queue.ts';
 
 /** Events from the network for the live host. Frames are raw bytes: the host decodes and checks them. */
 export interface TransportEvents {
@@ -29,11 +30,8 @@ export interface Transport {
   stretchTimeouts?(factor: number): void;
   /** Carries out the effect `shutOut`. `notice`: the frame that tells the node why. */
   shutOut(node: NodeId, notice: Uint8Array): void;
-  /**
-   * `waits`: the message waits for some seconds if the node is not connected yet; otherwise it is dropped.
-   * `passes`: see `passesBacklog`.
-   */
-  send(node: NodeId, bytes: Uint8Array, waits?: boolean, passes?: boolean): void;
+  /** `waits`: the message waits for some seconds if the node is not connected yet; otherwise it is dropped. */
+  send(node: NodeId, bytes: Uint8Array, waits?: boolean, precedence?: Precedence): void;
   /**
    * Sends over every connection to the node but the one that `send` uses. Another process may have the node's identity.
    */

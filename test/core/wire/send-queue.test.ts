@@ -1,9 +1,10 @@
 import { expect, test } from 'vitest';
-import { SendQueue } from '../../../node/core/wire/send-queue.ts';
+import { type Precedence, SendQueue } from '../../../node/core/wire/send-queue.ts';
 
 function backlogOf(...names: string[]) {
   const queue = new SendQueue<{ name: string; byteLength: number }>(1_000);
-  const add = (name: string, byteLength: number, passes = false): boolean => queue.add({ name, byteLength }, passes);
+  const add = (name: string, byteLength: number, passes = false): boolean =>
+    queue.add({ name, byteLength }, passes ? 'passing' : 'normal');
   for (const name of names) add(name, 4_000);
   const takeAll = (): string[] => queue.take(Number.POSITIVE_INFINITY, () => 0).map(({ name }) => name);
   return { add, takeAll };
@@ -39,4 +40,14 @@ test('log entries that have passed an earlier backlog do not count against the n
   add('log 2', 2_000, true);
 
   expect(takeAll()).toEqual(['log 2', 'step 2']);
+});
+
+test('expendable frames have a limit of their own, which other frames do not use up', () => {
+  const queue = new SendQueue<{ byteLength: number }>();
+  const add = (precedence: Precedence): boolean => queue.add({ byteLength: 600_000 }, precedence);
+  const precedences = ['expendable', 'normal', 'normal', 'expendable', 'expendable', 'normal'] as const;
+  expect(precedences.map(add)).toEqual([true, true, true, true, false, true]);
+
+  queue.take(0, () => 1);
+  expect([add('expendable'), add('expendable')]).toEqual([true, false]);
 });

@@ -83,10 +83,10 @@ test('heartbeats keep their place in a short queue, and pass a full one in their
   const { link, writes, turns, full, drain } = await open();
   full.is = true;
   link.send(Uint8Array.of(1));
-  link.send(Uint8Array.of(2), true);
+  link.send(Uint8Array.of(2), 'passing');
   for (let i = 0; i < 17; i++) link.send(new Uint8Array(kib * kib - (i === 0 ? 2 : 0)).fill(9));
-  link.send(Uint8Array.of(3), true);
-  link.send(Uint8Array.of(4), true);
+  link.send(Uint8Array.of(3), 'passing');
+  link.send(Uint8Array.of(4), 'passing');
   for (let i = 0; i < 32; i++) {
     await turns(1);
     drain();

@@ -7,7 +7,7 @@ function uplinkOf(backlogBytesMin = 1_000) {
   const uplink = new Uplink<string>(timeline, { bytesPerMs: 100, backlogBytesMin });
   const left: [name: string, atMs: number][] = [];
   const send = (to: string, name: string, byteLength: number, passes = false): boolean =>
-    uplink.send(to, { byteLength, leave: () => left.push([name, timeline.nowMs]) }, passes);
+    uplink.send(to, { byteLength, leave: () => left.push([name, timeline.nowMs]) }, passes ? 'passing' : 'normal');
   const drain = (): typeof left => {
     while (timeline.step());
     return left;
