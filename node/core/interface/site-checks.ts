@@ -200,7 +200,11 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
     // Only home's leader orders the steps of a move.
     unless(!Object.hasOwn(moveOrderChecks, (f.order as Order).kind), 'kind'),
   siteRemove: checkSite,
-  siteCall: (f) => checkSite(f) ?? unless(isSiteCall(f.call), 'call') ?? unless(isTtl(f.ttlMs), 'ttl'),
+  siteCall: (f) =>
+    checkSite(f) ??
+    unless(isSiteCall(f.call), 'call') ??
+    unless(isTtl(f.ttlMs), 'ttl') ??
+    unless(f.attempt === undefined || Number.isSafeInteger(f.attempt), 'attempt'),
   siteAccount: (f) =>
     unless(isId(f.siteId) && isId(f.node) && text(512)(f.link) && isTtl(f.ttlMs) && isAccount(f.account), 'account') ??
     unless(optional(text(512))(f.replaces), 'replaced link'),

@@ -22,8 +22,11 @@ export type SiteOperation =
   | ({ type: 'siteOrder'; site: string; order: Order } & NamedRequest)
   /** Removes a site or its invitation. Home's agents stay at the site, as its owner's. */
   | { type: 'siteRemove'; site: string }
-  /** Sends a request to the site's leader, again if it may be lost. */
-  | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number }
+  /**
+   * Sends a request to the site's leader, again if it may be lost. `attempt` counts from 1: the entry node wants to be
+   * told if this attempt does not leave home. Older programs omit and ignore it.
+   */
+  | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number; attempt?: number }
   /**
    * From the node that holds a link to the leader: what the site has sent. `replaces`: the site's `linkVersion`
    * when that node accepted the link; older programs omit it.

@@ -156,7 +156,10 @@ function listedIn(value: unknown): WaitingTasks['first'] {
 }
 
 /** The number of waiting tasks, and the first of them. */
-export function waitingTasksOf(agent: string, waiting: readonly TaskOperation[]): WaitingTasks {
+export function waitingTasksOf(
+  agent: string,
+  waiting: readonly Pick<TaskOperation, 'task' | 'priority' | 'key'>[],
+): WaitingTasks {
   const first = waiting
     .slice(0, limits.tasksListedMax)
     .map(({ task, priority = taskPriorityDefault, key = '' }) => ({ task, priority, key }));

@@ -16,6 +16,7 @@ import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import type { CrossingOperation } from '../sites/agent-calls.ts';
+import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
@@ -112,7 +113,9 @@ interface PendingOperation {
   firstSentMs: number | undefined;
   /** How often the operation was sent; before the first time it cannot have taken effect. */
   tries: number;
-  /** Those before the last client asked, except the latest: they do not count for the pauses between attempts. */
+  /** So many attempts, from the first on, are known to have ended at a site's link without leaving home. */
+  triesUnsent: number;
+  /** The attempts before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
   /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
   retryAtMs?: number | undefined;
@@ -307,6 +310,7 @@ export class Requests {
       sentMs: Number.NEGATIVE_INFINITY,
       firstSentMs: sentBeforeMs === undefined ? undefined : this.#context.nowMs - sentBeforeMs,
       tries: 0,
+      triesUnsent: 0,
       triesBefore: 0,
       isToHost: false,
     };
@@ -355,7 +359,21 @@ export class Requests {
     }
     if (link.node !== this.#context.self && !this.#peers.canReach(link.node)) return;
     pending.wasAtSite = true;
-    this.#send(pending, link.node, siteCallOf(this.#forThisTry(pending) as CrossingOperation, away), undefined);
+    const call = siteCallOf(this.#forThisTry(pending) as CrossingOperation, away, pending.tries + 1);
+    this.#send(pending, link.node, call, undefined);
+  }
+
+  /**
+   * The node that holds a site's link has not sent an attempt. A task of which no attempt has left is as good as new,
+   * unless it came from another node, which may send it as well.
+   */
+  #onNotice(pending: PendingOperation, notice: LinkNotice): void {
+    if (notice.is === 'invited') return this.#dispatch(pending);
+    if (notice.is === 'unlinked') pending.sentTo = undefined;
+    if (notice.attempt === pending.triesUnsent + 1) pending.triesUnsent += 1;
+    const isOwn =
+      !('sentBeforeMs' in pending.operation) && pending.askers.values().every(({ isRelayed }) => !isRelayed);
+    if (isOwn && pending.triesUnsent === pending.tries) pending.firstSentMs = undefined;
   }
 
   #send(pending: PendingOperation, target: NodeId, now: Operation, by: Serial | undefined): void {
@@ -581,8 +599,8 @@ export class Requests {
   }
 
   /** What an answer means for an operation that is, or was, for an agent at a site. */
-  #inViewOfSite({ operation, site, wasAtSite, tries }: PendingOperation, answer: Outcome): Outcome {
-    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && tries > 1;
+  #inViewOfSite({ operation, site, wasAtSite, tries, triesUnsent }: PendingOperation, answer: Outcome): Outcome {
+    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && tries - triesUnsent > 1;
     if (site !== undefined)
       return outcomeFromSite(operation as CrossingOperation, site, answer as Outcome<'siteCall'>, mayHaveHappened);
     const isGone = wasAtSite && !answer.ok && answer.error.code === 'agentUnknown';
@@ -591,6 +609,8 @@ export class Requests {
 
   #onOutcome(pending: PendingOperation, answer: Outcome): void {
     if (this.#pendingOperations.get(pending.id) !== pending) return;
+    const notice = noticeIn(answer);
+    if (notice !== undefined) return this.#onNotice(pending, notice);
     const outcome = this.#inViewOfSite(pending, answer);
     if (!outcome.ok && outcome.error.code === 'backlogFull' && isMessage(pending.operation))
       this.#end(pending, noRoom(outcome.error, pending.tries > 1));

@@ -1,12 +1,16 @@
 import type { Context } from '../interface/context.ts';
 import type { Done, OperationOf } from '../interface/operation.ts';
 import { errors, refusal } from '../model/errors.ts';
-import { limits } from '../model/settings.ts';
+import { limits, taskPriorityDefault } from '../model/settings.ts';
 import type { SiteCall } from '../model/sites/account.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { type CallOutcome, encodeFrame, tryAgain } from './frames.ts';
 import { LineWindow } from './line-window.ts';
+import { withNotice } from './link-notices.ts';
 import { errorOfSite } from './site-texts.ts';
+
+const ranks = ['move', 'cancel', 'agent'] as const;
+type Rank = (typeof ranks)[number];
 
 interface Call {
   request: string;
@@ -18,18 +22,17 @@ interface Call {
 /** A call that is not encoded yet, so its `bytes` are an estimate. */
 interface WaitingCall extends Call {
   call: SiteCall;
-  needsWindow: boolean;
-  /** Its entry node was told to send it again. */
-  isInvited: boolean;
+  attempt: number | undefined;
+  /** Until when room is kept for the call, ms. Undefined unless its entry node was told to send it again. */
+  reservedUntilMs: number | undefined;
+  /** An earlier invitation was followed, but the room was gone by then. */
+  wasLate: boolean;
 }
 
-/** A number of calls, and their bytes. */
-const noLoad = () => ({ calls: 0, bytes: 0 });
-
 /**
- * The calls of home on one link. A call waits while the link is full, and a large one also while the window is closed,
- * so small ones may overtake large ones. The queue only keeps their order: when its turn has come, the entry node is
- * told to send the call again. Only that node knows whether the request has ended meanwhile.
+ * The calls of home on one link. A call waits while the link is full, and a large one also while the window is closed.
+ * The queue only keeps their order: when its turn has come, the entry node is invited to send the call again. Only that
+ * node knows whether the request has ended meanwhile.
  */
 export class LinkCalls {
   /** Number of the last call that was sent. */
@@ -41,10 +44,9 @@ export class LinkCalls {
   readonly #open = new Map<number, Call>();
   readonly #numbers = new Map<string, number>();
   #openBytes = 0;
-  /** By request, oldest first. */
-  readonly #waiting = new Map<string, WaitingCall>();
-  readonly #small = noLoad();
-  readonly #large = noLoad();
+  /** The waiting calls by request, oldest first. Moves go first, since their agents stand still. */
+  readonly #queues: Record<Rank, Map<string, WaitingCall>> = { move: new Map(), cancel: new Map(), agent: new Map() };
+  readonly #queued = { calls: 0, bytes: 0 };
   /** Number of the call that probes the window, until it is answered. */
   #probe: number | undefined;
 
@@ -55,59 +57,87 @@ export class LinkCalls {
   }
 
   /** `request` is unique in the cluster: a known one is a repetition. */
-  add(request: string, { call, ttlMs }: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
+  add(request: string, { call, ttlMs, attempt }: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
     const known = this.#open.get(this.#numbers.get(request) ?? 0);
     if (known !== undefined) return void (known.done = done);
+    const queue = this.#queues[rankOf(call)];
+    const before = queue.get(request);
+    // The entry node may have been told that this attempt will never leave.
+    if (attempt !== undefined && attempt <= (before?.attempt ?? 0)) return;
     const bytes = dataBytesOf(call);
-    const needsWindow = bytes > siteLimits.smallCallBytesMax;
     const deadlineMs = this.#context.nowMs + ttlMs;
-    const waiting = { request, call, bytes, needsWindow, deadlineMs, done, isInvited: false };
-    const before = this.#waiting.get(request);
-    const queued = needsWindow ? this.#large : this.#small;
-    const goesFirst = before?.isInvited === true || shareOf(call) > siteLimits.agentCallsShare;
-    if (this.#fits(waiting, goesFirst ? noLoad() : queued)) {
-      if (before !== undefined) this.#leave(before);
+    const wasLate = before !== undefined && (before.wasLate || before.reservedUntilMs !== undefined);
+    const waiting = { request, call, attempt, bytes, deadlineMs, done, reservedUntilMs: undefined, wasLate };
+    const { calls, bytes: queuedBytes } = this.#queued;
+    const isFull = calls >= siteLimits.waitingCallsMax || queuedBytes >= siteLimits.waitingCallBytesMax;
+    // A repetition keeps its place.
+    queue.set(request, waiting);
+    this.#queued.calls += before === undefined ? 1 : 0;
+    this.#queued.bytes += bytes - (before?.bytes ?? 0);
+    if (this.#due().includes(waiting)) {
+      this.#leave(waiting);
       return this.#start(waiting);
     }
-    if (before !== undefined) return void Object.assign(before, { deadlineMs, done, isInvited: false });
-    // A refusal would bring the call back at the next tick. Without an answer, the entry node backs off.
-    const { waitingCallsMax, waitingCallBytesMax } = siteLimits;
-    const queuedBytes = this.#small.bytes + this.#large.bytes;
-    const isFull = this.#waiting.size >= waitingCallsMax || queuedBytes + bytes > waitingCallBytesMax;
-    // A move makes one call at a time.
-    if (isFull && !('move' in call)) return;
-    this.#waiting.set(request, waiting);
-    queued.calls += 1;
-    queued.bytes += bytes;
+    // Without an invitation, the entry node backs off. A move makes one call at a time.
+    if (isFull && before === undefined && !('move' in call)) this.#leave(waiting);
+    // An older entry node would take the notice for a refusal, and repeat the call at every tick.
+    if (attempt !== undefined) done(withNotice({ is: 'queued', attempt }));
   }
 
-  #leave({ request, needsWindow, bytes }: WaitingCall): void {
-    const queued = needsWindow ? this.#large : this.#small;
-    this.#waiting.delete(request);
-    queued.calls -= 1;
-    queued.bytes -= bytes;
+  #leave({ request, call, bytes }: WaitingCall): void {
+    this.#queues[rankOf(call)].delete(request);
+    this.#queued.calls -= 1;
+    this.#queued.bytes -= bytes;
+  }
+
+  #waiting(): WaitingCall[] {
+    return Object.values(this.#queues).flatMap((queue) => [...queue.values()]);
   }
 
   /** The waiting tasks of the agent that has this name at the site. */
-  tasksOf(agent: string): SiteCall[] {
-    const calls = [...this.#waiting.values()].map(({ call }) => call);
-    return calls.filter((call) => call.kind === 'task' && call.agent === agent);
+  tasksOf(agent: string): { task: string; priority: number; key: string }[] {
+    return this.#waiting()
+      .filter(({ call }) => call.kind === 'task' && call.agent === agent)
+      .map(({ call: { task, priority = taskPriorityDefault, key = '' } }) => ({
+        task: String(task),
+        priority: Number(priority),
+        key: String(key),
+      }));
   }
 
   /** Takes a task out of the queue once its entry nodes have ended it, so that it is no longer listed. */
   forget(agent: string, task: string): void {
-    for (const waiting of this.#waiting.values()) {
+    for (const waiting of this.#queues.agent.values()) {
       const { call } = waiting;
       if (call.kind === 'task' && call.agent === agent && call.task === task) this.#leave(waiting);
     }
   }
 
-  /** Whether there is room for a call after those that are ahead of it. */
-  #fits({ call, bytes, needsWindow }: WaitingCall, ahead: { calls: number; bytes: number }): boolean {
-    const share = shareOf(call);
-    if (needsWindow && ahead.bytes >= this.#window.freeBytes) return false;
-    if (this.#open.size + ahead.calls >= share * siteLimits.callsMax) return false;
-    return this.#openBytes + ahead.bytes + bytes <= share * siteLimits.callBytesMax;
+  /**
+   * The waiting calls for which there is room after those ahead of them. Small calls overtake large ones that wait for
+   * bytes: all small calls together leave room for a large one, so it does not starve.
+   */
+  #due(): WaitingCall[] {
+    const due: WaitingCall[] = [];
+    let bytes = this.#openBytes;
+    let windowBytes = this.#window.freeBytes;
+    for (const rank of ranks) {
+      const share = shareOf(rank);
+      for (const waiting of this.#queues[rank].values()) {
+        if (this.#open.size + due.length >= share * siteLimits.callsMax) return due;
+        // The request has probably ended.
+        if (this.#context.nowMs >= (waiting.reservedUntilMs ?? waiting.deadlineMs)) continue;
+        const fits = bytes + waiting.bytes <= share * siteLimits.callBytesMax;
+        if (waiting.bytes > siteLimits.smallCallBytesMax) {
+          if (!fits) windowBytes = 0;
+          if (windowBytes <= 0) continue;
+          windowBytes -= waiting.bytes;
+        } else if (!fits) return due;
+        bytes += waiting.bytes;
+        due.push(waiting);
+      }
+    }
+    return due;
   }
 
   #start({ request, call, deadlineMs, done }: WaitingCall): void {
@@ -132,42 +162,39 @@ export class LinkCalls {
     this.#send(encodeFrame({ type: 'call', id: this.#probe, call: { kind: 'cursor' } }));
   }
 
-  /** Invites as many calls as there is room for. No room is reserved, since their requests may have ended. */
+  /** Room is reserved only briefly, since the request may have ended, unless its entry node has proved to be slow. */
   #invite(): void {
     const { nowMs } = this.#context;
-    const invited = noLoad();
-    // Moves go first, since their agents stand still.
-    for (const waiting of [...this.#waiting.values()].sort((a, b) => shareOf(b.call) - shareOf(a.call))) {
-      if (nowMs >= waiting.deadlineMs) this.#leave(waiting);
-      else if (!waiting.isInvited && this.#fits(waiting, invited)) {
-        invited.calls += 1;
-        invited.bytes += waiting.bytes;
-        waiting.isInvited = true;
-        waiting.deadlineMs = nowMs + siteLimits.queueMs;
-        waiting.done(tryAgain);
-      }
+    const invited = this.#due().filter(({ reservedUntilMs }) => reservedUntilMs === undefined);
+    for (const waiting of invited) {
+      waiting.deadlineMs = nowMs + siteLimits.invitationMs;
+      waiting.reservedUntilMs = waiting.wasLate ? waiting.deadlineMs : nowMs + siteLimits.reservationMs;
     }
+    // This node may be the entry node, which adds the call again at once.
+    for (const { done } of invited) done(withNotice({ is: 'invited' }));
   }
 
   onAnswer(id: number, outcome: CallOutcome): void {
     if (id === this.#probe) {
       this.#window.onReply();
       this.#probe = undefined;
-      return this.#sendProbe();
+      this.#sendProbe();
     }
-    const call = this.#take(id);
-    call?.done(
+    this.#take(id)?.done(
       outcome.ok ? { ok: true, result: { value: outcome.value } } : { ok: false, error: errorOfSite(outcome.error) },
     );
+    this.#invite();
   }
 
   tick(): void {
-    for (const [id, { deadlineMs }] of this.#open) if (this.#context.nowMs >= deadlineMs) this.#take(id);
+    const { nowMs } = this.#context;
+    for (const [id, { deadlineMs }] of this.#open) if (nowMs >= deadlineMs) this.#take(id);
+    for (const waiting of this.#waiting()) if (nowMs >= waiting.deadlineMs) this.#leave(waiting);
     this.#invite();
   }
 
   onClosed(): void {
-    for (const { done } of [...this.#open.values(), ...this.#waiting.values()]) done(tryAgain);
+    for (const { done } of [...this.#open.values(), ...this.#waiting()]) done(tryAgain);
   }
 
   #take(id: number): Call | undefined {
@@ -186,8 +213,13 @@ function dataBytesOf({ payload, bytes }: SiteCall): number {
   return data instanceof Uint8Array ? Math.ceil((data.byteLength * 4) / 3) : 0;
 }
 
+function rankOf(call: SiteCall): Rank {
+  if ('move' in call) return 'move';
+  return call.kind === 'taskCancel' || call.kind === 'tasks' ? 'cancel' : 'agent';
+}
+
 /** The part of a link's room that a call may use. Waiting tasks must leave room for the calls that end their wait. */
-function shareOf(call: SiteCall): number {
-  if ('move' in call) return 1;
-  return call.kind === 'taskCancel' || call.kind === 'tasks' ? siteLimits.cancelCallsShare : siteLimits.agentCallsShare;
+function shareOf(rank: Rank): number {
+  if (rank === 'move') return 1;
+  return rank === 'cancel' ? siteLimits.cancelCallsShare : siteLimits.agentCallsShare;
 }

@@ -8,6 +8,7 @@ import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames, tryAgain } fro
 import { LateAccount } from './late-account.ts';
 import { Line } from './line.ts';
 import { LinkCalls } from './link-calls.ts';
+import { withNotice } from './link-notices.ts';
 import { Pace } from './pace.ts';
 import { withoutControls } from './site-texts.ts';
 
@@ -154,8 +155,9 @@ export class SiteLinks {
   /** Sends a call over the site's link. `request` is unique in the cluster: a known one is a repetition. */
   call(request: string, operation: OperationOf<'siteCall'>, done: Done<'siteCall'>): void {
     const calls = this.callsTo(operation.site);
-    if (calls === undefined) done(tryAgain);
-    else calls.add(request, operation, done);
+    const { attempt } = operation;
+    if (calls !== undefined) calls.add(request, operation, done);
+    else done(attempt === undefined ? tryAgain : withNotice({ is: 'unlinked', attempt }));
   }
 
   /** Undefined unless this node holds the site's link. */

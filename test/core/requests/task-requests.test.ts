@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest';
-import type { Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
+import type { OperationOf, Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
 import { decodeOperation, encodeOperation } from '../../../node/core/interface/operation-codec.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import { encodeOutcome } from '../../../node/core/requests/outcome-codec.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
+import { type LinkNotice, withNotice } from '../../../node/core/sites/link-notices.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
 
@@ -18,6 +20,7 @@ class EntryNode {
   };
   readonly sent: { to: string; message: Message }[] = [];
   readonly agents = new Map([['a', { placement: { host: 'host' } }]]);
+  readonly sites = new SiteTable();
   readonly away = new Set<string>();
   /** What became of each request, by the name that the test gave it. */
   readonly outcomes = new Map<string, string>();
@@ -26,7 +29,13 @@ class EntryNode {
     decisions: {
       mayLead: () => false,
       leader: 'leader',
-      state: { sites: new SiteTable(), agents: this.agents, sessionOf: () => undefined, stands: () => true },
+      state: {
+        sites: this.sites,
+        members: new Map(),
+        agents: this.agents,
+        sessionOf: () => undefined,
+        stands: () => true,
+      },
     },
     autonomy: { hostOf: () => undefined },
     peers: { canReach: (node: string) => !this.away.has(node) },
@@ -233,6 +242,29 @@ test('a task that goes to the leader carries the time of its first try', () => {
   const operation = last?.type === 'forward' && decodeOperation(last.body.operation);
   expect(operation).toMatchObject({ type: 'task', sentBeforeMs: defaultSettings.operationTimeoutMs / 3 });
 });
+
+const queued = (attempt: number): LinkNotice => ({ is: 'queued', attempt });
+
+test.each([
+  ['no attempt has left home', [queued(1), queued(2)], {}, false],
+  ['the first attempt may have left', [queued(2), queued(2)], {}, true],
+  ['the second attempt may have left', [queued(1), queued(1)], {}, true],
+  ['another node has sent it before', [queued(1), queued(2)], { sentBeforeMs: 1 }, true],
+])(
+  'a task is sent at once when a link invites it, with an age only if it may have run: %s',
+  (_, notices, more, hasAge) => {
+    const entry = new EntryNode();
+    const away = { site: { name: 'eu-1', link: { node: 'link' } }, agent: { id: 'a' } };
+    Object.defineProperties(entry.sites, { size: { value: 1 }, ofAgent: { value: () => away } });
+    entry.ask('t', more);
+    entry.pass(4 * defaultSettings.retryIntervalMs);
+    for (const notice of [...notices, { is: 'invited' } as const])
+      entry.requests.onAnswer('link', { request: 's-1@eu-1', ok: false, body: encodeOutcome(withNotice(notice)) });
+    const last = entry.sent[2]?.message.body as MessageOf<'forward'>;
+    const { attempt, call } = decodeOperation(last.operation) as OperationOf<'siteCall'>;
+    expect([attempt, call.sentBeforeMs !== undefined]).toEqual([3, hasAge]);
+  },
+);
 
 test('a request gets no progress of another task with the same id', () => {
   const entry = new EntryNode();

@@ -1,9 +1,10 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { SiteCall } from '../../../node/core/model/sites/account.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { LinkCalls } from '../../../node/core/sites/link-calls.ts';
+import { noticeIn } from '../../../node/core/sites/link-notices.ts';
 
 const slots = siteLimits.agentCallsShare * siteLimits.callsMax;
 const large = new Uint8Array(siteLimits.windowBytesMin);
@@ -16,21 +17,21 @@ function linkWith(open: number) {
   const calls = new LinkCalls(clock as Context, (bytes) =>
     sent.push(JSON.parse(fromBytes(bytes)).call.task ?? 'probe'),
   );
-  const add = (request: string, fields: Partial<SiteCall> = {}): void => {
+  const queued: string[] = [];
+  const add = (request: string, fields: Partial<SiteCall> = {}, more: { attempt?: number } = {}): void => {
     const call = { kind: 'task', agent: 'a', task: request, ...fields };
-    calls.add(
-      request,
-      { type: 'siteCall', site: 'eu-1', call, ttlMs: 60_000 },
-      ({ ok }) => ok || invited.push(request),
-    );
+    calls.add(request, { type: 'siteCall', site: 'eu-1', call, ttlMs: 60_000, ...more }, (outcome) => {
+      if (!outcome.ok) (noticeIn(outcome)?.is === 'queued' ? queued : invited).push(request);
+    });
   };
   for (let at = 0; at < open; at++) add(`open-${at}`);
   sent.length = 0;
-  const answer = (id: number): void => {
-    calls.onAnswer(id, { ok: true, value: {} });
+  const answer = (id: number): void => calls.onAnswer(id, { ok: true, value: {} });
+  const pass = (ms: number): void => {
+    clock.nowMs += ms;
     calls.tick();
   };
-  return { clock, calls, sent, invited, add, answer };
+  return { clock, calls, sent, invited, queued, add, answer, pass };
 }
 
 test('a waiting call is sent only when its entry node sends it again, in its turn', () => {
@@ -45,17 +46,64 @@ test('a waiting call is sent only when its entry node sends it again, in its tur
   expect(sent).toEqual(['first']);
 });
 
-test('a call whose request has ended is never sent, and holds up the next for one tick', () => {
-  const { clock, calls, sent, invited, add, answer } = linkWith(slots);
+test('a call whose request has ended is never sent, and holds up the next only briefly', () => {
+  const { sent, invited, add, answer, pass } = linkWith(slots);
   for (const request of ['ended', 'next']) add(request);
   answer(1);
-  calls.tick();
+  pass(siteLimits.reservationMs);
   expect(invited).toEqual(['ended', 'next']);
   add('next');
-  clock.nowMs += siteLimits.queueMs;
   answer(2);
   add('newcomer');
   expect(sent).toEqual(['next', 'newcomer']);
+});
+
+test('room is reserved for longer once an entry node has come too late', () => {
+  const { sent, add, answer, pass } = linkWith(slots);
+  add('far');
+  for (const id of [1, 2]) {
+    answer(id);
+    pass(siteLimits.reservationMs);
+    for (const request of [`near-${id}`, 'far']) add(request);
+  }
+  expect(sent).toEqual(['near-1', 'far']);
+});
+
+test('an attempt that was reported as queued never leaves, and an older entry node gets no report', () => {
+  const { sent, queued, add, answer } = linkWith(slots);
+  add('task', {}, { attempt: 1 });
+  add('of an older node');
+  answer(1);
+  add('task', {}, { attempt: 1 });
+  expect({ sent, queued }).toEqual({ sent: [], queued: ['task'] });
+  add('task', {}, { attempt: 2 });
+  expect(sent).toEqual(['task']);
+});
+
+test('a call that finds the queue full is reported as not sent, and is not invited', () => {
+  const { calls, queued, add } = linkWith(0);
+  add('on the line', { payload: large });
+  for (let at = 0; at < siteLimits.waitingCallBytesMax / large.byteLength; at++) add(`${at}`, { payload: large });
+  add('dropped', { payload: large }, { attempt: 1 });
+  expect(queued).toEqual(['dropped']);
+  expect(calls.tasksOf('a').map(({ task }) => task)).not.toContain('dropped');
+});
+
+test('a large call that waits for bytes is overtaken by small calls only', () => {
+  const { callBytesMax, agentCallsShare } = siteLimits;
+  onTestFinished(() => void Object.assign(siteLimits, { callBytesMax }));
+  Object.assign(siteLimits, { callBytesMax: 30_000 / agentCallsShare });
+  const { sent, invited, add, answer } = linkWith(0);
+  const taking = (bytes: number) => ({ payload: new Uint8Array((bytes * 3) / 4) });
+  for (const request of ['first', 'second']) add(request, taking(12_000));
+  add('large', taking(24_000));
+  add('later', taking(8_000));
+  answer(1);
+  add('newcomer', taking(8_000));
+  add('small');
+  expect({ sent, invited }).toEqual({ sent: ['first', 'probe', 'second', 'small'], invited: [] });
+  answer(3);
+  expect(invited).toEqual(['large']);
 });
 
 test('cancelled tasks take none of the room of cancellations', () => {

@@ -97,6 +97,16 @@ test('a task that waits for the line is listed until it is cancelled', () => {
   expect(listed()).not.toContain('last');
 });
 
+test('after a cut, only a task that has left home may have happened', () => {
+  const { sites, send, outcomesOf } = slowLine();
+  const tasks = Array.from({ length: 3 }, (_, at) => send(taskOf(`large-${at}`, 200_000)));
+  sites.line().cut();
+  expect(outcomesOf(tasks)).toEqual([
+    expect.stringMatching(/^siteUnreachable.*may take effect/),
+    expect.stringMatching(/^siteUnreachable.*Nothing was changed/),
+  ]);
+});
+
 test('a cancellation finds a task that has not reached the site', () => {
   const { send, outcomesOf } = slowLine();
   for (let at = 0; at < 3; at++) send(taskOf(`large-${at}`, 200_000));

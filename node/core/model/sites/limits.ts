@@ -35,6 +35,9 @@ export const siteLimits = {
   /** Calls that wait at home for room on one link, and their bytes. */
   waitingCallsMax: 4_096,
   waitingCallBytesMax: 64 * 1024 * 1024,
+  /** How long an invited call keeps its place in the queue, and how long room is reserved for it at first. */
+  invitationMs: 2_000,
+  reservationMs: 200,
   /** A call with no more data than this does not wait for the window. */
   smallCallBytesMax: 4 * 1024,
   /** The window of each direction: these bytes, and those that the line carries in this time. */

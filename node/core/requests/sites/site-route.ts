@@ -11,11 +11,16 @@ const local: ReadonlySet<OperationType> = new Set(['migrate', 'setTopics', 'reco
 export const routeToSite = (state: ClusterState, operation: Operation): AtSite | undefined =>
   state.sites.size > 0 && crosses(operation) ? atSite(state, operation.agent) : undefined;
 
-export const siteCallOf = (operation: CrossingOperation, { site, agent }: AtSite): OperationOf<'siteCall'> => ({
+export const siteCallOf = (
+  operation: CrossingOperation,
+  { site, agent }: AtSite,
+  attempt: number,
+): OperationOf<'siteCall'> => ({
   type: 'siteCall',
   site: site.name,
   call: agentCall(operation, agent.id),
   ttlMs: operation.ttlMs,
+  attempt,
 });
 
 /** The error for an operation that only the site's owner can ask for; undefined for every other. */

@@ -1,4 +1,4 @@
-import type { Done, OperationOf, Outcome, TaskOperation } from '../../interface/operation.ts';
+import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import { errors, refusal } from '../../model/errors.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { type EntryNodeAnswers, type EntryNodes, waitingTasksOf, withEntryNodes } from '../entry-nodes.ts';
@@ -25,7 +25,7 @@ function listTasks(at: Parts, operation: Call, request: string, done: Done<'site
   const { state } = at.decisions;
   const asked = { type: 'tasks', agent: String(call.agent), ttlMs } as const;
   const list: OnAnswers = ({ tasks, silent }) => {
-    const queued = (at.sites.links.callsTo(site)?.tasksOf(asked.agent) ?? []) as unknown as TaskOperation[];
+    const queued = at.sites.links.callsTo(site)?.tasksOf(asked.agent) ?? [];
     const answers = { tasks: [{ node: at.context.self, ...waitingTasksOf(asked.agent, queued) }, ...tasks], silent };
     callSite(at, operation, request, (outcome) => {
       const read = outcomeFromSite(asked, site, outcome, false) as Outcome<'tasks'>;
