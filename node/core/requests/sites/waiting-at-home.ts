@@ -45,8 +45,9 @@ function cancelTask(at: Parts, operation: Call, request: string, done: Done<'sit
     callSite(at, { ...operation, call: { ...call, waitsAtHome: tasks.length > 0 } }, request, (outcome) => {
       const asked = { type: 'taskCancel', agent, task, ttlMs } as const;
       const read = outcomeFromSite(asked, site, outcome, false) as Outcome<'taskCancel'>;
-      // The task may wait at a node that did not answer.
-      if (!read.ok) return done(read.error.code === 'taskUnknown' && silent > 0 ? notReady : outcome);
+      // An older site cancels only a task that has arrived. The task may also wait at a node that did not answer.
+      const mayArrive = tasks.length > 0 || silent > 0;
+      if (!read.ok) return done(read.error.code === 'taskUnknown' && mayArrive ? notReady : outcome);
       // An earlier attempt may have failed to end the task at the entry nodes, so all are told again.
       const nodes = read.result.was === 'cancelled' ? undefined : tasks.map(({ node }) => node);
       forEachName(
