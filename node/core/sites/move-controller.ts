@@ -68,7 +68,7 @@ const reasonOf = ({ details: { reason }, message }: ErrorBody): string =>
 /**
  * Why an agent cannot take along its open messages to these names; undefined if it can. They are sent again after the
  * move, and would take effect a second time at a namesake of the receiver. An agent at a site has one if
- * it is a member of a group, or if home was restored with an older copy of it.
+ * it is a member of a group, or if home was restored with an older copy of it, which may have moved to another site.
  */
 export function whyMisaddressed(
   { sites, agents, siteMoves }: ClusterState,
@@ -76,13 +76,13 @@ export function whyMisaddressed(
   receivers: readonly string[],
 ): string | undefined {
   const names = new Set(receivers);
-  const runsAtHome = (id: string): boolean =>
-    agents.has(id) && agents.get(id)?.sealedFor === undefined && siteMoves.openOf(id).length === 0;
+  const runsAtHome = (id: string): boolean => agents.has(id) && agents.get(id)?.sealedFor === undefined;
+  const hasCopy = (id: string): boolean =>
+    (runsAtHome(id) || sites.ofAgent(id) !== undefined) && siteMoves.openOf(id).length === 0;
   const namesake = sites
     .get(site)
     ?.status?.agents.find(
-      ({ id, group }) =>
-        names.has(id) && (group !== undefined || runsAtHome(id)) && sites.ofAgent(id)?.site.name !== site,
+      ({ id, group }) => names.has(id) && (group !== undefined || hasCopy(id)) && sites.ofAgent(id)?.site.name !== site,
     );
   if (namesake === undefined) return undefined;
   const why = `which means different agents at home and at ${site}`;

@@ -16,3 +16,15 @@ test.each([
   } as unknown as ClusterState;
   expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
 });
+
+test.each([
+  ['us-1', true],
+  ['eu-1', false],
+])('an agent at eu-1 whose name at home means an agent at %s has a namesake: %s', (name, isNamesake) => {
+  const state = {
+    sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => ({ site: { name } }) },
+    agents: new Map(),
+    siteMoves: { openOf: () => [] },
+  } as unknown as ClusterState;
+  expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
+});
