@@ -15,7 +15,7 @@ import { wallMsAt } from './line.ts';
 /** An account takes three rounds at most: the link, what it reports, and new numbers. */
 const roundsMax = 4;
 /** Makes the node that holds the link send the account again. */
-const tryAgain = refusal(errors.leaderUnknown({}));
+const accountAgain = refusal(errors.leaderUnknown({}));
 
 /**
  * SiteAccounts writes what is new in the accounts of sites into the log, on home's leader, and records a cut line when
@@ -54,14 +54,14 @@ export class SiteAccounts {
       ? newsOf(this.#decisions.state, site, account, { siteId, link })
       : [{ kind: 'siteLink', siteId, link, node, cluster, eventsFrom }];
     if (drafts.length === 0) return done({ ok: true, result: { receipt: receiptOf(site) } });
-    if (round >= roundsMax) return done(tryAgain);
+    if (round >= roundsMax) return done(accountAgain);
     // The next round reads from the state what the log has taken, so the results do not matter.
     let open = drafts.length;
     const onResult = (): void => {
       open -= 1;
       if (open > 0) return;
       if (this.#decisions.mayLead()) this.take(operation, done, round + 1);
-      else done(tryAgain);
+      else done(accountAgain);
     };
     for (const draft of drafts) this.#decisions.propose(draft, onResult);
   }
