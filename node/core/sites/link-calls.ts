@@ -47,8 +47,8 @@ export class LinkCalls {
   /** The waiting calls by request, oldest first. Moves go first, since their agents stand still. */
   readonly #queues: Record<Rank, Map<string, WaitingCall>> = { move: new Map(), cancel: new Map(), agent: new Map() };
   readonly #queued = { calls: 0, bytes: 0 };
-  /** Number of the call that probes the window, until it is answered. */
-  #probe: number | undefined;
+  /** Numbers of the calls that probe the window, until they are answered. */
+  readonly #probes = new Set<number>();
 
   constructor(context: Context, send: (bytes: Uint8Array) => void) {
     this.#context = context;
@@ -156,10 +156,11 @@ export class LinkCalls {
 
   /** The answer to a task may take minutes. A site of any release answers this call at once. */
   #sendProbe(): void {
-    if (this.#probe !== undefined || this.#window.unconfirmedBytes === 0) return;
-    this.#probe = ++this.last;
+    if (!this.#window.needsProbe) return;
+    const id = ++this.last;
+    this.#probes.add(id);
     this.#window.onProbeSent();
-    this.#send(encodeFrame({ type: 'call', id: this.#probe, call: { kind: 'cursor' } }));
+    this.#send(encodeFrame({ type: 'call', id, call: { kind: 'cursor' } }));
   }
 
   /** Room is reserved only briefly, since the request may have ended, unless its entry node has proved to be slow. */
@@ -175,9 +176,8 @@ export class LinkCalls {
   }
 
   onAnswer(id: number, outcome: CallOutcome): void {
-    if (id === this.#probe) {
+    if (this.#probes.delete(id)) {
       this.#window.onReply();
-      this.#probe = undefined;
       this.#sendProbe();
     }
     this.#take(id)?.done(

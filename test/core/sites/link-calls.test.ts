@@ -106,6 +106,18 @@ test('a large call that waits for bytes is overtaken by small calls only', () =>
   expect(invited).toEqual(['large']);
 });
 
+test('the window of a long line keeps growing with every round trip', () => {
+  const { clock, calls, sent, invited, add, answer } = linkWith(0);
+  const fields = { payload: large.subarray(0, 60_000) };
+  for (let at = 0; at < 60; at++) add(`task-${at}`, fields);
+  for (let round = 0, id = 1; round < 3; round++) {
+    clock.nowMs += 400;
+    for (const { last } = calls; id <= last; id++) answer(id);
+    for (const request of invited.splice(0)) add(request, fields);
+  }
+  expect(sent).toContain('task-59');
+});
+
 test('cancelled tasks take none of the room of cancellations', () => {
   const { sent, add } = linkWith(slots);
   add('waiting');

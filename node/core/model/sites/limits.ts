@@ -43,6 +43,8 @@ export const siteLimits = {
   /** The window of each direction: these bytes, and those that the line carries in this time. */
   windowBytesMin: 256 * 1024,
   queueMs: 1_000,
+  /** Bytes of calls after which another probe is sent, although earlier ones have no reply yet. */
+  probeEveryBytes: 64 * 1024,
   /** Bytes of answers from which on they explain a late account. */
   busyAnswerBytesMin: 8 * 1024,
   /** A link is closed when more than this waits for a peer that does not read. */
