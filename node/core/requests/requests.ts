@@ -133,6 +133,9 @@ const askersMax = 16;
 /** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
 const requestOf = ({ id, site }: PendingOperation): string => (site === undefined ? id : `${id}@${site}`);
 
+/** Whether an attempt before the latest one may have arrived. */
+const wasSentBefore = ({ tries, triesUnsent }: PendingOperation): boolean => tries - triesUnsent > 1;
+
 /** Errors worth a retry: another node, or this one a moment later, may have a better answer. */
 const retried: readonly ErrorCode[] = ['notLeader', 'leaderUnknown', 'agentNotReady', 'notMember'];
 
@@ -599,8 +602,9 @@ export class Requests {
   }
 
   /** What an answer means for an operation that is, or was, for an agent at a site. */
-  #inViewOfSite({ operation, site, wasAtSite, tries, triesUnsent }: PendingOperation, answer: Outcome): Outcome {
-    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && tries - triesUnsent > 1;
+  #inViewOfSite(pending: PendingOperation, answer: Outcome): Outcome {
+    const { operation, site, wasAtSite } = pending;
+    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && wasSentBefore(pending);
     if (site !== undefined)
       return outcomeFromSite(operation as CrossingOperation, site, answer as Outcome<'siteCall'>, mayHaveHappened);
     const isGone = wasAtSite && !answer.ok && answer.error.code === 'agentUnknown';
@@ -613,7 +617,7 @@ export class Requests {
     if (notice !== undefined) return this.#onNotice(pending, notice);
     const outcome = this.#inViewOfSite(pending, answer);
     if (!outcome.ok && outcome.error.code === 'backlogFull' && isMessage(pending.operation))
-      this.#end(pending, noRoom(outcome.error, pending.tries > 1));
+      this.#end(pending, noRoom(outcome.error, wasSentBefore(pending)));
     // The tick sends the operation again.
     else if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) pending.sentTo = undefined;
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
@@ -628,10 +632,11 @@ export class Requests {
    * Whether an error is worth a retry. If there was no room for this attempt, an earlier one, or a copy of the command
    * on its way, may still take effect.
    */
-  #isWorthRetry({ by, sentTo, tries, operation }: PendingOperation, code: ErrorCode): boolean {
+  #isWorthRetry(pending: PendingOperation, code: ErrorCode): boolean {
+    const { by, sentTo, operation } = pending;
     if (retried.includes(code)) return true;
     if (code !== 'backlogFull' || (by === undefined && operation.type !== 'task')) return false;
-    return tries > 1 || (by !== undefined && sentTo !== this.#context.self);
+    return wasSentBefore(pending) || (by !== undefined && sentTo !== this.#context.self);
   }
 
   // ---- between nodes ----
@@ -686,7 +691,7 @@ export class Requests {
     }
     if (pending.sentTo !== from || !pending.isToHost) return;
     // The task was sent before, by this node or by the one that forwarded it.
-    const mayBeDone = pending.tries > 1 || (pending.firstSentMs ?? 0) < pending.sentMs;
+    const mayBeDone = wasSentBefore(pending) || (pending.firstSentMs ?? 0) < pending.sentMs;
     if (code === 'backlogFull') {
       // A host that has no room now says nothing about the earlier attempt. The task is sent again later. The refusal of
       // the only attempt is final: the host keeps no record of it, but the transport delivers no frame twice.

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { OperationOf, Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
 import { decodeOperation, encodeOperation } from '../../../node/core/interface/operation-codec.ts';
+import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { encodeOutcome } from '../../../node/core/requests/outcome-codec.ts';
@@ -57,6 +58,17 @@ class EntryNode {
   answer(task: string, more: Partial<MessageOf<'taskAnswer'>> = {}): void {
     const answer = { agent: 'a', task, ok: true, value: toBytes('2'), refusal: '', ...more };
     this.requests.onTaskAnswer('host', answer);
+  }
+
+  /** Makes the agent one at a site, whose link the node "link" holds. */
+  moveToSite(): void {
+    const away = { site: { name: 'eu-1', link: { node: 'link' } }, agent: { id: 'a' } };
+    Object.defineProperties(this.sites, { size: { value: 1 }, ofAgent: { value: () => away } });
+  }
+
+  /** Answers the first request in the name of that node. */
+  answerAtLink(outcome: Outcome): void {
+    this.requests.onAnswer('link', { request: 's-1@eu-1', ok: false, body: encodeOutcome(outcome) });
   }
 
   /** The messages since the last call, with their receivers. */
@@ -254,17 +266,24 @@ test.each([
   'a task is sent at once when a link invites it, with an age only if it may have run: %s',
   (_, notices, more, hasAge) => {
     const entry = new EntryNode();
-    const away = { site: { name: 'eu-1', link: { node: 'link' } }, agent: { id: 'a' } };
-    Object.defineProperties(entry.sites, { size: { value: 1 }, ofAgent: { value: () => away } });
+    entry.moveToSite();
     entry.ask('t', more);
     entry.pass(4 * defaultSettings.retryIntervalMs);
-    for (const notice of [...notices, { is: 'invited' } as const])
-      entry.requests.onAnswer('link', { request: 's-1@eu-1', ok: false, body: encodeOutcome(withNotice(notice)) });
+    for (const notice of [...notices, { is: 'invited' } as const]) entry.answerAtLink(withNotice(notice));
     const last = entry.sent[2]?.message.body as MessageOf<'forward'>;
     const { attempt, call } = decodeOperation(last.operation) as OperationOf<'siteCall'>;
     expect([attempt, call.sentBeforeMs !== undefined]).toEqual([3, hasAge]);
   },
 );
+
+test('the refusal of a full site is final if the earlier attempts have not left home', () => {
+  const entry = new EntryNode();
+  entry.moveToSite();
+  entry.ask('t');
+  for (const notice of [queued(1), { is: 'invited' } as const]) entry.answerAtLink(withNotice(notice));
+  entry.answerAtLink(refusal(errors.backlogFull({ what: 'tasks of agent a', max: 1 })));
+  expect(entry.outcomes.get('t')).toBe('backlogFull');
+});
 
 test('a request gets no progress of another task with the same id', () => {
   const entry = new EntryNode();
