@@ -49,6 +49,8 @@ export class LinkCalls {
   readonly #queued = { calls: 0, bytes: 0 };
   /** Numbers of the calls that probe the window, until they are answered. */
   readonly #probes = new Set<number>();
+  /** When the latest large tasks were first sent, by agent and task, oldest first. */
+  readonly #tasksSentMs = new Map<string, number>();
 
   constructor(context: Context, send: (bytes: Uint8Array) => void) {
     this.#context = context;
@@ -140,9 +142,28 @@ export class LinkCalls {
     return due;
   }
 
-  #start({ request, call, deadlineMs, done }: WaitingCall): void {
+  /**
+   * Small tasks overtake a large one, and may push a result out of the agent's memory meanwhile. So a task that has waited
+   * says when it was sent for another entry node: the site then refuses it rather than run it twice.
+   */
+  #withAge({ call, bytes, attempt = 1 }: WaitingCall): SiteCall {
+    if (call.kind !== 'task' || bytes <= siteLimits.smallCallBytesMax) return call;
+    const { nowMs } = this.#context;
+    const key = `${call.agent}/${call.task}`;
+    const ageMs = nowMs - (this.#tasksSentMs.get(key) ?? Number.NEGATIVE_INFINITY);
+    if (ageMs < limits.taskTtlMsMax)
+      return attempt > 1 ? { ...call, sentBeforeMs: Math.max(Math.ceil(ageMs), Number(call.sentBeforeMs ?? 1)) } : call;
+    this.#tasksSentMs.delete(key);
+    this.#tasksSentMs.set(key, nowMs);
+    const [oldest = ''] = this.#tasksSentMs.keys();
+    if (this.#tasksSentMs.size > siteLimits.waitingCallsMax) this.#tasksSentMs.delete(oldest);
+    return call;
+  }
+
+  #start(waiting: WaitingCall): void {
+    const { request, deadlineMs, done } = waiting;
     const id = ++this.last;
-    const frame = encodeFrame({ type: 'call', id, call });
+    const frame = encodeFrame({ type: 'call', id, call: this.#withAge(waiting) });
     const bytes = frame.byteLength;
     const bytesMax = limits.answerBytesMax;
     if (bytes > bytesMax) return done(refusal(errors.bodyTooLarge({ what: 'a request to a site', bytesMax })));

@@ -14,9 +14,10 @@ function linkWith(open: number) {
   const clock = { nowMs: 0 };
   const sent: string[] = [];
   const invited: string[] = [];
-  const calls = new LinkCalls(clock as Context, (bytes) =>
-    sent.push(JSON.parse(fromBytes(bytes)).call.task ?? 'probe'),
-  );
+  const calls = new LinkCalls(clock as Context, (bytes) => {
+    const { task = 'probe', sentBeforeMs } = JSON.parse(fromBytes(bytes)).call;
+    sent.push(sentBeforeMs === undefined ? task : `${task}, first sent ${sentBeforeMs} ms ago`);
+  });
   const queued: string[] = [];
   const add = (request: string, fields: Partial<SiteCall> = {}, more: { attempt?: number } = {}): void => {
     const call = { kind: 'task', agent: 'a', task: request, ...fields };
@@ -140,4 +141,14 @@ test('waiting calls are handed back when the link ends', () => {
   add('waiting');
   calls.onClosed();
   expect(invited).toContain('waiting');
+});
+
+test('a task that has waited has the age of its earlier sending for another entry node', () => {
+  const { sent, add, answer, pass } = linkWith(0);
+  add('n1/x', { task: 'x', payload: large }, { attempt: 1 });
+  add('n2/x', { task: 'x', payload: large }, { attempt: 1 });
+  pass(5_000);
+  for (const id of [1, 2]) answer(id);
+  add('n2/x', { task: 'x', payload: large }, { attempt: 2 });
+  expect(sent.filter((task) => task !== 'probe')).toEqual(['x', 'x, first sent 5000 ms ago']);
 });
