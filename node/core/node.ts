@@ -542,6 +542,7 @@ export class Node {
       if (end === 'failed') this.#detector.onDisconnected(node);
       this.#requests.onDisconnected(node);
       this.#holder.onDisconnected(node);
+      this.#sites.links.onDisconnected(node);
     },
     dialFailed: ({ address, cause }) => this.#cluster === '' && this.#peers.onDialFailed(address, cause),
     message: (event) => this.#onMessage(event),

@@ -4,6 +4,7 @@ import { errors, refusal } from '../model/errors.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import type { SiteCall } from '../model/sites/account.ts';
 import { siteLimits } from '../model/sites/limits.ts';
+import type { NodeId } from '../wire/message.ts';
 import { type CallOutcome, encodeFrame, tryAgain } from './frames.ts';
 import { LineWindow } from './line-window.ts';
 import { withNotice } from './link-notices.ts';
@@ -113,6 +114,11 @@ export class LinkCalls {
       const { call } = waiting;
       if (call.kind === 'task' && call.agent === agent && call.task === task) this.#leave(waiting);
     }
+  }
+
+  /** Drops the waiting calls of an entry node. If it lives, it sends them again. */
+  onDisconnected(node: NodeId): void {
+    for (const waiting of this.#waiting()) if (waiting.request.startsWith(`${node}/`)) this.#leave(waiting);
   }
 
   /**

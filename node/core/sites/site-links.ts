@@ -3,6 +3,7 @@ import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
 import type { Account } from '../model/sites/account.ts';
 import { linkVersion } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
+import type { NodeId } from '../wire/message.ts';
 import type { Ask } from './call-scope.ts';
 import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames, tryAgain } from './frames.ts';
 import { LateAccount } from './late-account.ts';
@@ -158,6 +159,10 @@ export class SiteLinks {
     const { attempt } = operation;
     if (calls !== undefined) calls.add(request, operation, done);
     else done(attempt === undefined ? tryAgain : withNotice({ is: 'unlinked', attempt }));
+  }
+
+  onDisconnected(node: NodeId): void {
+    for (const { calls } of this.#links.values()) calls.onDisconnected(node);
   }
 
   /** Undefined unless this node holds the site's link. */

@@ -152,3 +152,11 @@ test('a task that has waited has the age of its earlier sending for another entr
   add('n2/x', { task: 'x', payload: large }, { attempt: 2 });
   expect(sent.filter((task) => task !== 'probe')).toEqual(['x', 'x, first sent 5000 ms ago']);
 });
+
+test('the calls of a disconnected entry node hold up no others', () => {
+  const { calls, invited, add, answer } = linkWith(slots);
+  for (const request of ['n1/a', 'n10/b']) add(request);
+  calls.onDisconnected('n1');
+  answer(1);
+  expect(invited).toEqual(['n10/b']);
+});
