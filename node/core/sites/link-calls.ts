@@ -77,7 +77,9 @@ export class LinkCalls {
     queue.set(request, waiting);
     this.#queued.calls += before === undefined ? 1 : 0;
     this.#queued.bytes += bytes - (before?.bytes ?? 0);
-    if (this.#due().includes(waiting)) {
+    // A burst of large calls at a closed window would otherwise walk the queue once for each.
+    const mayBeDue = bytes <= siteLimits.smallCallBytesMax || this.#window.freeBytes > 0;
+    if (mayBeDue && this.#due().includes(waiting)) {
       this.#leave(waiting);
       return this.#start(waiting);
     }
