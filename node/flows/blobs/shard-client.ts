@@ -1,7 +1,9 @@
 import { ConclaveError, errors } from '../../core/model/errors.ts';
 import { blobsType, shardName, shardOf, shardsMax } from '../../core/model/flows/blob-shards.ts';
+import { noBytes } from '../../core/primitives/bytes.ts';
 import { fromBytes } from '../../core/primitives/text.ts';
 import { type Ask, resultOf } from './ask.ts';
+import { type PartRequest, PartWindow, type PartWindowInit, ttlMs } from './part-window.ts';
 import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';
 import {
   type BlobPlace,
@@ -13,12 +15,18 @@ import {
   type WantedBlob,
 } from './protocol.ts';
 
-const ttlMs = 30_000;
 /** A writer does not wait long for a shard that is being recovered while others have room. */
 const lookTtlMs = 2_000;
 /** For this long after a shard was silent, writers count it as silent without asking. */
 const silentForMs = 60_000;
-const requestsInFlight = 3;
+const recordBytesMax = headerBytes + partBytes;
+const windows = {
+  // Many nodes may read from one host at once, and its heartbeats wait behind the answers.
+  read: { bytesMin: recordBytesMax, queueMs: 200, requestsOfBlobMax: 16 },
+  // A part is answered when it is replicated, and many parts are replicated faster together than one after the other. Three
+  // fit into the changes that a host keeps for its holders.
+  write: { bytesMin: 3 * recordBytesMax, queueMs: 4_000, requestsOfBlobMax: 3 },
+} satisfies Record<string, PartWindowInit>;
 
 export interface ShardClientPorts {
   ask: Ask;
@@ -31,24 +39,17 @@ export interface ShardClientPorts {
 const isSilence = (error: unknown): error is ConclaveError =>
   error instanceof ConclaveError && (error.code === 'deadlineExceeded' || error.code === 'agentNotReady');
 
-/** Calls `work` for a few numbers at a time, and for no further one after a failure. */
-async function forEachOf(from: number, end: number, work: (number: number) => Promise<void>): Promise<void> {
-  let next = from;
-  const lane = async (): Promise<void> => {
-    try {
-      while (next < end) await work(next++);
-    } finally {
-      next = end;
-    }
-  };
-  await Promise.all(Array.from({ length: requestsInFlight }, lane));
-}
+/** The indexes of the parts of a blob, from one on and in steps. */
+const indexesOf = (size: number, from: number, step: number): number[] =>
+  Array.from({ length: Math.ceil((partCount(size) - from) / step) }, (_, at) => from + at * step);
 
 /** Writes and reads blobs in parts. The caller computes and checks hashes. Every method rejects with a `ConclaveError`. */
 export class ShardClient {
   readonly #ports: ShardClientPorts;
   /** By shard. */
   readonly #silentUntilMs = new Map<number, number>();
+  /** By direction and shard. Shards are at different distances, and a silent one must not take the room of the others. */
+  readonly #windows = new Map<string, PartWindow>();
 
   constructor(ports: ShardClientPorts) {
     this.#ports = ports;
@@ -107,11 +108,22 @@ export class ShardClient {
     return (types.find(({ type }) => type === blobsType)?.agents ?? []).flatMap(({ id }) => shardOf(id) ?? []);
   }
 
+  #windowOf(direction: keyof typeof windows, shard: number): PartWindow {
+    const key = `${direction}:${shard}`;
+    // No blob has this hash, so the answer is empty.
+    const ping = () => this.#query(shard, { kind: 'read', hash: '', index: 0 }, lookTtlMs);
+    const window =
+      this.#windows.get(key) ??
+      new PartWindow(windows[direction], { monotonicMs: () => this.#ports.monotonicMs(), ping });
+    this.#windows.set(key, window);
+    return window;
+  }
+
   /** False if the shard has no room. */
   async #writeTo({ shard, hash }: BlobPlace, bytes: Uint8Array): Promise<boolean> {
     const results = new Set<PutResult>();
-    const send = async (index: number): Promise<void> => {
-      if (results.has('whole') || results.has('full')) return;
+    const send = async (index: number, withinMs: number): Promise<number> => {
+      if (results.has('whole') || results.has('full')) return 0;
       const task = `${putPrefix}${this.#ports.unique()}`;
       const payload = recordOf(hash, bytes, index);
       const { value } = await resultOf(this.#ports.ask, {
@@ -119,12 +131,19 @@ export class ShardClient {
         agent: shardName(shard),
         task,
         payload,
-        ttlMs,
+        ttlMs: withinMs,
       });
       results.add(JSON.parse(fromBytes(value)) as PutResult);
+      return payload.byteLength;
     };
-    await send(0);
-    await forEachOf(1, partCount(bytes.byteLength), send);
+    const size = bytes.byteLength;
+    const requestOf = (index: number): PartRequest => ({
+      bytes: recordBytes({ hash, size, index }),
+      send: (withinMs) => send(index, withinMs),
+    });
+    const window = this.#windowOf('write', shard);
+    await (size <= blobLimits.smallBytesMax ? send(0, ttlMs) : window.send([requestOf(0)]));
+    if (results.has('partial')) await window.send(indexesOf(size, 1, 1).map(requestOf));
     if (results.has('whole') || results.has('full')) return results.has('whole');
     // The shard has lost parts, as after a recovery from an older copy.
     throw errors.outcomeUnknown({ what: 'upload of the blob' });
@@ -160,17 +179,36 @@ export class ShardClient {
   async read({ hash, shard: named }: WantedBlob): Promise<Uint8Array | undefined> {
     const shard = named ?? (await this.hold({ hash }));
     if (shard === undefined) return undefined;
-    const { partsOfAnswerMax, blobBytesMax } = blobLimits;
-    const page = (number: number) =>
-      this.#query(shard, { kind: 'read', hash, index: number * partsOfAnswerMax }, ttlMs);
-    const first = await page(0);
+    const first = await this.#readFirst({ shard, hash });
     const size = headerOf(first)?.size;
-    if (size === undefined || size > blobBytesMax) return undefined;
+    if (size === undefined || size > blobLimits.blobBytesMax) return undefined;
     const blob = new Uint8Array(size);
-    copyParts(first, blob);
-    const pages = Math.ceil(partCount(size) / partsOfAnswerMax);
-    await forEachOf(1, pages, async (number) => copyParts(await page(number), blob));
+    const had = copyParts(first, blob);
+    // A shard of an earlier version sends several parts, whatever it is asked for.
+    const parts = Math.max(1, had);
+    const requestOf = (index: number): PartRequest => ({
+      bytes: Math.min(parts * recordBytesMax, headerBytes + size - index * partBytes),
+      send: async (withinMs) => {
+        const records = await this.#query(shard, { kind: 'read', hash, index, parts }, withinMs);
+        copyParts(records, blob);
+        return records.byteLength;
+      },
+    });
+    await this.#windowOf('read', shard).send(indexesOf(size, had, parts).map(requestOf));
     return blob;
+  }
+
+  /** The size is not known yet, and a small blob must not wait. Without room, the request is for no part of a large blob. */
+  async #readFirst({ shard, hash }: BlobPlace): Promise<Uint8Array> {
+    const window = this.#windowOf('read', shard);
+    let records: Uint8Array = noBytes;
+    const ask = async (parts: number, withinMs: number): Promise<number> => {
+      records = await this.#query(shard, { kind: 'read', hash, index: 0, parts }, withinMs);
+      return records.byteLength;
+    };
+    if (!window.hasRoom(recordBytesMax)) await ask(0, ttlMs);
+    else await window.send([{ bytes: recordBytesMax, send: (withinMs) => ask(1, withinMs) }]);
+    return records;
   }
 
   /** The answer of a shard that does not exist is empty. */
@@ -185,10 +223,15 @@ export class ShardClient {
   }
 }
 
-function copyParts(records: Uint8Array, blob: Uint8Array): void {
+/** Returns the number of parts. A header without its part is none. */
+function copyParts(records: Uint8Array, blob: Uint8Array): number {
   let rest = records;
+  let count = 0;
   for (let header = headerOf(rest); header?.size === blob.byteLength; header = headerOf(rest)) {
+    if (rest.byteLength < recordBytes(header)) break;
     blob.set(rest.subarray(headerBytes, recordBytes(header)), header.index * partBytes);
     rest = rest.subarray(recordBytes(header));
+    count += 1;
   }
+  return count;
 }

@@ -2,7 +2,7 @@ import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { toBytes } from '../../core/primitives/text.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
-import { headerOf, recordBytes } from './parts.ts';
+import { headerBytes, headerOf, recordBytes } from './parts.ts';
 import {
   blobLimits,
   type Holding,
@@ -58,7 +58,7 @@ export class Shard implements NodeAgent {
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
     const query = JSON.parse(question) as ShardQuery;
-    answer(query.kind === 'read' ? this.#read(query.hash, query.index) : toBytes(this.#hold(query.hash, query.size)));
+    answer(query.kind === 'read' ? this.#read(query) : toBytes(this.#hold(query.hash, query.size)));
   }
 
   #hold(hash: string, size: number): Holding {
@@ -68,10 +68,12 @@ export class Shard implements NodeAgent {
     return isWhole(blob) ? 'whole' : 'room';
   }
 
-  #read(hash: string, index: number): Uint8Array {
+  #read({ hash, index, parts = blobLimits.partsOfAnswerMax }: Extract<ShardQuery, { kind: 'read' }>): Uint8Array {
     const blob = this.#state.blobs.get(hash);
     if (blob === undefined || !isWhole(blob)) return noBytes;
-    const { partsOfAnswerMax: length } = blobLimits;
+    if (parts === 0 && blob.size > blobLimits.smallBytesMax)
+      return blob.records.get(0)?.slice(0, headerBytes) ?? noBytes;
+    const length = Math.min(Math.max(1, parts), blobLimits.partsOfAnswerMax);
     return joined(Array.from({ length }, (_, at) => blob.records.get(index + at) ?? noBytes));
   }
 

@@ -24,6 +24,8 @@ let nodes = 0;
 const otherNode = () => createBlobs({ ask: stage.ask, directory: join(directory, `node-${nodes++}`) });
 const isStored = async (blob: string, bytes: Buffer) => bytes.equals(await otherNode().get(blob));
 const count = (type: string) => stage.asked.filter((operation) => operation.type === type).length;
+const readsOf = (blob: string) =>
+  stage.asked.filter((operation) => operation.type === 'query' && operation.question.includes(blob.slice(-64))).length;
 
 beforeEach(async () => {
   stage = new ShardStage();
@@ -148,7 +150,7 @@ describe('the cache of blobs', () => {
     const blob = await otherNode().put(toBytes('code'));
     await Promise.all([blobs.get(blob), blobs.get(blob)]);
     await createBlobs({ ask: stage.ask, directory: join(directory, 'cache') }).get(blob);
-    expect(count('query')).toBe(1);
+    expect(readsOf(blob)).toBe(1);
   });
 
   it('replaces a damaged file', async () => {
@@ -156,7 +158,7 @@ describe('the cache of blobs', () => {
     await writeFile(join(directory, 'cache', blob.slice(-64)), 'wrong');
     expect(Buffer.from(await blobs.get(blob)).toString()).toBe('right');
     await blobs.get(blob);
-    expect(count('query')).toBe(1);
+    expect(readsOf(blob)).toBe(1);
   });
 
   it('removes the blob that was used least recently', async () => {

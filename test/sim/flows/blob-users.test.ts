@@ -39,7 +39,7 @@ test.each([
     'await referencesOf(ask, "absent").catch(() => []); return found.flat();',
   ],
   ['eventually-blobs-collected', 'this.#collector.start();', ''],
-  ['eventually-blob-written', 'await send(0);', 'return false;'],
+  ['eventually-blob-written', 'const window = this.#windowOf("write", shard);', 'return false;'],
 ])('%s reports a planted defect', (checker, from, to) => {
   const cause = expect.objectContaining({ checker });
   expect(() => runWith(planted(from, to))).toThrow(expect.objectContaining({ cause }));
