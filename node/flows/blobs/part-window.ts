@@ -10,8 +10,6 @@ const bytesMax = 15 * 1024 * 1024;
 const sampleBytesMin = 64 * 1024;
 /** Older measurements are void: the shard may have moved, or other nodes may use the line now. */
 const measuredForMs = 1_000;
-/** A longer round trip has waited for the shard, and says nothing about the distance. */
-const roundTripMsMax = 1_000;
 
 export interface PartWindowInit {
   /** The room before any answer, and on the slowest line. One request is sent even if it is larger. */
@@ -25,7 +23,7 @@ export interface PartWindowInit {
 export interface PartWindowPorts {
   /** A clock that never jumps. */
   monotonicMs(): number;
-  /** Sends the shard a small request with a small answer. */
+  /** Sends the shard a small request with a small answer, and rejects unless that comes soon. */
   ping(): Promise<unknown>;
 }
 
@@ -62,6 +60,8 @@ export class PartWindow {
   #answeredMs = Number.NEGATIVE_INFINITY;
   #roundTripMs = 0;
   #pingedMs = Number.NEGATIVE_INFINITY;
+  /** The shortest time that a part has taken since the ping. */
+  #quickestMs: number | undefined;
 
   constructor(init: PartWindowInit, ports: PartWindowPorts) {
     this.#init = init;
@@ -141,9 +141,9 @@ export class PartWindow {
     if (nowMs - this.#pingedMs < measuredForMs) return;
     this.#pingedMs = nowMs;
     this.#roundTripMs = 0;
+    this.#quickestMs = undefined;
     const onAnswer = (): void => {
-      const tookMs = this.#ports.monotonicMs() - nowMs;
-      if (tookMs <= roundTripMsMax) this.#roundTripMs = tookMs;
+      this.#roundTripMs = this.#ports.monotonicMs() - nowMs;
     };
     // The part that follows the ping reports a failure.
     this.#ports.ping().then(onAnswer, () => {});
@@ -153,7 +153,12 @@ export class PartWindow {
   #resize(bytes: number, tookMs: number): void {
     // A ping that took clearly longer than a part has waited in a queue.
     if (tookMs < 0.9 * this.#roundTripMs) this.#roundTripMs = 0;
-    const bytesPerMs = bytes < sampleBytesMin ? 0 : bytes / Math.max(1, tookMs - this.#roundTripMs);
+    if (bytes < sampleBytesMin) return void (this.#sizeBytes = 0);
+    // If a part is quicker than the earlier ones, those have waited in a queue, and so has the ping before them.
+    const quickestMs = this.#quickestMs ?? tookMs;
+    this.#roundTripMs = Math.max(0, this.#roundTripMs - Math.max(0, quickestMs - tookMs));
+    this.#quickestMs = Math.min(quickestMs, tookMs);
+    const bytesPerMs = bytes / Math.max(1, tookMs - this.#roundTripMs);
     this.#sizeBytes = Math.min(bytesMax, bytesPerMs * (this.#roundTripMs + this.#init.queueMs));
   }
 }

@@ -96,9 +96,10 @@ describe('blobs on a slow line', () => {
     expect(line.partsMax).toBe(1);
   });
 
-  it('does not take a ping that has waited in a queue for a long distance', async () => {
+  // A part takes 437 ms.
+  it.each([430, 500])('does not take a ping that has waited %d ms in a queue for a long distance', async (waitMs) => {
     const blob = await stored(6 * partBytes);
-    line.roundTripMs = 500;
+    line.roundTripMs = waitMs;
     const reading = read(blob);
     await nextTurn();
     line.roundTripMs = 2;
@@ -142,7 +143,7 @@ describe('blobs on a slow line', () => {
 });
 
 describe('blobs on a fast line', () => {
-  it.each([2, 100, 600])('reads 30 parts in three round trips of %d ms', async (roundTripMs) => {
+  it.each([2, 100, 600, 1_500])('reads 30 parts in three round trips of %d ms', async (roundTripMs) => {
     const blob = await stored(30 * partBytes);
     Object.assign(line, { bytesPerMs: 1e6, roundTripMs });
     await line.run(read(blob));
