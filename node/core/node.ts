@@ -283,6 +283,7 @@ export class Node {
       lender: this.#lender,
       keys: this.#keys,
       events: this.#taskEvents,
+      receiverOf: (name) => this.#addressing.receiverOf(name),
     });
   }
 

@@ -67,6 +67,8 @@ export interface TaskEvents {
 interface RequestsInit extends Omit<Parts, 'hostAsks' | 'entryNodes' | 'tasksHere' | 'refuseUnknown' | 'relayTask'> {
   hosting: Hosting;
   events: TaskEvents;
+  /** One name for all names that may mean the same agent. */
+  receiverOf(name: string): string;
 }
 
 /** A request that waits for an outcome. */
@@ -162,6 +164,7 @@ export class Requests {
   readonly #decisions: Decisions;
   readonly #peers: Peers;
   readonly #events: TaskEvents;
+  readonly #receiverOf: RequestsInit['receiverOf'];
   readonly #entryNodes: EntryNodes;
   /** The parts that carry out operations on this node. */
   readonly #parts: Parts;
@@ -192,6 +195,7 @@ export class Requests {
     this.#decisions = init.decisions;
     this.#peers = init.peers;
     this.#events = init.events;
+    this.#receiverOf = init.receiverOf;
     this.#lastNumber = textHash(init.context.start);
     this.#room = new RequestRoom(init.context.settings.agentEntryMax, init.context.settings.quotas);
     this.#commandWindows = new CommandWindows(init.context, (pending) => this.#dispatch(pending));
@@ -287,7 +291,7 @@ export class Requests {
   /** Only the node that a user asked keeps tasks of one key in order. */
   #keepInOrder(pending: PendingOperation, { agent, key }: TaskOperation): void {
     if (key === undefined) return;
-    pending.key = `${agent} ${key}`;
+    pending.key = `${this.#receiverOf(agent)} ${key}`;
     this.#keyOrder.enter(pending.key, pending);
   }
 

@@ -65,6 +65,7 @@ class Cluster {
         hosting: { get: () => (self === 'n1' ? instance : undefined) },
         peers: { isConnected, canReach: isConnected, reachable: connected },
         events: { submitHere: ({ task }: MessageOf<'taskAsk'>) => void this.given.set(task, self), answered: () => {} },
+        receiverOf: (name: string) => name,
       };
       this.requests.set(self, new Requests(parts as unknown as Parts));
     }

@@ -79,6 +79,7 @@ test('thousands of tasks with one key behind a slow one do not block other reque
       },
       answered: () => {},
     },
+    receiverOf: (name: string) => name,
   };
   const answer = (agent: string, task: string): void =>
     requests.onTaskAnswer('n1', { agent, task, ok: true, value: new Uint8Array(), refusal: '' });

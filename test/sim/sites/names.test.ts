@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest';
+import type { Results } from '../../../node/core/interface/operation.ts';
+import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { needs } from '../../core/sites/pair.ts';
 import { deployAt, Roaming, roamer, task } from './roaming.ts';
@@ -18,6 +20,16 @@ test("at a site, the site's name reaches home's agents there and no others", () 
   sites.poll(() => roaming.state().total === 6);
   expect(roaming.state().errors).toEqual({ 22: 'agentUnknown', 32: 'agentUnknown' });
   expect(roaming.state('envoy-1').counts).toEqual({ 11: 1 });
+});
+
+test("tasks with one key keep their order under both names of a site's agent", () => {
+  const roaming = new Roaming('key and names', { nodes: 1 });
+  deployAt(roaming, 'eu-1');
+  const names = ['envoy-1', 'envoy-1', 'eu-1:envoy-1'];
+  const asked = names.map((name, serial) => roaming.send({ ...task(name, serial), key: 'k' }));
+  roaming.sites.runUntil(() => asked.every(({ state }) => state !== 'waiting'));
+  const results = asked.map(({ outcome }) => outcome?.ok && fromBytes((outcome.result as Results['task']).value));
+  expect(results).toEqual(['{"total":1}', '{"total":2}', '{"total":3}']);
 });
 
 /** Deploys an `envoy-1` at eu-1 that never starts, so that messages to it stay open. */
