@@ -25,7 +25,8 @@ export function whyIn(value: Uint8Array): { reason: string; tries: number; late:
 function toBase64(bytes: Uint8Array): string {
   let binary = '';
   for (let at = 0; at < bytes.byteLength; at += chunkBytes) {
-    binary += String.fromCharCode(...bytes.subarray(at, at + chunkBytes));
+    // A spread would go through the array's iterator, which is several times as slow.
+    binary += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + chunkBytes));
   }
   return btoa(binary);
 }
