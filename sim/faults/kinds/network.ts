@@ -117,5 +117,9 @@ export const networkFaults = {
       scene.world.network.slow(...pair, 1);
     });
   }),
-  throttle: fault('network', 'one node has little bandwidth, and its heartbeats overtake its other messages', throttle),
+  throttle: fault(
+    'network',
+    'one node has little bandwidth, and its heartbeats overtake its other messages; with --sites, a line narrows too',
+    throttle,
+  ),
 } satisfies Record<string, Fault>;
