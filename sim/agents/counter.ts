@@ -20,6 +20,8 @@ export interface CounterTask extends Derived {
   poison?: number;
   /** Number of progress values that the task reports. */
   reports?: number;
+  /** Size to which the result is padded. */
+  resultBytes?: number;
   /** An agent sent the task, to another agent or to itself. */
   isMail?: boolean;
   /** Set in the answer to a message that this agent sent to another agent. */
@@ -127,7 +129,8 @@ class CounterInstance implements Running {
     const progress = Array.from({ length: task.reports ?? 0 }, (_, i) =>
       encoder.encode(JSON.stringify({ serial, number: i + 1 })),
     );
-    return { ok: true, value: encoder.encode(`{"total":${this.#total}}`), state: this.state, outputs, progress };
+    const value = encoder.encode(`{"total":${this.#total}}`.padEnd(task.resultBytes ?? 0));
+    return { ok: true, value, state: this.state, outputs, progress };
   }
 
   #break(): void {

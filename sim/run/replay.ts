@@ -198,7 +198,8 @@ function areSites(sites: RemoteSites | null): boolean {
   if (!isCount(sites.filled ?? 0, 2)) return false;
   if (roamerNeeds !== undefined && !Array.isArray(roamerNeeds?.capabilities)) return false;
   const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs = 1 } = sites;
-  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs].every(
+  const { burstBytesPerMs = 1 } = sites;
+  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs, burstBytesPerMs].every(
     (ms) => isCount(ms, 1e9) && ms > 0,
   );
   return areTimes && nodes.length === 2 && nodes.every((count) => isCount(count, nodesMax) && count > 0);

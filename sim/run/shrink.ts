@@ -118,6 +118,7 @@ const simpler: readonly Candidate[] = [
       'cancelChance',
       'abandonChance',
       'inspectChance',
+      'burstBytesPerMs',
       'brokenLine',
       'leavesMinority',
       'movesBuiltinType',

@@ -148,7 +148,7 @@ export class Simulation {
   /** Agents that may run here without this run's clients: in a run with sites, those that another cluster sent. */
   foreignAgents: () => readonly string[] = () => [];
   readonly #checkers: readonly Checker[];
-  readonly #prompt: Prompt;
+  readonly prompt: Prompt;
   readonly #connected = new Connected();
   readonly #compacted: Compacted;
   /** Undefined unless the nodes have a webhook. */
@@ -220,8 +220,8 @@ export class Simulation {
     const program = this.guests && programs[this.guests.settings.type];
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
-    this.#prompt = new Prompt(() => world.nowMs, { ...allowancesOf(plan), judgesTasks: !limits.areQueuesShort });
-    this.#checkers = [...checkersOf(this), branches, this.restored, this.#prompt, ...(replayed ? [replayed] : [])];
+    this.prompt = new Prompt(() => world.nowMs, { ...allowancesOf(plan), judgesTasks: !limits.areQueuesShort });
+    this.#checkers = [...checkersOf(this), branches, this.restored, this.prompt, ...(replayed ? [replayed] : [])];
     this.healing = new Healing(world);
     this.#compacted = new Compacted(world, { ...defaultSettings, ...plan.settings });
     this.#watch(observers);
@@ -642,7 +642,7 @@ export class Simulation {
     // The leader may declare a node dead until a connection that the last strike has reset is back.
     if (this.plan.lastStrike !== undefined) this.#settleAll();
     if (this.tallies !== undefined) this.#cutOffTallies(this.tallies);
-    this.#prompt.begin();
+    this.prompt.begin();
   }
 
   /** Cuts nodes off from the recovered cluster, so that branches begin in the ways that the plan asks for. */
@@ -848,7 +848,7 @@ export class Simulation {
     this.#restoreElsewhere();
     this.#restoreFlows();
     this.restoredWorld = undefined;
-    this.#prompt.end();
+    this.prompt.end();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();
     if (this.plan.burst) new Burst(world, this.ledger, this.plan.burst, new StableUnderLoad()).run(this.patienceMs);

@@ -1,6 +1,6 @@
 import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
+import { defaultSettings, limits as fixedLimits } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
@@ -23,6 +23,15 @@ const ttlMs = 3_000;
 const onlyTryTtlMs = 2 * defaultSettings.siteSilentMs;
 /** Time beyond a request's time to live after which a client gives up on a silent node, ms. */
 const silenceMs = 1_000;
+/** Time to live of a large task, which waits for the line behind the rest of its burst, ms. */
+const largeTtlMs = 20_000;
+/** The sizes of the tasks of a burst. All of them together are several times a link's window. */
+const bursts = [
+  { tasks: 6, payloadBytes: 200_000 },
+  { tasks: 16, payloadBytes: 40_000 },
+  { tasks: 12, resultBytes: 60_000 },
+  { tasks: 10, payloadBytes: 50_000, resultBytes: 50_000 },
+];
 const clientsPerAgent = 2;
 /** Time between a task and its cancellation, ms: about a trip over a line, a move, or a short cut. */
 const cancelWithinMs = [20, 300, 2_000];
@@ -52,6 +61,10 @@ interface SendOptions {
   draw?: DrawOutputs | undefined;
   /** The client gives up if the answer to its first try says that nothing was changed. */
   mayAbandon?: boolean;
+  /** The sizes to which the payload and the result are padded. */
+  payloadBytes?: number;
+  resultBytes?: number;
+  fields?: { ttlMs?: number };
 }
 
 /** Whether a line or an owner has refused a request with the words "Nothing was changed". */
@@ -85,6 +98,8 @@ export class Callers {
   readonly #cancellations: Cancellations | undefined;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
+  /** The bytes of the large results that each agent was asked for. */
+  readonly #resultBytes = new Map<string, number>();
   #serial = 0;
   #openCount = 0;
   #isStopped = false;
@@ -153,11 +168,21 @@ export class Callers {
 
   /** Sends a task to every agent through its owner alone, so that those at sites get it over the line. */
   poke(draw?: DrawOutputs): void {
-    for (const agent of this.agents)
-      this.#send('poker', agent, () => {}, {
-        way: () => ({ cluster: this.#parting.ownerOf(agent), name: agent }),
-        draw,
+    for (const agent of this.agents) this.#send('poker', agent, () => {}, { way: () => this.#ownersWay(agent), draw });
+  }
+
+  /** Sends many large tasks at once. They never go around the line, so a window that stays closed shows. */
+  burst(agents: readonly string[], random: Random): void {
+    const { tasks, ...sizes } = random.pick(bursts);
+    for (let i = 0; i < tasks; i++) {
+      const agent = random.pick(agents);
+      this.#resultBytes.set(agent, (this.#resultBytes.get(agent) ?? 0) + (sizes.resultBytes ?? 0));
+      this.#send('burst', agent, () => {}, {
+        way: () => this.#ownersWay(agent),
+        ...sizes,
+        fields: { ttlMs: largeTtlMs },
       });
+    }
   }
 
   /** Sends a task to an agent at the site that has it. Returns a function that says whether it is acknowledged. */
@@ -181,7 +206,7 @@ export class Callers {
     for (const agent of this.agents) {
       this.#openCount += 1;
       const read = (): void =>
-        this.#read('judge', agent, { cluster: this.#parting.ownerOf(agent), name: agent }, (state) => {
+        this.#read('judge', agent, this.#ownersWay(agent), (state) => {
           if (state === undefined) return this.#after(500, read);
           this.oracle.judge(agent, state);
           this.#openCount -= 1;
@@ -192,6 +217,10 @@ export class Callers {
 
   #after(msMax: number, run: () => void): void {
     this.#all.home.world.timeline.after(this.#random.between(0, msMax), run);
+  }
+
+  #ownersWay(agent: string): Way {
+    return { cluster: this.#parting.ownerOf(agent), name: agent };
   }
 
   /** The users of a site do not know whether a roamer is there just now. */
@@ -216,20 +245,21 @@ export class Callers {
   }
 
   #send(client: string, agent: string, done: () => void, options: SendOptions): void {
-    const { way = (): Way => this.#anyWay(agent), draw, mayAbandon = false } = options;
+    const { way = (): Way => this.#anyWay(agent), draw, mayAbandon = false, payloadBytes = 0, resultBytes } = options;
     const serial = ++this.#serial;
     const outputs = draw?.(agent, serial) ?? this.#messages?.draw(agent, serial) ?? {};
     const { expected: _, ...derived } = outputs;
-    const payload = toBytes(JSON.stringify({ serial, ...derived }));
-    const task = { type: 'task', task: `task-${serial}`, payload, ttlMs } as const;
+    const payload = toBytes(JSON.stringify({ serial, ...derived, resultBytes }).padEnd(payloadBytes));
+    const task = { type: 'task', task: `task-${serial}`, payload, ttlMs, ...options.fields } as const;
     this.#unanswered.set(serial, agent);
     this.oracle.asked(agent, serial);
     const id = this.#log.called(agent, client, { type: 'task', serial }, this.#nowMs);
     const isCancelled = this.#cancels();
     const isFinal = (error: ErrorBody): boolean =>
       error.code === 'taskCancelled' ? isCancelled : error.code === 'taskFailed' && this.#limits.explains(error);
-    const end = (output: ClientOutput): void => {
-      this.#log.returned(id, output, this.#nowMs);
+    const end = (output?: ClientOutput): void => {
+      if (output === undefined) this.#log.unknown(id);
+      else this.#log.returned(id, output, this.#nowMs);
       this.#unanswered.delete(serial);
       done();
     };
@@ -242,6 +272,10 @@ export class Callers {
         if ((mayBeOnly && changedNothing(outcome)) || (outcome?.ok === false && isFinal(outcome.error))) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });
+        }
+        if (outcome?.ok === false && outcome.error.code === 'resultDropped' && this.#mayDropResults(agent)) {
+          this.oracle.promised(agent, serial);
+          return end();
         }
         if (outcome?.ok !== true) {
           // Faults ended the instances that ran a dead-lettered task, so an operator's retry can succeed.
@@ -258,6 +292,11 @@ export class Callers {
     };
     attempt(1, false);
     if (isCancelled) this.#after(this.#random.pick(cancelWithinMs), () => this.#cancel(agent, serial));
+  }
+
+  /** The margin is for the small results. */
+  #mayDropResults(agent: string): boolean {
+    return (this.#resultBytes.get(agent) ?? 0) > 0.95 * fixedLimits.resultsBytesMax;
   }
 
   /** Sends one cancellation, through home or a site. */

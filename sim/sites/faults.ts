@@ -2,9 +2,10 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { whyUnsuitable } from '../agents/picky.ts';
 import type { Random } from '../engine/random.ts';
 import type { FaultKind } from '../faults/catalog.ts';
+import type { Callers } from './callers.ts';
 import type { Line, Mend } from './line.ts';
 import type { Moment, OnMoment } from './moments.ts';
-import { roamers, type SitesOperators } from './operators.ts';
+import { envoyAt, roamers, type SitesOperators } from './operators.ts';
 import { emptying, filling } from './room.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
 
@@ -12,6 +13,7 @@ import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
 export interface SitesScene {
   all: SitesWorld;
   operators: SitesOperators;
+  callers: Callers;
   /** Random generator of this strike alone. */
   random: Random;
   lastsMs: number;
@@ -41,7 +43,7 @@ const lineBlows = {
   refused: lasting((line) => line.refuse()),
   // Beyond 5 s a link counts as silent, though its frames still arrive.
   delayed: lasting((line, random) => line.delay(random.pick([200, 1_000, 2_500, 6_000]))),
-  // The frames of these runs are small, so only such narrow lines make accounts and receipts wait behind calls.
+  // Most frames are small, so only such narrow lines make accounts and receipts wait behind calls.
   throttled: lasting((line, random) => line.throttle(random.pick([0.5, 2, 8]))),
   reset: ({ random }, line) => line.reset(random.pick(['both', 'site', 'home'] as const)),
   silent: (_scene, line) => line.silence(),
@@ -143,6 +145,15 @@ const takeRoom: SiteBlow = (scene, site) => {
   if (suitable.length > 0) strikeNode(scene, cluster, random.pick(suitable));
 };
 
+/** In kB/s. Below 0.5 Mbit/s a busy line may count as cut. */
+export const burstBandwidths = [80, 125, 250];
+
+/** The burst also goes to the roamers that are at the site, which then move with its tasks and results. */
+const crowdLine: SiteBlow = ({ callers, random, lastsMs, later }, { cluster, line }) => {
+  later(lastsMs, line.throttle(random.pick(burstBandwidths)));
+  callers.burst([envoyAt(cluster.name), ...roamers.filter((agent) => cluster.ledger.agents.has(agent))], random);
+};
+
 /** The faults between home and its sites. Each cluster also has the faults of a single one. */
 export const sitesFaults = {
   lineCut: onLine('partition', lineBlows.cut),
@@ -150,6 +161,7 @@ export const sitesFaults = {
   lineRefused: onLine('reset', lineBlows.refused),
   lineDelayed: onLine('slowLink', lineBlows.delayed),
   lineThrottled: onLine('throttle', lineBlows.throttled),
+  lineBusy: { like: 'throttle', strike: (scene) => crowdLine(scene, scene.random.pick(scene.all.sites)) },
   lineReset: onLine('reset', lineBlows.reset),
   lineSilent: onLine('halfReset', lineBlows.silent),
   allLinesCut: {

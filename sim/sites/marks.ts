@@ -1,9 +1,12 @@
+import { fromBytes } from '../../node/core/primitives/text.ts';
 import { MarkTable } from '../marks/table.ts';
 
 const phaseIn = (details: object): unknown => (details as { phase?: unknown }).phase;
 const isInward = (details: object): boolean => (details as { direction?: unknown }).direction === 'in';
 const says = (details: object, words: string): boolean =>
   String((details as { reason?: unknown }).reason).includes(words);
+/** Only the head of a frame is read, since it may be large. */
+const hasInHead = (bytes: Uint8Array, text: string): boolean => fromBytes(bytes.subarray(0, 80)).includes(text);
 
 /** The marks of runs with sites, as home sees them. */
 export const marksOfSites = new MarkTable()
@@ -37,5 +40,11 @@ export const marksOfSites = new MarkTable()
   .on('siteLeft')
   .mark('move-unconfirmed', 'A site parted after the commit of a move, so home kept its sealed copy.')
   .on('siteMoveUnconfirmed')
+  .mark('large-call', 'Home sent a site a call of more than 32 KiB.')
+  .on('effect sendFrame', ({ bytes }) => bytes.byteLength > 32 * 1024)
+  .mark('answer-in-parts', 'A frame of a site arrived in parts, over a narrow line.')
+  .on('event linkFrame', ({ bytes }) => bytes.byteLength === 0)
+  .mark('receipt-late', 'A site told home that its receipt waits behind other frames.')
+  .on('event linkFrame', ({ bytes }) => hasInHead(bytes, '"type":"waiting"'))
   .mark('link-at-a-follower', 'A link ended at another node of home than the leader.')
   .on('event linkAccepted', (_, { node, leader }) => node !== leader);

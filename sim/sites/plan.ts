@@ -17,7 +17,7 @@ import {
   withoutQuotas,
   withoutShortSenderMemory,
 } from '../faults/plan.ts';
-import { type SitesFault, sitesFaults } from './faults.ts';
+import { burstBandwidths, type SitesFault, sitesFaults } from './faults.ts';
 import { drawScarcity } from './room.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
@@ -54,6 +54,9 @@ const recoveryChance = 1 / 7;
 
 /** Probability that a run keeps the lowered limits of its ordinary plan. */
 const quotasChance = 0.3;
+
+/** Probability that bursts of large tasks cross the lines. Such a run takes longer. */
+const burstsChance = 0.2;
 
 /** The ratio is that of the defaults: a result outlives the tasks that are queued with its own. */
 const shortWindow: Partial<TaskLimits> = { agentQueueMax: 2, resultsMax: 8 };
@@ -131,6 +134,8 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   // The short queue of that window would hide the other limits.
   const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
   if (fillers) remoteSites.filled = random.fork('filled cluster').pick([0, 0, 1, 2]);
+  // Lowered limits may have no room for a large task.
+  if (!quotas && wanted.includes('throttle')) addBursts(random.fork('bursts'), remoteSites, ordinary.faultsMs);
   // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
   const poison = isScarce(remoteSites) && { poisonChance: 0 };
   if (remoteSites.messageChance && !poison && wishes.faults === undefined && random.fork('poison messages').chance(0.3))
@@ -165,6 +170,15 @@ function drawQuotasKept(
   // The fillers' agents need room, and programs that a restored cluster lacks. Forks need tallies.
   const isPossible = (keys ?? tasks ?? requests ?? messages) && !forks && !sites.tight && !sites.takeOver;
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
+}
+
+function addBursts(random: Random, sites: RemoteSites, faultsMs: number): void {
+  if (!random.chance(burstsChance)) return;
+  sites.burstBytesPerMs = random.pick(burstBandwidths);
+  for (let atMs = gap(random, 6_000); atMs < faultsMs; atMs += 6_000 + gap(random, 8_000)) {
+    const lastsMs = Math.round(random.between(1_000, 12_000));
+    sites.strikes.push({ atMs: Math.round(atMs), kind: 'lineBusy', lastsMs, draw: random.below(2 ** 31) });
+  }
 }
 
 /** What the callers do beside sending tasks and reading states. */
@@ -228,7 +242,8 @@ function drawStrikes(random: Random, faultsMs: number, wanted: readonly string[]
   const strikes: SitesStrike[] = [];
   for (const [kind, { like, share }] of Object.entries<SitesFault>(sitesFaults)) {
     const drawn = random.fork(`strikes ${kind}`);
-    if (kind === 'roomTaken' || !drawn.chance(share ?? 0.5) || !wanted.includes(like)) continue;
+    if (kind === 'roomTaken' || kind === 'lineBusy') continue;
+    if (!drawn.chance(share ?? 0.5) || !wanted.includes(like)) continue;
     const strikeAt = (atMs: number): void => {
       const lastsMs = Math.round(drawn.between(50, drawn.pick([1_000, 4_000, 12_000])));
       strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31) });

@@ -5,7 +5,7 @@ import { Violation } from '../engine/checker.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /**
- * Returns a check that these sites have opened no further link since this call. A site has a reason for one only if a
+ * Returns a check that these sites have opened no further link since this call, and that home has recorded no cut. A site has a reason for one only if a
  * leader has changed, its link ends at a broken node of home, or a late dial of one of its broken nodes has replaced it.
  */
 export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => void {
@@ -22,11 +22,17 @@ export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => vo
     const before = terms();
     // A healed node that was asked to stop during the faults may end only now.
     let hasEnded = false;
-    home.world.watch({ ended: (node) => void (hasEnded ||= node === homeNode) });
+    let wasCut = false;
+    const { index: since } = home.ledger;
+    home.world.watch({
+      ended: (node) => void (hasEnded ||= node === homeNode),
+      reported: (_node, { index, kind, details }) =>
+        void (wasCut ||= index > since && kind === 'siteAutonomous' && details['site'] === name),
+    });
     return (): void => {
       const hasReason = terms() > before || hasEnded || !all.nodesOf(home).includes(homeNode);
-      if (line.acceptedFrom(healed) === accepted || hasReason || line.acceptedFrom(broken) > late) return;
-      const text = `${name} has opened a new link, though both leaders stayed and ${homeNode} is healthy`;
+      if ((line.acceptedFrom(healed) === accepted && !wasCut) || hasReason || line.acceptedFrom(broken) > late) return;
+      const text = `${name} ${wasCut ? 'counted as cut' : 'has opened a new link'}, though both leaders stayed and ${homeNode} is healthy`;
       throw home.world.failure(text, new Violation('eventually-steady', text));
     };
   });

@@ -183,6 +183,7 @@ export class SitesSimulation {
     sitesFaults[kind as SitesFaultKind].strike({
       all: this.all,
       operators: this.#operators,
+      callers: this.callers,
       random: this.world.random.fork(`strike of sites ${draw}`),
       lastsMs,
       later: (afterMs, run) => this.#later(afterMs, run),
@@ -374,12 +375,33 @@ export class SitesSimulation {
       this.#awaitOperators(settleWithinMs);
       callers.judgeMessages(all.home.patienceMs);
     }
+    this.#expectBurst();
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
     this.#reconcile(settleWithinMs, this.#orderedLate);
     for (const checker of [...this.#checkers, this.linearizable]) checker.finish?.();
     // Home comes last, since its verdict ends the story of the run.
     for (const cluster of all.clusters.reverse()) cluster.judge();
+  }
+
+  /** A narrow line must carry a burst of large tasks, and does not count as cut for that. */
+  #expectBurst(): void {
+    const { world, all, callers } = this;
+    const { burstBytesPerMs } = this.#settings;
+    if (burstBytesPerMs === undefined) return;
+    this.#awaitOperators(settleWithinMs);
+    this.#reconcile();
+    const random = world.random.fork('last burst');
+    const site = random.pick(this.#operators.sites);
+    const mend = all.site(site.name).line.throttle(burstBytesPerMs);
+    const checkLinks = watchLinks(all, [site]);
+    // The tasks wait for the line.
+    all.home.prompt.end();
+    callers.burst([envoyAt(site.name)], random);
+    world.runUntil(() => callers.isIdle, settleWithinMs, 'an answer to every large task', 'eventually-progress');
+    checkLinks();
+    mend();
+    all.home.prompt.begin();
   }
 
   /** `ordered`: agents that must run beside those of the callers. */
