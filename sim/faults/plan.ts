@@ -96,6 +96,8 @@ export interface RemoteSites {
   abandonChance?: number;
   /** Probability that home is also asked for a history, an output or a mailbox at a site; without it, it never is. */
   inspectChance?: number;
+  /** Probability that a client of home sends several tasks with one key at once; without it, none does. */
+  keyChance?: number;
   /** Bandwidth of a line, kB/s, while a last burst of large tasks crosses it after the faults; none when omitted. */
   burstBytesPerMs?: number;
   /** A cluster that is lost for good after the run, and whose place a restored one takes. */

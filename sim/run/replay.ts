@@ -191,6 +191,7 @@ function areSites(sites: RemoteSites | null): boolean {
     cancelChance,
     abandonChance,
     inspectChance,
+    sites.keyChance,
   ];
   if (chances.some((chance = 0) => typeof chance !== 'number')) return false;
   if (tight !== undefined && !(isCount(tight?.cluster, 2) && isCount(tight.agentsMax, 100) && tight.agentsMax > 0))

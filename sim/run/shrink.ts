@@ -118,6 +118,7 @@ const simpler: readonly Candidate[] = [
       'cancelChance',
       'abandonChance',
       'inspectChance',
+      'keyChance',
       'burstBytesPerMs',
       'brokenLine',
       'leavesMinority',

@@ -1,7 +1,9 @@
 import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultSettings, limits as fixedLimits } from '../../node/core/model/settings.ts';
+import { siteLimits } from '../../node/core/model/sites/limits.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
 import { excusingRepeats } from '../clients/repeats.ts';
@@ -43,7 +45,13 @@ const inspections = ['history', 'output', 'mailbox'] as const;
 
 type CallerSettings = Pick<
   RemoteSites,
-  'messageChance' | 'siteNameChance' | 'messagePoisonChance' | 'cancelChance' | 'abandonChance' | 'inspectChance'
+  | 'messageChance'
+  | 'siteNameChance'
+  | 'messagePoisonChance'
+  | 'cancelChance'
+  | 'abandonChance'
+  | 'inspectChance'
+  | 'keyChance'
 >;
 
 /** Draws the messages and timers that the task with this serial makes its agent produce. */
@@ -53,18 +61,22 @@ type DrawOutputs = (agent: string, serial: number) => Outputs;
 interface Way {
   cluster: Cluster;
   name: string;
+  /** The entry node; any when omitted. */
+  node?: NodeId;
 }
 
 interface SendOptions {
   /** Chooses the way of each try; any way when omitted. */
-  way?: () => Way;
+  way?: (tries: number) => Way;
   draw?: DrawOutputs | undefined;
   /** The client gives up if the answer to its first try says that nothing was changed. */
   mayAbandon?: boolean;
   /** The sizes to which the payload and the result are padded. */
   payloadBytes?: number;
   resultBytes?: number;
-  fields?: { ttlMs?: number };
+  fields?: { ttlMs?: number; key?: string; priority?: number };
+  /** Is told the total if the first try is acknowledged. */
+  onFirstTry?: (serial: number, total: number) => void;
 }
 
 /** Whether a line or an owner has refused a request with the words "Nothing was changed". */
@@ -94,6 +106,8 @@ export class Callers {
   readonly #abandons: () => boolean;
   /** Draws whether a user of home inspects an agent at a site. */
   readonly #inspects: () => boolean;
+  /** Draws whether a client sends several tasks with a key. */
+  readonly #usesKey: () => boolean;
   /** Undefined if the agents soon forget their results, and cancellations with them. */
   readonly #cancellations: Cancellations | undefined;
   /** The agent of each task that has no answer yet, by its serial number. */
@@ -106,7 +120,7 @@ export class Callers {
 
   constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
     const { messageChance: chance, siteNameChance = 0, messagePoisonChance: poisonChance = 0 } = settings;
-    const { cancelChance = 0, abandonChance = 0, inspectChance = 0 } = settings;
+    const { cancelChance = 0, abandonChance = 0, inspectChance = 0, keyChance = 0 } = settings;
     this.#parting = parting;
     this.#all = all;
     this.#log = log;
@@ -118,6 +132,8 @@ export class Callers {
     this.#abandons = () => abandonments.chance(abandonChance);
     const inspectors = this.#random.fork('inspections');
     this.#inspects = () => inspectors.chance(inspectChance);
+    const keys = this.#random.fork('keys');
+    this.#usesKey = () => keys.chance(keyChance);
     this.#cancellations = limits.isLowered('resultsMax') ? undefined : new Cancellations(this.oracle);
     this.agents = [...roamers, ...all.sites.map(({ cluster }) => envoyAt(cluster.name))];
     const { agents, oracle } = this;
@@ -155,6 +171,7 @@ export class Callers {
             if (this.#random.chance(0.02)) this.#trespass();
             if (this.#inspects()) this.#inspect();
             if (this.#random.chance(0.2)) this.#read(client, agent, this.#anyWay(agent), next);
+            else if (this.#usesKey()) this.#sendWithKey(client, agent, next);
             else this.#send(client, agent, next, { mayAbandon: this.#abandons() });
           });
         next();
@@ -232,7 +249,12 @@ export class Callers {
   }
 
   /** Asks once. `done` gets no outcome if the node died or stayed silent. */
-  #ask(cluster: Cluster, operation: Operation & { ttlMs: number }, done: (outcome: Outcome | undefined) => void): void {
+  #ask(
+    cluster: Cluster,
+    operation: Operation & { ttlMs: number },
+    done: (outcome: Outcome | undefined) => void,
+    node = this.#random.pick(this.#all.nodesOf(cluster)),
+  ): void {
     const { world } = cluster;
     let isOver = false;
     const end = (outcome?: Outcome): void => {
@@ -240,7 +262,7 @@ export class Callers {
       isOver = true;
       done(outcome);
     };
-    world.request(this.#random.pick(this.#all.nodesOf(cluster)), operation, ({ outcome }) => end(outcome));
+    world.request(node, operation, ({ outcome }) => end(outcome));
     world.timeline.after(operation.ttlMs + silenceMs, end);
   }
 
@@ -264,11 +286,11 @@ export class Callers {
       done();
     };
     const attempt = (tries: number, isAside: boolean): void => {
-      const { cluster, name } = way();
+      const { cluster, name, node } = way(tries);
       // A refusal says nothing about an earlier try.
       const mayBeOnly = mayAbandon && tries === 1;
       const extras = { ...(mayBeOnly && { ttlMs: onlyTryTtlMs }), ...(isAside && { retry: `wish-${tries}` }) };
-      this.#ask(cluster, { ...task, agent: name, ...extras }, (outcome) => {
+      const onOutcome = (outcome: Outcome | undefined): void => {
         if ((mayBeOnly && changedNothing(outcome)) || (outcome?.ok === false && isFinal(outcome.error))) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });
@@ -287,11 +309,43 @@ export class Callers {
         this.oracle.acknowledged(agent, serial, total);
         this.#cancellations?.acknowledged(agent, serial);
         this.#messages?.checker.acknowledged({ agent, serial, total, ...outputs });
+        if (tries === 1) options.onFirstTry?.(serial, total);
         end({ type: 'task', total });
-      });
+      };
+      this.#ask(cluster, { ...task, agent: name, ...extras }, onOutcome, node);
     };
     attempt(1, false);
     if (isCancelled) this.#after(this.#random.pick(cancelWithinMs), () => this.#cancel(agent, serial));
+  }
+
+  /**
+   * Gives one node of home several tasks with one key, under any name of their agent. Those that are acknowledged at the
+   * first try must have taken effect in order, whatever their priorities and sizes, and wherever the agent went.
+   */
+  #sendWithKey(key: string, agent: string, done: () => void): void {
+    const random = this.#random;
+    const { home: cluster, sites } = this.#all;
+    const node = random.pick(this.#all.nodesOf(cluster));
+    const own = sites.find((site) => envoyAt(site.cluster.name) === agent)?.cluster.name;
+    const acknowledged: [serial: number, total: number][] = [];
+    let left = random.pick([2, 3, 5]);
+    const onEnd = (): void => {
+      if (--left > 0) return;
+      const once = acknowledged.filter(([serial]) => !this.oracle.mayRepeat(agent, serial)).sort(([a], [b]) => a - b);
+      const totals = once.map(([, total]) => total);
+      if (totals.every((total, at) => total > (totals[at - 1] ?? 0))) return done();
+      throw new Violation('anytime-key-in-order', `${agent} did the tasks of ${key} as totals ${totals.join(', ')}`);
+    };
+    for (let i = left; i > 0; i--) {
+      const name = own && random.chance(0.3) ? `${own}:${agent}` : agent;
+      this.#send(key, agent, onEnd, {
+        way: (tries) => (tries === 1 ? { cluster, name, node } : this.#anyWay(agent)),
+        fields: { key, priority: random.below(10) },
+        // A task of this size waits for the link's window, and smaller ones do not.
+        payloadBytes: random.pick([0, 0, 0, siteLimits.smallCallBytesMax]),
+        onFirstTry: (...answer) => acknowledged.push(answer),
+      });
+    }
   }
 
   /** The margin is for the small results. */

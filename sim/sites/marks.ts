@@ -46,5 +46,11 @@ export const marksOfSites = new MarkTable()
   .on('event linkFrame', ({ bytes }) => bytes.byteLength === 0)
   .mark('receipt-late', 'A site told home that its receipt waits behind other frames.')
   .on('event linkFrame', ({ bytes }) => hasInHead(bytes, '"type":"waiting"'))
+  .mark('key-across-a-move', 'A task with a key was given before a move of its agent, and acknowledged after it.')
+  .remember('asked', ({ operation }) => operation.type === 'task' && operation.key !== undefined && operation.task)
+  .on('answered', ({ operation, outcome }, { last }) => {
+    const asked = operation.type === 'task' && outcome.ok && last('asked', operation.task);
+    return asked && (last('siteMoveCommitted', operation.agent)?.position ?? 0) > asked.position;
+  })
   .mark('link-at-a-follower', 'A link ended at another node of home than the leader.')
   .on('event linkAccepted', (_, { node, leader }) => node !== leader);

@@ -188,6 +188,7 @@ function drawCallers(random: Random): Partial<RemoteSites> {
     ...(random.fork('cancellations').chance(0.4) && { cancelChance: 0.5 }),
     ...(random.fork('abandonments').chance(0.6) && { abandonChance: 0.5 }),
     ...(random.fork('inspections').chance(0.5) && { inspectChance: 0.2 }),
+    ...(random.fork('keys').chance(0.35) && { keyChance: 0.25 }),
   };
 }
 

@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
+import { Marks } from '../../../sim/marks/marks.ts';
 import { readReplay, replayText } from '../../../sim/run/replay.ts';
 import { runSitesPlan, runSitesSeed } from '../../../sim/run/sites/run.ts';
 import { SitesSimulation } from '../../../sim/run/sites/simulation.ts';
+import { marksOfSites } from '../../../sim/sites/marks.ts';
 import { drawSitesPlan } from '../../../sim/sites/plan.ts';
 
 /** More on demand, or with `conclave sim --sites --runs`. */
@@ -75,6 +77,17 @@ test.each([
   const read = (file: string) => readReplay(file, { version: '1', hash: 'p' }, false);
   expect(read(text).plan).toEqual(plan);
   expect(() => read(text.replace(/"(cluster|capabilities)"/, '"other"'))).toThrow('It is damaged: plan.remoteSites');
+});
+
+test('a burst of large tasks makes a receipt late, and keys are used across moves', () => {
+  const drawn = drawSitesPlan('burst', { nodes: 1, minutes: 0.04, faults: [] });
+  const times = { intentEveryMs: 60_000, allowanceEveryMs: 60_000, moveEveryMs: 200, taskEveryMs: 500 };
+  const plan = { ...drawn, remoteSites: { nodes: [1, 1], ...times, strikes: [], burstBytesPerMs: 80, keyChance: 1 } };
+  const simulation = new SitesSimulation(plan);
+  const marks = new Marks(simulation.world, marksOfSites);
+  simulation.world.watch(marks);
+  expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
+  expect([...marks.hit.keys()]).toEqual(expect.arrayContaining(['large-call', 'receipt-late', 'key-across-a-move']));
 });
 
 test('every seed has a take-over on request, also with chosen faults', () => {
