@@ -76,6 +76,8 @@ export interface RemoteSites {
   variesRuntimes?: true;
   /** Mean time between two upgrades of the type of the agents that move, ms; none when omitted. */
   upgradeEveryMs?: number;
+  /** Whether home and a site have agents of one name that come and go, and the site restores its one from backups. */
+  hasNamesakes?: true;
   /** One cluster whose nodes take few agents. Home has the index 0. */
   tight?: { cluster: number; agentsMax: number };
   /** The index of the one cluster whose limits the plan's fillers fill; home when omitted. */

@@ -179,8 +179,8 @@ function isTakeOver(takeOver: TakeOverSettings | null): boolean {
 function areSites(sites: RemoteSites | null): boolean {
   if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
   const { leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, brokenLine: line } = sites;
-  if ([leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes].some((flag) => (flag ?? true) !== true))
-    return false;
+  const flags = [leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, sites.hasNamesakes];
+  if (flags.some((flag) => (flag ?? true) !== true)) return false;
   if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
   if (sites.takeOver !== undefined && !isTakeOver(sites.takeOver)) return false;
   const { tight, roamerNeeds, messageChance, siteNameChance, cancelChance, abandonChance, inspectChance } = sites;

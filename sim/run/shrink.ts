@@ -119,6 +119,7 @@ const simpler: readonly Candidate[] = [
       'abandonChance',
       'inspectChance',
       'keyChance',
+      'hasNamesakes',
       'burstBytesPerMs',
       'brokenLine',
       'leavesMinority',

@@ -1,4 +1,5 @@
 import { fromBytes } from '../../node/core/primitives/text.ts';
+import { namesake } from '../checkers/anytime/sites/sites-checker.ts';
 import { MarkTable } from '../marks/table.ts';
 
 const phaseIn = (details: object): unknown => (details as { phase?: unknown }).phase;
@@ -52,5 +53,14 @@ export const marksOfSites = new MarkTable()
     const asked = operation.type === 'task' && outcome.ok && last('asked', operation.task);
     return asked && (last('siteMoveCommitted', operation.agent)?.position ?? 0) > asked.position;
   })
+  .mark('namesake-answers', "A site's agent acknowledged a task while home had an agent of the same name.")
+  .on(
+    'answered',
+    ({ operation, outcome }, { ledger }) =>
+      outcome.ok &&
+      operation.type === 'task' &&
+      operation.agent.endsWith(`:${namesake}`) &&
+      ledger.agents.has(namesake),
+  )
   .mark('link-at-a-follower', 'A link ended at another node of home than the leader.')
   .on('event linkAccepted', (_, { node, leader }) => node !== leader);

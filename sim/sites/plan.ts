@@ -134,12 +134,10 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   // The short queue of that window would hide the other limits.
   const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
   if (fillers) remoteSites.filled = random.fork('filled cluster').pick([0, 0, 1, 2]);
-  // Lowered limits may have no room for a large task.
   if (!quotas && wanted.includes('throttle')) addBursts(random.fork('bursts'), remoteSites, ordinary.faultsMs);
   // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
   const poison = isScarce(remoteSites) && { poisonChance: 0 };
-  if (remoteSites.messageChance && !poison && wishes.faults === undefined && random.fork('poison messages').chance(0.3))
-    remoteSites.messagePoisonChance = 0.03;
+  if (wishes.faults === undefined && !isScarce(remoteSites)) addWhatNeedsRoom(random, remoteSites);
   return calmPlan(seed, {
     ...taken,
     ...(fillers && { fillers }),
@@ -172,6 +170,13 @@ function drawQuotasKept(
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
 }
 
+function addWhatNeedsRoom(random: Random, sites: RemoteSites): void {
+  if (sites.messageChance && random.fork('poison messages').chance(0.3)) sites.messagePoisonChance = 0.03;
+  // A take-over takes agents of one name for copies of one agent.
+  if (!sites.takeOver && random.fork('namesakes').chance(0.3)) sites.hasNamesakes = true;
+}
+
+/** Not for runs with lowered limits, which may have no room for a large task. */
 function addBursts(random: Random, sites: RemoteSites, faultsMs: number): void {
   if (!random.chance(burstsChance)) return;
   sites.burstBytesPerMs = random.pick(burstBandwidths);

@@ -6,7 +6,13 @@ import { OnePlace } from '../../checkers/anytime/sites/one-place.ts';
 import { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { SealedSource } from '../../checkers/anytime/sites/sealed-source.ts';
 import { SitesApart } from '../../checkers/anytime/sites/sites-apart.ts';
-import { isFiller, onEntry, type SitesChecker, sharedCodeOf } from '../../checkers/anytime/sites/sites-checker.ts';
+import {
+  isFiller,
+  namesake,
+  onEntry,
+  type SitesChecker,
+  sharedCodeOf,
+} from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
 import { Violation } from '../../engine/checker.ts';
@@ -18,6 +24,7 @@ import { Callers } from '../../sites/callers.ts';
 import { type SitesFaultKind, sitesFaults } from '../../sites/faults.ts';
 import { LoggedMoves, type MoveEvent } from '../../sites/logged-moves.ts';
 import { SitesMoments } from '../../sites/moments.ts';
+import { Namesakes } from '../../sites/namesakes.ts';
 import { envoyAt, generous, roamers, SitesOperators } from '../../sites/operators.ts';
 import type { Cluster, SitesWorld } from '../../sites/sites-world.ts';
 import { watchLeaders, watchLinks } from '../../sites/steadiness.ts';
@@ -64,6 +71,7 @@ export class SitesSimulation {
   /** Undefined while every cluster has room for every agent. */
   readonly #room: RoomDemands | undefined;
   readonly #takeOver: TakeOver | undefined;
+  readonly #namesakes: Namesakes | undefined;
   /** Undefined unless a line stays broken at present. */
   #broken: BrokenLine | undefined;
   /** Agents that were ordered at a site while its line was broken. They must run in the end. */
@@ -81,6 +89,7 @@ export class SitesSimulation {
     this.#operators = new SitesOperators(all, settings, plan.workload);
     const { parting } = this.#operators;
     this.callers = new Callers(all, parting, this.linearizable.clients, all.home.limits, settings);
+    this.#namesakes = settings.hasNamesakes && new Namesakes(all, this.#operators);
     this.#moments = new SitesMoments(all);
     this.#excuses = new Excuses({
       all,
@@ -165,6 +174,7 @@ export class SitesSimulation {
     for (const cluster of waiting) cluster.disturb();
     this.#operators.begin();
     this.callers.begin(this.#settings.taskEveryMs);
+    this.#namesakes?.begin(this.#intents);
     for (const [at, cluster] of all.clusters.entries()) {
       const own = plan.strikes.filter(({ draw }) => draw % all.clusters.length === at);
       // A single node has no peers to be cut off from.
@@ -207,6 +217,7 @@ export class SitesSimulation {
     this.#areFaultsOver = true;
     this.#operators.stop();
     this.callers.stop();
+    this.#namesakes?.stop();
     for (const { director } of all.clusters) director.end();
     for (const { line } of all.sites) line.heal();
   }
@@ -361,6 +372,12 @@ export class SitesSimulation {
     const { world, callers, all } = this;
     const awaitIdle = (clients: { isIdle: boolean }, what: string): number =>
       world.runUntil(() => clients.isIdle, settleWithinMs, what, 'eventually-progress');
+    world.runUntil(
+      () => this.#namesakes?.isOver !== false,
+      settleWithinMs,
+      'the end of every restore',
+      'eventually-restored',
+    );
     this.#completeRequests(settleWithinMs);
     this.#room?.makeRoom();
     if ((this.#settings.hasBuiltinType || this.#room) && !this.#settings.leavesMinority)
@@ -420,7 +437,10 @@ export class SitesSimulation {
         })),
       wanted: [...this.callers.agents, ...ordered],
       excused: [...this.callers.agents, ...all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()])].filter(
-        (agent) => this.#excuses.isUnreachable(agent) || this.#excuses.isJudgedInPlace(agent),
+        (agent) =>
+          this.#excuses.isUnreachable(agent) ||
+          this.#excuses.isJudgedInPlace(agent) ||
+          (agent === namesake && this.#namesakes?.isOver === false),
       ),
       unseen: all.clusters.flatMap(({ ledger }) => [...ledger.agents.keys()].filter(isFiller)),
       parted: this.#parted.atHome,

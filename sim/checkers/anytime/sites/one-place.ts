@@ -3,7 +3,7 @@ import type { NodeId } from '../../../../node/core/wire/message.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { ResultsOnDisk } from '../../../oracle/results-on-disk.ts';
-import { ownAgent, type SitesChecker } from './sites-checker.ts';
+import { namesake, ownAgent, type SitesChecker } from './sites-checker.ts';
 
 interface Knowledge {
   nowMs(): number;
@@ -56,7 +56,7 @@ export class OnePlace implements SitesChecker {
     };
     return {
       happened: (_node, event) => {
-        if (event.type !== 'taskRan' || event.agent === ownAgent) return;
+        if (event.type !== 'taskRan' || event.agent === ownAgent || event.agent === namesake) return;
         runs.set(`${event.agent} ${event.epoch} ${event.task}`, { atMs: this.#knowledge.nowMs(), holders: new Set() });
       },
       durable: (node, writes: readonly Write[]) =>

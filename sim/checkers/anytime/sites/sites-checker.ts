@@ -15,6 +15,10 @@ export const filler = 'filler';
 export const isFiller = (agent: unknown): boolean =>
   String(agent).startsWith(`${filler}-`) || agent === alarmName || agent === mailerName;
 
+/** A group of home at the first site. In some runs, home has an agent of its own with the name of the group's member. */
+export const namesakeGroup = 'eu-1-twin';
+export const namesake = `${namesakeGroup}-1`;
+
 /** A checker of several clusters. */
 export interface SitesChecker {
   readonly name: string;
