@@ -21,6 +21,8 @@ interface Premises {
   groups: Map<string, number>;
   /** The last order that has deployed each group. */
   deployed: Map<string, OrderOf<'deploy'>>;
+  /** The deployed agents that are not deleted yet. */
+  members: Set<string>;
   /** The moment since which the owner refuses a kind of request. */
   refusedSince: Partial<Record<Switch, number>>;
   /** Tasks that the site's own users have sent. */
@@ -59,6 +61,7 @@ export class AsAllowed implements SitesChecker {
       orders: new Map(),
       groups: new Map(),
       deployed: new Map(),
+      members: new Set(),
       refusedSince: {},
       ownTasks: new Set(),
     };
@@ -138,6 +141,8 @@ export class AsAllowed implements SitesChecker {
       site.hasParted = true;
       for (const each of ['tasks', 'stateReads'] as const) site.refusedSince[each] ??= ++this.#moment;
     }
+    if (kind === 'agentsCreated') for (const agent of (details['agents'] ?? []) as string[]) site.members.add(agent);
+    if (kind === 'agentDeleted') site.members.delete(String(details['agent']));
     const asked = site.orders.get(String(details['intentId']));
     const order = kind === 'intentRefused' ? undefined : asked;
     if (asked && !order && isWronglyRefused(site, asked, text, this.#codeOf(name)))
@@ -163,10 +168,13 @@ function isWronglyRefused(site: Premises, order: Order, text: string, ownCode: s
 }
 
 /** `--agents` also limits the number of groups, and stops upgrades while home has more agents than it allows. */
-function isCrowded({ allow, groups, deployed }: Premises, order: Order): boolean {
+function isCrowded({ allow, groups, deployed, members }: Premises, order: Order): boolean {
   if (order.kind === 'upgrade') return [...groups.values()].reduce((sum, count) => sum + count, 0) > allow.agentsMax;
   if (order.kind !== 'deploy' || groups.has(order.group)) return false;
-  return [...groups.keys()].filter((name) => deployed.has(name)).length >= allow.agentsMax;
+  // A deleted group counts until its last agent is deleted.
+  const exists = (name: string): boolean =>
+    groups.has(name) || members.values().some((id) => id.startsWith(`${name}-`));
+  return [...deployed.keys()].filter(exists).length >= allow.agentsMax;
 }
 
 /** The code that an order brings for the built-in type, if any; undefined for other types. */

@@ -26,6 +26,18 @@ function watched() {
 }
 
 describe('anytime-as-allowed', () => {
+  test('a deleted group explains a refusal only until its last agent is deleted', () => {
+    const { site, allow, apply } = watched();
+    const refuse = () => apply({ kind: 'deploy', group: 'blue', replicas: 0 }, 'more than 1 groups (--agents)');
+    allow({ agentsMax: 1 });
+    apply({ kind: 'deploy', group: 'red', replicas: 1 });
+    site.reported?.('a1', report(100, 'agentsCreated', { agents: ['red-1'] }));
+    apply({ kind: 'delete', name: 'red' });
+    expect(refuse).not.toThrow();
+    site.reported?.('a1', report(101, 'agentDeleted', { agent: 'red-1' }));
+    expect(refuse).toThrow('refuses what the owner allows');
+  });
+
   test.each([
     [{ code: false }, { kind: 'upgrade' }, 'allows no code'],
     [{}, { kind: 'deploy', group: 'blue', replicas: 2 }, 'that makes 4 agents, and the owner allows 3'],
