@@ -5,8 +5,9 @@ import { Violation } from '../engine/checker.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /**
- * Returns a check that these sites have opened no further link since this call, and that home has recorded no cut. A site has a reason for one only if a
- * leader has changed, its link ends at a broken node of home, or a late dial of one of its broken nodes has replaced it.
+ * Returns a check that these sites have opened no further link since this call, and that home has recorded no cut.
+ * Either is right only if a leader has changed, the link ends at a broken node of home, or a late dial of a broken node of
+ * the site has replaced it.
  */
 export function watchLinks(all: SitesWorld, sites: readonly Cluster[]): () => void {
   const { home } = all;
