@@ -171,7 +171,7 @@ describe('a silent shard', () => {
     const blob = await stored(2 * partBytes);
     line.silent = 'conclave.blobs:0';
     const shards = times(10, () => client.write(newHash(), randomBytes(partBytes)));
-    await line.run(expect(read(blob)).rejects.toMatchObject({ code: 'deadlineExceeded' }));
+    await expect(line.run(read(blob))).rejects.toMatchObject({ code: 'deadlineExceeded' });
     expect(await line.run(Promise.all(shards))).toEqual(times(10, () => 1));
     expect(line.nowMs).toBeLessThan(40_000);
     line.silent = undefined;
