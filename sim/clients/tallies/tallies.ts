@@ -70,6 +70,9 @@ const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceabl
 const name = 'eventually-reconciled';
 /** Time in which a healthy cluster usually reconciles a branch, ms. */
 const reconcileMs = 1_500;
+/** A tally's state lists all its tasks, so a run's cost grows with their square. After so many, the clients slow down. */
+const tasksAtFullPace = 1_500;
+const lateThinkFactor = 20;
 const encoder = new TextEncoder();
 
 /**
@@ -242,7 +245,8 @@ export class Tallies {
   }
 
   #next(random: Random): void {
-    this.#world.timeline.after(random.between(20, this.#settings.thinkMsMax) * this.thinkFactor, () => {
+    const factor = this.thinkFactor * (this.#count > tasksAtFullPace ? lateThinkFactor : 1);
+    this.#world.timeline.after(random.between(20, this.#settings.thinkMsMax) * factor, () => {
       if (!this.#isStopping) this.#send(random, random.pick(this.agents), () => this.#next(random));
     });
   }
