@@ -90,6 +90,11 @@ export class Flood {
     return this.#underWay === 0;
   }
 
+  /** Whether the flood has more tasks under way than an agent's queue takes. */
+  get fillsQueue(): boolean {
+    return this.#settings.underWayMax > this.#limits.values.agentQueueMax;
+  }
+
   /** Number of the flood's tasks that this agent has acknowledged, apart from provisional answers. */
   acknowledgedBy(agent: string): number {
     return agent === this.#agent ? this.#answers.size : 0;
