@@ -229,6 +229,7 @@ class SimCommand {
     if (this.#json)
       this.#print({ ...swarm.toJson(), ...found?.files, ...(report && { report }), interrupted: this.#isInterrupted });
     else {
+      if (this.#isInterrupted) this.#say('Interrupted. Covered so far:');
       this.#say(swarm.toText());
       this.#say(marksText(swarm.marks, this.#simulator.markSentences(this.#draw(seed)), true));
       if (first) this.#sayBroken(first, `${command} --seed ${first.plan.seed}`, found);
@@ -236,7 +237,6 @@ class SimCommand {
       if (this.#options.report !== undefined && report === undefined)
         this.#say('No promise was broken: no report was written.');
       if (report) this.#say(`Report: ${report}`);
-      if (this.#isInterrupted) this.#say('Interrupted. Covered so far:');
     }
     if (this.#isInterrupted) return exitCodes.interrupted;
     return first === undefined ? exitCodes.ok : exitCodes.failed;
