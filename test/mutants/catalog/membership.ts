@@ -10,7 +10,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 27,
+    foundAfter: 34,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -98,7 +98,7 @@ export const membership: readonly Mutant[] = [
     what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
     file: 'node/core/membership/log-upgrade.ts',
     edits: [{ from: 'const reason = this.#whoIsTooOld(feature, excuses);', to: 'const reason = undefined;' }],
-    foundAfter: 4,
+    foundAfter: 18,
   },
   {
     name: 'pledge-forgotten-at-restart',

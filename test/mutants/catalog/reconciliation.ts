@@ -15,7 +15,7 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (holders.length > 0 && sealed.length < 0) return;',
       },
     ],
-    foundAfter: 3,
+    foundAfter: 2,
   },
   {
     name: 'no-delay-after-an-accepted-loss',
