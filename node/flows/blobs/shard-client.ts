@@ -175,7 +175,7 @@ export class ShardClient {
     return (fromBytes(await this.#query(shard, { kind: 'hold', hash, size }, withinMs)) || 'room') as Holding;
   }
 
-  /** Undefined if the shard does not have the blob. Bytes that it has lost meanwhile are zeros. */
+  /** Undefined if the shard does not have the blob, or removes it during the read. */
   async read({ hash, shard: named }: WantedBlob): Promise<Uint8Array | undefined> {
     const shard = named ?? (await this.hold({ hash }));
     if (shard === undefined) return undefined;
@@ -186,16 +186,17 @@ export class ShardClient {
     const had = copyParts(first, blob);
     // A shard of an earlier version sends several parts, whatever it is asked for.
     const parts = Math.max(1, had);
+    let isWhole = true;
     const requestOf = (index: number): PartRequest => ({
       bytes: Math.min(parts * recordBytesMax, headerBytes + size - index * partBytes),
       send: async (withinMs) => {
         const records = await this.#query(shard, { kind: 'read', hash, index, parts }, withinMs);
-        copyParts(records, blob);
+        if (copyParts(records, blob) < Math.min(parts, partCount(size) - index)) isWhole = false;
         return records.byteLength;
       },
     });
     await this.#windowOf('read', shard).send(indexesOf(size, had, parts).map(requestOf));
-    return blob;
+    return isWhole ? blob : undefined;
   }
 
   /** The size is not known yet, and a small blob must not wait. Without room, the request is for no part of a large blob. */

@@ -226,3 +226,12 @@ describe('the collection of blobs', () => {
     expect(isEmpty()).toBe(false);
   });
 });
+
+it('reports a blob that is removed during a read as unknown, and not as damaged', async () => {
+  const blob = await blobs.put(randomBytes(2 * partBytes));
+  stage.intercept = (operation) =>
+    operation.type === 'query' && operation.question.includes('"index":1')
+      ? { ok: true, result: new Uint8Array(0) }
+      : undefined;
+  await expect(otherNode().get(blob)).rejects.toMatchObject({ code: 'blobUnknown' });
+});
