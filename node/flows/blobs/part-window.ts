@@ -153,7 +153,12 @@ export class PartWindow {
   #resize(bytes: number, tookMs: number): void {
     // A ping that took clearly longer than a part has waited in a queue.
     if (tookMs < 0.9 * this.#roundTripMs) this.#roundTripMs = 0;
-    if (bytes < sampleBytesMin) return void (this.#sizeBytes = 0);
+    if (bytes < sampleBytesMin) {
+      // The ping may have waited in a queue, and no part was sent with it that could show that.
+      if (this.#quickestMs === undefined) this.#roundTripMs = 0;
+      this.#sizeBytes = 0;
+      return;
+    }
     // If a part is quicker than the earlier ones, those have waited in a queue, and so has the ping before them.
     const quickestMs = this.#quickestMs ?? tookMs;
     this.#roundTripMs = Math.max(0, this.#roundTripMs - Math.max(0, quickestMs - tookMs));

@@ -107,6 +107,15 @@ describe('blobs on a slow line', () => {
     expect(line.partsMax).toBe(1);
   });
 
+  it('does not trust a ping that was sent with a small blob', async () => {
+    const [small, large] = [await stored(10), await stored(6 * partBytes)];
+    line.roundTripMs = 430;
+    await line.run(read(small));
+    line.roundTripMs = 2;
+    await line.run(read(large));
+    expect(line.partsMax).toBe(1);
+  });
+
   it('measures the line again after a pause', async () => {
     const blob = await stored(6 * partBytes);
     line.bytesPerMs = 1e6;
