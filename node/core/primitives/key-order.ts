@@ -8,6 +8,10 @@ export class KeyOrder<T> {
     else items.push(item);
   }
 
+  has(key: string): boolean {
+    return this.#byKey.has(key);
+  }
+
   isFirst(key: string, item: T): boolean {
     return this.#byKey.get(key)?.[0] === item;
   }

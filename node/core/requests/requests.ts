@@ -291,7 +291,9 @@ export class Requests {
   /** Only the node that a user asked keeps tasks of one key in order. */
   #keepInOrder(pending: PendingOperation, { agent, key }: TaskOperation): void {
     if (key === undefined) return;
-    pending.key = `${this.#receiverOf(agent)} ${key}`;
+    // A site's agent may have got its plain name since earlier tasks came.
+    const written = `${agent} ${key}`;
+    pending.key = this.#keyOrder.has(written) ? written : `${this.#receiverOf(agent)} ${key}`;
     this.#keyOrder.enter(pending.key, pending);
   }
 

@@ -23,6 +23,7 @@ class EntryNode {
   readonly agents = new Map([['a', { placement: { host: 'host' } }]]);
   readonly sites = new SiteTable();
   readonly away = new Set<string>();
+  receiverOf = (name: string): string => name;
   /** What became of each request, by the name that the test gave it. */
   readonly outcomes = new Map<string, string>();
   readonly requests = new Requests({
@@ -41,6 +42,7 @@ class EntryNode {
     autonomy: { hostOf: () => undefined },
     peers: { canReach: (node: string) => !this.away.has(node) },
     events: { submitHere: () => {}, answered: () => {} },
+    receiverOf: (name: string) => this.receiverOf(name),
   } as unknown as ConstructorParameters<typeof Requests>[0]);
 
   ask(name: string, more: Partial<TaskOperation> = {}): void {
@@ -283,6 +285,14 @@ test('the refusal of a full site is final if the earlier attempts have not left 
   for (const notice of [queued(1), { is: 'invited' } as const]) entry.answerAtLink(withNotice(notice));
   entry.answerAtLink(refusal(errors.backlogFull({ what: 'tasks of agent a', max: 1 })));
   expect(entry.outcomes.get('t')).toBe('backlogFull');
+});
+
+test('tasks with one key keep their order when their agent gets a second name', () => {
+  const entry = new EntryNode();
+  entry.ask('first', { key: 'k' });
+  entry.receiverOf = () => 'other name';
+  entry.ask('second', { key: 'k' });
+  expect(entry.take()).toEqual(['taskAsk to host']);
 });
 
 test('a request gets no progress of another task with the same id', () => {
