@@ -137,7 +137,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   if (!quotas && wanted.includes('throttle')) addBursts(random.fork('bursts'), remoteSites, ordinary.faultsMs);
   // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
   const poison = isScarce(remoteSites) && { poisonChance: 0 };
-  if (wishes.faults === undefined && !isScarce(remoteSites)) addWhatNeedsRoom(random, remoteSites);
+  if (wishes.faults === undefined && !isScarce(remoteSites)) addPoisonAndNamesakes(random, remoteSites);
   return calmPlan(seed, {
     ...taken,
     ...(fillers && { fillers }),
@@ -170,9 +170,9 @@ function drawQuotasKept(
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
 }
 
-function addWhatNeedsRoom(random: Random, sites: RemoteSites): void {
+function addPoisonAndNamesakes(random: Random, sites: RemoteSites): void {
   if (sites.messageChance && random.fork('poison messages').chance(0.3)) sites.messagePoisonChance = 0.03;
-  // A take-over takes agents of one name for copies of one agent.
+  // A take-over mistakes agents of one name for copies of one agent.
   if (!sites.takeOver && random.fork('namesakes').chance(0.3)) sites.hasNamesakes = true;
 }
 

@@ -63,7 +63,7 @@ export class BranchRuns {
   constructor(parts: BranchParts) {
     const { context } = parts;
     this.#parts = parts;
-    // The windows ask about 0 bytes for a record whose connection is gone.
+    // `SendWindows` passes 0 bytes for a record whose connection was lost.
     this.#windows = new SendWindows(
       context,
       (bytes) => (bytes === 0 ? 1 : patienceMax) * context.settings.holderRetryMs,
@@ -279,7 +279,7 @@ export class BranchRuns {
     for (const node of (run.more?.order ?? run.order).keepers) this.#windows.leave(node, run);
   }
 
-  /** Frees the room of lost records. Doing so when a connection ends would only lose the waiting records as well. */
+  /** Frees the room of lost records. After a disconnect that would be too early: the waiting ones would be lost too. */
   onConnected(node: NodeId): void {
     this.#windows.onConnectionChanged(node);
   }

@@ -565,12 +565,12 @@ export class Manager {
     return given?.epoch === placement?.epoch ? given?.reason : undefined;
   }
 
-  #hasGoneOn({ decision }: AgentRecord): boolean {
+  #hasWaitEnded({ decision }: AgentRecord): boolean {
     return decision !== undefined && this.#endedWaits.has(decision);
   }
 
   #leavePending(agent: AgentRecord, decision: Decision, pass: Pass): void {
-    if (isKnownToWait(agent) && !this.#hasGoneOn(agent)) return;
+    if (isKnownToWait(agent) && !this.#hasWaitEnded(agent)) return;
     const summary = brief(decision);
     const reason = whyPending(agent, summary, () => this.#placer.decide(agent, { isWhole: true }));
     pass.inFlight += 1;
@@ -655,7 +655,7 @@ export class Manager {
     // No log entry tells a follower that the leader hears the host again, so the follower goes by what it hears itself.
     const hasStayed = (agent: AgentRecord, host: NodeId): boolean =>
       this.#decisions.mayLead()
-        ? this.#hasGoneOn(agent)
+        ? this.#hasWaitEnded(agent)
         : waitsForSilentHost(state, agent) && !this.#detector.isSuspect(host);
     return pendingViews(state, hasStayed, (agent, isWhole) => {
       if (!isCurrent) this.#placer.look();

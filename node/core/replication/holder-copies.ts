@@ -55,7 +55,7 @@ export class HolderCopies {
   readonly #sweep: Sweep;
   readonly #incomingCopies = new Map<string, Incoming>();
   readonly #queue: CopyQueue;
-  /** Work that waits for a later turn, by key, and when it was queued. An offer has its epoch, and its agent as key. */
+  /** Work that waits for a later turn, by key, and when it was queued. The key of an offer is its agent; other work has epoch 0. */
   readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number; epoch: number }>();
 
   /** Total size of the states that are stored here. */

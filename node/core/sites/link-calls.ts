@@ -26,7 +26,7 @@ interface WaitingCall extends Call {
   attempt: number | undefined;
   /** Until when room is kept for the call, ms. Undefined unless its entry node was told to send it again. */
   reservedUntilMs: number | undefined;
-  /** An earlier invitation was followed, but the room was gone by then. */
+  /** The entry node followed an earlier invitation after its reservation had expired. */
   wasLate: boolean;
 }
 
@@ -65,7 +65,7 @@ export class LinkCalls {
     if (known !== undefined) return void (known.done = done);
     const queue = this.#queues[rankOf(call)];
     const before = queue.get(request);
-    // The entry node may have been told that this attempt will never leave.
+    // A stale attempt is ignored: the entry node may have been told that it will never leave.
     if (attempt !== undefined && attempt <= (before?.attempt ?? 0)) return;
     const bytes = dataBytesOf(call);
     const deadlineMs = this.#context.nowMs + ttlMs;
@@ -152,7 +152,7 @@ export class LinkCalls {
 
   /**
    * Small tasks overtake a large one, and may push a result out of the agent's memory meanwhile. So a task that has waited
-   * says when it was sent for another entry node: the site then refuses it rather than run it twice.
+   * carries the time since this link first sent its id: the site then refuses it rather than run it twice.
    */
   #withAge({ call, bytes, attempt = 1 }: WaitingCall): SiteCall {
     if (call.kind !== 'task' || bytes <= siteLimits.smallCallBytesMax) return call;

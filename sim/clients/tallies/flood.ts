@@ -91,7 +91,7 @@ export class Flood {
   }
 
   /** Whether the flood has more tasks under way than an agent's queue takes. */
-  get fillsQueue(): boolean {
+  get canFillQueue(): boolean {
     return this.#settings.underWayMax > this.#limits.values.agentQueueMax;
   }
 

@@ -220,7 +220,7 @@ export class Tallies {
         this.#ask(agent, { id }, (branch) => done(this.#tasks.get(id)?.answered !== undefined && branch === undefined));
       };
       // A full queue promises no client its turn, so there the answers to a flood count as well.
-      const mayBeFull = this.#limits.areQueuesShort || this.#flood?.fillsQueue === true;
+      const mayBeFull = this.#limits.areQueuesShort || this.#flood?.canFillQueue === true;
       const flooded = (): number => (mayBeFull ? (this.#flood?.acknowledgedBy(agent) ?? 0) : 0);
       const before = flooded();
       const isOpen = (): boolean => isOwed() && flooded() === before;
