@@ -292,8 +292,9 @@ export class Requests {
   #keepInOrder(pending: PendingOperation, { agent, key }: TaskOperation): void {
     if (key === undefined) return;
     // A site's agent may have got its plain name since earlier tasks came.
-    const written = `${agent} ${key}`;
-    pending.key = this.#keyOrder.has(written) ? written : `${this.#receiverOf(agent)} ${key}`;
+    const away = routeToSite(this.#decisions.state, pending.operation);
+    const qualified = `${away === undefined ? agent : `${away.site.name}:${away.agent.id}`} ${key}`;
+    pending.key = this.#keyOrder.has(qualified) ? qualified : `${this.#receiverOf(agent)} ${key}`;
     this.#keyOrder.enter(pending.key, pending);
   }
 

@@ -32,6 +32,25 @@ test("tasks with one key keep their order under both names of a site's agent", (
   expect(results).toEqual(['{"total":1}', '{"total":2}', '{"total":3}']);
 });
 
+test("tasks with one key keep their order when a site's agent gets its plain name", () => {
+  const roaming = new Roaming('key and new name', { nodes: 1 });
+  const { home, sites } = roaming;
+  roaming.deploy('envoy-1');
+  deployAt(roaming, 'eu-1');
+  sites.line().delay(200);
+  const keyed = (name: string, serial: number) => roaming.send({ ...task(name, serial), key: 'k', ttlMs: 60_000 });
+  const earlier = Array.from({ length: 20 }, (_, serial) => keyed('eu-1:envoy-1', serial));
+  home.result({ type: 'delete', agent: 'envoy-1' });
+  // Home gives out free names when the site reports a change.
+  const order = { kind: 'deploy', ...needs, agentType: 'envoy', source: 'envoy', group: 'other', replicas: 1 } as const;
+  home.result({ type: 'siteOrder', site: 'eu-1', order });
+  sites.poll(() => home.ask({ type: 'agent', agent: 'envoy-1' }).ok);
+  expect(earlier.at(-1)?.state).toBe('waiting');
+  const last = keyed('envoy-1', 20);
+  sites.runUntil(() => last.state !== 'waiting', 60_000);
+  expect(last.outcome?.ok && fromBytes((last.outcome.result as Results['task']).value)).toBe('{"total":21}');
+});
+
 /** Deploys an `envoy-1` at eu-1 that never starts, so that messages to it stay open. */
 function deployStalled({ home, sites }: Roaming): void {
   const source = sourceOf({ ...codeOf(''), breaks: 'stalls' });
