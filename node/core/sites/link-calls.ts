@@ -13,6 +13,9 @@ import { errorOfSite } from './site-texts.ts';
 const ranks = ['move', 'cancel', 'agent'] as const;
 type Rank = (typeof ranks)[number];
 
+/** When the latest large tasks were first sent to a site, by agent and task, oldest first. */
+export type TasksSentMs = Map<string, number>;
+
 interface Call {
   request: string;
   bytes: number;
@@ -50,11 +53,12 @@ export class LinkCalls {
   readonly #queued = { calls: 0, bytes: 0 };
   /** Numbers of the calls that probe the window, until they are answered. */
   readonly #probes = new Set<number>();
-  /** When the latest large tasks were first sent, by agent and task, oldest first. */
-  readonly #tasksSentMs = new Map<string, number>();
+  readonly #tasksSentMs: TasksSentMs;
 
-  constructor(context: Context, send: (bytes: Uint8Array) => void) {
+  /** `tasksSentMs` is shared by all links of the site at this node: clients repeat their tasks after a cut. */
+  constructor(context: Context, tasksSentMs: TasksSentMs, send: (bytes: Uint8Array) => void) {
     this.#context = context;
+    this.#tasksSentMs = tasksSentMs;
     this.#send = send;
     this.#window = new LineWindow(context);
   }
@@ -152,7 +156,7 @@ export class LinkCalls {
 
   /**
    * Small tasks overtake a large one, and may push a result out of the agent's memory meanwhile. So a task that has waited
-   * carries the time since this link first sent its id: the site then refuses it rather than run it twice.
+   * carries the time since this node first sent its id: the site then refuses it rather than run it twice.
    */
   #withAge({ call, bytes, attempt = 1 }: WaitingCall): SiteCall {
     if (call.kind !== 'task' || bytes <= siteLimits.smallCallBytesMax) return call;

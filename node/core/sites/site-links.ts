@@ -8,7 +8,7 @@ import type { Ask } from './call-scope.ts';
 import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames, tryAgain } from './frames.ts';
 import { LateAccount } from './late-account.ts';
 import { Line } from './line.ts';
-import { LinkCalls } from './link-calls.ts';
+import { LinkCalls, type TasksSentMs } from './link-calls.ts';
 import { withNotice } from './link-notices.ts';
 import { Pace } from './pace.ts';
 import { withoutControls } from './site-texts.ts';
@@ -41,6 +41,8 @@ export class SiteLinks {
   readonly #links = new Map<string, Accepted>();
   /** By site id, for as long as the site's accounts count. */
   readonly #paces = new Map<string, Pace>();
+  /** By site id, until the site is removed. */
+  readonly #tasksSentMs = new Map<string, TasksSentMs>();
 
   constructor(context: Context, state: ClusterState, ask: Ask) {
     this.#context = context;
@@ -53,7 +55,9 @@ export class SiteLinks {
     const line = new Line<HomeFrame>(this.#context, link);
     const id = `${this.#context.start}/${link}`;
     const replaces = linkVersion(this.#state.sites.withId(siteId));
-    const calls = new LinkCalls(this.#context, (bytes) => line.sendBytes(bytes));
+    const tasksSentMs = this.#tasksSentMs.get(siteId) ?? new Map<string, number>();
+    this.#tasksSentMs.set(siteId, tasksSentMs);
+    const calls = new LinkCalls(this.#context, tasksSentMs, (bytes) => line.sendBytes(bytes));
     this.#links.set(link, { line, siteId, id, replaces, calls });
   }
 
@@ -128,6 +132,9 @@ export class SiteLinks {
 
   tick(): void {
     for (const [siteId, pace] of this.#paces) if (pace.isEmpty) this.#paces.delete(siteId);
+    for (const siteId of this.#tasksSentMs.keys()) {
+      if (this.#state.sites.withId(siteId) === undefined) this.#tasksSentMs.delete(siteId);
+    }
     for (const accepted of this.#links.values()) {
       accepted.line.pingIfQuiet();
       accepted.calls.tick();

@@ -14,7 +14,7 @@ function linkWith(open: number) {
   const clock = { nowMs: 0 };
   const sent: string[] = [];
   const invited: string[] = [];
-  const calls = new LinkCalls(clock as Context, (bytes) => {
+  const calls = new LinkCalls(clock as Context, new Map(), (bytes) => {
     const { task = 'probe', sentBeforeMs } = JSON.parse(fromBytes(bytes)).call;
     sent.push(sentBeforeMs === undefined ? task : `${task}, first sent ${sentBeforeMs} ms ago`);
   });

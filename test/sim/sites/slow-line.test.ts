@@ -113,3 +113,18 @@ test('a cancellation finds a task that has not reached the site', () => {
   const cancel = send({ type: 'taskCancel', agent: 'a0', task: 'large-2', ttlMs });
   expect(outcomesOf([cancel])).toEqual([expect.stringMatching(/^(ok|taskOver)/)]);
 });
+
+test('a repeated task that waits on a new link is refused once its agent may have forgotten it', () => {
+  const { sites, send, outcomesOf } = slowLine();
+  const repeated = taskOf('repeated', 5_000);
+  expect(outcomesOf([send(repeated)])).toEqual(['ok']);
+  sites.line().reset();
+  sites.runFor(2_000);
+  for (let at = 0; at < 30; at++) send(taskOf(`large-${at}`, 200_000));
+  const repetition = send(repeated);
+  for (let round = 0; round < 9; round++) {
+    const small = Array.from({ length: 460 }, (_, at) => send(taskOf(`small-${round}-${at}`, 1)));
+    expect(outcomesOf(small)).toEqual(['ok']);
+  }
+  expect(outcomesOf([repetition])).toEqual([expect.stringMatching(/^outcomeUnknown/)]);
+});
