@@ -15,6 +15,7 @@ const passingReserve = 1.125;
 const smallBytesMax = 1024;
 /** Limit of the expendable frames together: they delay others by less than a second at 10 Mbit/s. */
 const expendableBytesMax = 1024 * 1024;
+const expendableFramesMax = framesMax / 2;
 
 /**
  * The frames that wait for one connection. They stay in order, except that some pass a backlog. These do
@@ -45,7 +46,8 @@ export class SendQueue<Frame extends { byteLength: number }> {
     const room = passes ? passingReserve : 1;
     if (this.#frames.length >= room * framesMax || this.#bytes + frame.byteLength > room * bytesMax) return false;
     if (precedence === 'expendable') {
-      if (this.#expendableBytes >= expendableBytesMax) return false;
+      if (this.#expendableBytes >= expendableBytesMax || this.#expendableFrames.size >= expendableFramesMax)
+        return false;
       this.#expendableFrames.add(frame);
       this.#expendableBytes += frame.byteLength;
     }

@@ -51,3 +51,9 @@ test('expendable frames have a limit of their own, which other frames do not use
   queue.take(0, () => 1);
   expect([add('expendable'), add('expendable')]).toEqual([true, false]);
 });
+
+test('small expendable frames leave places for other frames', () => {
+  const queue = new SendQueue<{ byteLength: number }>();
+  while (queue.add({ byteLength: 100 }, 'expendable')) continue;
+  expect(queue.add({ byteLength: 100 }, 'normal')).toBe(true);
+});
