@@ -74,7 +74,10 @@ export class PartWindow {
   }
 
   #fits(bytes: number): boolean {
-    return this.#inFlightBytes === 0 || this.#inFlightBytes + bytes <= Math.max(this.#init.bytesMin, this.#sizeBytes);
+    if (this.#inFlightBytes === 0) return true;
+    // Without a round trip a distant line looks slow, and the next ping needs an empty window.
+    if (this.#roundTripMs === 0 && this.#ports.monotonicMs() - this.#pingedMs >= measuredForMs) return false;
+    return this.#inFlightBytes + bytes <= Math.max(this.#init.bytesMin, this.#sizeBytes);
   }
 
   /** Sends the requests of one blob in their order. Rejects with the first failure, and sends no further request then. */
@@ -118,6 +121,8 @@ export class PartWindow {
       this.#answeredBytes += carriedBytes;
       this.#answeredMs = this.#ports.monotonicMs();
       this.#resize(this.#answeredBytes - answeredBytesBefore, this.#answeredMs - sentMs);
+      // The ping may have waited in a queue, and no part was sent with it that could show that.
+      if (this.#quickestMs === undefined && this.#inFlightBytes === bytes) this.#roundTripMs = 0;
       transfer.inFlight -= 1;
       if (transfer.inFlight + transfer.unsent.length === 0) transfer.resolve();
       this.#enqueue(transfer);
@@ -154,8 +159,6 @@ export class PartWindow {
     // A ping that took clearly longer than a part has waited in a queue.
     if (tookMs < 0.9 * this.#roundTripMs) this.#roundTripMs = 0;
     if (bytes < sampleBytesMin) {
-      // The ping may have waited in a queue, and no part was sent with it that could show that.
-      if (this.#quickestMs === undefined) this.#roundTripMs = 0;
       this.#sizeBytes = 0;
       return;
     }

@@ -116,6 +116,12 @@ describe('blobs on a slow line', () => {
     expect(line.partsMax).toBe(1);
   });
 
+  it('keeps the window small for blobs of less than a part', async () => {
+    const blobs = await Promise.all(times(60, () => stored(50_000)));
+    await line.run(Promise.all(blobs.map(read)));
+    expect(line.partsMax).toBeLessThanOrEqual(1);
+  });
+
   it('measures the line again after a pause', async () => {
     const blob = await stored(6 * partBytes);
     line.bytesPerMs = 1e6;
@@ -158,6 +164,16 @@ describe('blobs on a fast line', () => {
     await line.run(read(blob));
     expect(line.nowMs).toBeLessThan(3 * roundTripMs + 5);
   });
+
+  it.each([160, 300])(
+    'opens the window for blobs of less than a part, at round trips of %d ms',
+    async (roundTripMs) => {
+      const blobs = await Promise.all(times(200, () => stored(50_000)));
+      Object.assign(line, { bytesPerMs: 1e6, roundTripMs });
+      await line.run(Promise.all(blobs.map(read)));
+      expect(line.nowMs).toBeLessThan(3_000);
+    },
+  );
 
   it('writes three parts of each blob at a time', async () => {
     line.bytesPerMs = 1e6;
