@@ -127,9 +127,8 @@ export class HolderNeeds {
     const lostForGood = lost.filter((node) => this.#isLostForGood(node));
     const living = holders.length - lost.length;
     const isReplaceable = alive > living;
-    // When no node can replace a lost holder, the holder is removed only where that makes the majority smaller.
-    const isBurden = majorityOf(holders.length - lostForGood.length) < majorityOf(holders.length);
-    if (lostForGood.length > 0 && (isReplaceable || isBurden)) return 'a holder was lost';
+    if (lostForGood.length > 0 && (isReplaceable || this.#isBurden(agent, holders, lostForGood)))
+      return 'a holder was lost';
     if (lost.length > 0) return undefined;
     const host = agent.placement?.host ?? '';
     if (this.#isHeldUpBySilence(agent, host, holders, stateCounts)) return 'too few of its holders answer';
@@ -150,6 +149,17 @@ export class HolderNeeds {
     // An agent that is about to move changes its holders with the move.
     if (state.isDraining(host) || draining.every((node) => better.includes(node))) return undefined;
     return 'a holder is drained';
+  }
+
+  /**
+   * When no node can replace a lost holder, the holder is removed only where that makes the majority smaller. Drained and
+   * surplus holders leave in the same step, if the others are a majority without them.
+   */
+  #isBurden({ placement, holdersWanted }: AgentRecord, holders: readonly NodeId[], lost: readonly NodeId[]): boolean {
+    const majority = majorityOf(holders.length);
+    const others = holders.filter((node) => !lost.includes(node));
+    const staying = others.filter((node) => node === placement?.host || !this.#decisions.state.isDraining(node)).length;
+    return majorityOf(staying >= majority ? Math.min(staying, holdersWanted) : others.length) < majority;
   }
 
   /**

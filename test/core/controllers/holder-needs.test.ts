@@ -47,7 +47,7 @@ class Scene {
       withoutRoom: () => this.full,
     };
     this.#needs = new HolderNeeds(this.context, { state: this.state } as Decisions, {
-      deadForMs: () => 0,
+      deadForMs: () => this.context.nowMs,
       uncertain: () => [],
       silent: () => [...this.unheard],
       board,
@@ -200,6 +200,32 @@ describe('replacement of the holders of an agent that stays', () => {
     scene.isTold = false;
     expect(scene.step()).toBeUndefined();
     expect(scene.kill('n3').step()).toBeDefined();
+  });
+});
+
+describe('a lost holder that no node can replace', () => {
+  const withLost = (nodes: number): Scene => {
+    const holders = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
+    return new Scene(nodes, holders).kill('n2').pass(defaultSettings.holderGraceMs);
+  };
+
+  test('the lost holder stays if the majority would be as large without it', () => {
+    expect(withLost(5).need()).toBeUndefined();
+  });
+
+  test('the lost holder is removed together with a drained one', () => {
+    const scene = withLost(5).drain('n3');
+    expect([scene.need(), scene.step(), scene.need()]).toEqual(['a holder was lost', 'n1 n4 n5', undefined]);
+  });
+
+  test('the lost holder and a drained one stay if the others are no majority', () => {
+    expect(withLost(3).drain('n3').need()).toBeUndefined();
+  });
+
+  test('the lost holder is removed when the agent should have fewer holders', () => {
+    const scene = withLost(5);
+    scene.agent = { ...scene.agent, holdersWanted: 3 };
+    expect([scene.need(), scene.step()]).toEqual(['a holder was lost', 'n1 n3 n4']);
   });
 });
 
