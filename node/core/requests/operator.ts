@@ -159,10 +159,11 @@ export class Operator {
     const kept = whyShardStays(this.#state, agent);
     if (kept !== undefined) return refuseInLog(this.#decisions, kept, by, done);
     const onResult = (result: Result): void => {
-      if (!result.ok) return done(result);
-      const answer = () => done({ ok: true, result: { agent } });
-      const ending = this.#state.deletedAgents.get(agent);
-      if (ending !== undefined && ending.index <= result.index) this.#awaitGone(agent, answer);
+      const answer = () => done(result.ok ? { ok: true, result: { agent } } : result);
+      const endIndex = this.#state.deletedAgents.get(agent)?.index;
+      if (endIndex === undefined) return answer();
+      // A deletion that finds nothing may follow another one in the log, and the name is taken until that one has ended.
+      if (result.ok ? endIndex <= result.index : result.error.code === 'agentUnknown') this.#awaitGone(agent, answer);
       else answer();
     };
     // Another request has deleted the agent, which is not gone yet.

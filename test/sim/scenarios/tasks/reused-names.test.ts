@@ -353,3 +353,13 @@ test('a message does not wait for the reply to an earlier one that found no rece
   world.runUntil(() => given.length > 0, 2_000, 'the second message');
   expect(given).toEqual([guest]);
 });
+
+test('a name is free once a second deletion has found nothing, also if it came before the first was committed', () => {
+  const cluster = new Cluster('deleted twice').begin();
+  const { world, leader } = cluster;
+  expect(cluster.ask(leader, deployment('twice'))).toMatchObject({ ok: true });
+  world.request(leader, { type: 'delete', agent: 'twice' });
+  const second = cluster.ask(leader, { type: 'delete', agent: 'twice' });
+  expect(second).toMatchObject({ ok: false, error: { code: 'agentUnknown' } });
+  expect(cluster.ask(leader, deployment('twice'))).toMatchObject({ ok: true });
+});
