@@ -20,6 +20,8 @@ interface HolderNeedsInit {
   uncertain(): readonly NodeId[];
   /** The living members that have not answered this leader for a time, ms; by default, for long. Others may reach them. */
   silent(forMs?: number): readonly NodeId[];
+  /** Whether an agent on a drained host has found no other node, or its last move has failed. */
+  isUnmovable(agent: AgentRecord): boolean;
   board: HoldersTold;
   links: BrokenLinks;
 }
@@ -146,8 +148,10 @@ export class HolderNeeds {
     if (alive <= holders.length && kept >= draining.length) return undefined;
     const better = this.steps.last(agent, host, stateCounts);
     if (better.length > holders.length) return 'there are enough nodes for all its holders now';
-    // An agent that is about to move changes its holders with the move.
-    if (state.isDraining(host) || draining.every((node) => better.includes(node))) return undefined;
+    if (draining.every((node) => better.includes(node))) return undefined;
+    // An agent that is about to move changes its holders with the move. Without replacements, all nodes may be stopping.
+    if (state.isDraining(host) && (better.length < holders.length || !this.#events.isUnmovable(agent)))
+      return undefined;
     return 'a holder is drained';
   }
 

@@ -34,7 +34,7 @@ import { Backoff } from '../primitives/backoff.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Result } from '../state-machine/applied.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
-import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { byPriority } from '../state-machine/priority.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
@@ -149,6 +149,8 @@ export class Manager {
   readonly #detector: Detector;
   readonly #deadMembers: DeadMembers;
   readonly #holderNeeds: HolderNeeds;
+  /** Placements on drained hosts for which no other node was found. */
+  readonly #withoutTarget = new WeakSet<Placement>();
   readonly #placer: Placer;
   readonly #firstReservations: FirstReservations;
   readonly #starts: StartTurns;
@@ -210,6 +212,7 @@ export class Manager {
       deadForMs,
       uncertain: silent,
       silent: (forMs) => deadMembers.silent(forMs),
+      isUnmovable: (agent) => this.#isUnmovable(agent),
       board: holders,
       links: this.#links,
     });
@@ -518,7 +521,10 @@ export class Manager {
     const placed = this.rollouts.placedAs(agent);
     const found = this.#findNode(placed, pass);
     // `drain-progress.ts` says why the agent is still there.
-    if (found.decision.node === undefined) return this.rollouts.onNoPlace(agent);
+    if (found.decision.node === undefined) {
+      if (agent.placement !== undefined) this.#withoutTarget.add(agent.placement);
+      return this.rollouts.onNoPlace(agent);
+    }
     // A target cannot be prepared where other agents have to be preempted first.
     if (found.preempted !== undefined) return this.#start(agent, reason, found, pass);
     const decision = this.#placer.withRoom(placed, found.decision, this.holders.withoutRoom(agent));
@@ -526,6 +532,11 @@ export class Manager {
     pass.turn += 1;
     pass.moves += 1;
     this.migrations.begin(agent, decision.node, reason, { decision, drains: true });
+  }
+
+  #isUnmovable({ placement, migration, migrationEnd }: AgentRecord): boolean {
+    if (placement === undefined || migration !== undefined) return false;
+    return this.#withoutTarget.has(placement) || (migrationEnd?.since ?? 0) > placement.epoch;
   }
 
   /**

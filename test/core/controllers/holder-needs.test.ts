@@ -27,6 +27,7 @@ class Scene {
   /** Nodes that the next pass of the leader finds silent. */
   readonly unheard = new Set<string>();
   isTold = true;
+  isUnmovable = false;
   agent: AgentRecord;
   readonly links = new BrokenLinks(this.context, this.state);
   readonly #needs: HolderNeeds;
@@ -50,6 +51,7 @@ class Scene {
       deadForMs: () => this.context.nowMs,
       uncertain: () => [],
       silent: () => [...this.unheard],
+      isUnmovable: () => this.isUnmovable,
       board,
       links: this.links,
     });
@@ -200,6 +202,19 @@ describe('replacement of the holders of an agent that stays', () => {
     scene.isTold = false;
     expect(scene.step()).toBeUndefined();
     expect(scene.kill('n3').step()).toBeDefined();
+  });
+});
+
+describe('a drained holder of an agent whose host is drained too', () => {
+  const needOf = (scene: Scene, isUnmovable: boolean) => Object.assign(scene, { isUnmovable }).need();
+
+  test('the holder is replaced before the move only if the agent cannot move', () => {
+    const scene = new Scene(5, ['n1', 'n2', 'n3']).drain('n1', 'n2');
+    expect([needOf(scene, false), needOf(scene, true)]).toEqual([undefined, 'a holder is drained']);
+  });
+
+  test('the holder stays when all nodes are drained', () => {
+    expect(needOf(new Scene(2, ['n1', 'n2']).drain('n1', 'n2'), true)).toBeUndefined();
   });
 });
 

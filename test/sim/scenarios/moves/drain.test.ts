@@ -173,6 +173,18 @@ describe('a node that an operator drains', () => {
     expect(cluster.ask(asked, { type: 'delete', agent: 'picky' }).ok).toBe(true);
     cluster.finish();
   });
+
+  test('the drain of a holder ends although the agent cannot leave its drained host', () => {
+    const cluster = new Cluster('stuck host').begin();
+    expect(cluster.ask('n1', deployment('bound', { capabilities: ['npu'] }))).toMatchObject({ ok: true });
+    const holders = () => statusOf(cluster, 'n1').agents.find(({ id }) => id === 'bound')?.holders ?? [];
+    const [host = '', holder = ''] = holders();
+    for (const node of [host, holder]) cluster.ask('n1', { type: 'drain', node });
+    untilDone(cluster, holder);
+    expect(holders()).toHaveLength(3);
+    expect(holders()).not.toContain(holder);
+    expect(cluster.hostOf('bound')).toBe(host);
+  });
 });
 
 describe('the agents of a draining node', () => {
