@@ -106,6 +106,7 @@ describe('a task that is followed through another node than its host', () => {
       await Testbed.with('processes', async (testbed) => {
         const stage = { testbed, ledger };
         await testbed.up(3);
+        await testbed.tolerateStalls();
         await testbed.ask('POST', '/agents/deploy', { agent_type: agent, name: agent, source });
         const host = (await settled(testbed, 1)).agents[0]?.host_name ?? '';
         const [target = '', third = ''] = testbed.nodes.map(({ name }) => name).filter((name) => name !== host);

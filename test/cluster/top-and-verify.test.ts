@@ -41,9 +41,9 @@ async function expectNothingLeft(): Promise<void> {
   expect(JSON.parse((await start(['agents']).ended).out)).toMatchObject({ agents: [] });
 }
 
-/** Three nodes at one site, and a fourth at another. */
+/** Three nodes at one site, and a fourth at another. With the profile `lan`, a stalled node would die and fail a phase. */
 beforeAll(async () => {
-  await up(['3', '--processes', '--port', String(await freePorts(4))]);
+  await up(['3', '--processes', '--port', String(await freePorts(4))], { CONCLAVE_TIMEOUTS: 'busy' });
   await up(['4'], { CONCLAVE_SITE: 'edge' });
 });
 afterAll(async () => {

@@ -100,6 +100,7 @@ describe('a cluster that sends traces to a collector', { timeout: 120_000 }, () 
     if (python !== undefined) vi.stubEnv('CONCLAVE_INTERPRETERS', `python3=${python.program}`);
     testbed = await Testbed.open('processes');
     await testbed.up(3);
+    await testbed.tolerateStalls();
     await testbed.ask('POST', '/agents/deploy', { agent_type: 'desk', name: 'desk', source: deskSource });
     await settled(testbed, 1);
   }, 240_000);

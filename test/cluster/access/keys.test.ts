@@ -45,6 +45,7 @@ test('both keys change under load, and nodes return and are added with outdated 
     const { fleet, home } = testbed;
     const secret = (file: string): string => join(home.directory, 'secrets', file);
     await testbed.up(3);
+    await testbed.tolerateStalls();
     await testbed.ask('POST', '/agents/deploy', { agent_type: 'trading' });
     const firstToken = testbed.token;
     const firstFiles = ['network.key', 'token-public.pem'].map(secret);

@@ -155,6 +155,7 @@ beforeAll(async () => {
     programs: python ? { interpreters: [`python3=${python.program}`] } : {},
   });
   await testbed.up(3);
+  await testbed.tolerateStalls();
   await put('providers/mock', { url: world.provider.url });
   const addresses = { SEARCH_URL: 'search', PUBLISH_URL: 'publish', PRICES_URL: 'prices', BROKER_URL: 'buy' };
   for (const [name, path] of Object.entries(addresses)) await put(`secrets/${name}`, { value: `${world.url}/${path}` });

@@ -77,6 +77,14 @@ export class Testbed {
     return this.status();
   }
 
+  /**
+   * Sets the timeout profile `busy`, for a test that needs its leader and hosts to stay. With `lan`, a node that a busy machine
+   * stalls for a second or two is declared dead. A killed node is still noticed by its closed connections.
+   */
+  async tolerateStalls(): Promise<void> {
+    await this.ask('PUT', '/timeouts', { profile: 'busy' });
+  }
+
   async close(): Promise<void> {
     await this.fleet.down();
     await rm(this.#directory, { recursive: true, force: true });

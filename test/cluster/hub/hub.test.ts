@@ -46,6 +46,7 @@ async function conclave(...words: string[]): Promise<string> {
 beforeAll(async () => {
   testbed = await Testbed.open('processes', { programs: { registrantNetworks: ['127.0.0.1'] } });
   await testbed.up(3);
+  await testbed.tolerateStalls();
   [anna, bert, cleo] = [new Container(adminOf(0)), new Container(adminOf(1)), new Container(adminOf(2))];
   await Promise.all([
     anna.register(testbed, 'anna'),
