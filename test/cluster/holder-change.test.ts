@@ -129,7 +129,9 @@ describe('agents of each runtime whose holder is lost', async () => {
     const agents = Object.keys(codes);
     const programs = { interpreters: [`node=${process.execPath}`] };
     const story = async (testbed: Testbed): Promise<void> => {
-      await testbed.up(4);
+      // All three nodes are holders of every agent. The fourth comes later, to replace one of them.
+      await testbed.up(3);
+      await testbed.tolerateStalls();
       for (const [name, code] of Object.entries(codes)) {
         await testbed.ask('POST', '/agents/deploy', { agent_type: name, name, ...code });
       }
@@ -142,23 +144,18 @@ describe('agents of each runtime whose holder is lost', async () => {
       await testbed.until('all are on one host', async () =>
         (await testbed.status()).agents.every(({ host_name: at }) => at === host),
       );
-      const [first = '', second = ''] = testbed.nodes.map(({ name }) => name).filter((name) => name !== host);
-      const lose = async (node: string): Promise<void> => {
-        await testbed.fleet.kill(node);
-        await testbed.until(`no agent has ${node} as a holder`, async () =>
-          [...(await othersOf(testbed)).values()].every((others) => others.length === 2 && !others.includes(node)),
-        );
-      };
-      // From here on there are three nodes, all of them holders of every agent.
-      await lose(first);
+      const lost = testbed.nodes.find(({ name }) => name !== host)?.name ?? '';
       const clients = agents.map((agent) => new Client(testbed, agent));
       try {
         await testbed.until('all work', async () => clients.every(({ told }) => told.length > 5));
-        await testbed.fleet.start(first);
+        await testbed.up(4);
         const before = await settled(testbed, agents.length);
         for (const client of clients) client.listen();
         const from = clients.map(({ told }) => told.length);
-        await lose(second);
+        await testbed.fleet.kill(lost);
+        await testbed.until(`no agent has ${lost} as a holder`, async () =>
+          [...(await othersOf(testbed)).values()].every((others) => others.length === 2 && !others.includes(lost)),
+        );
         const after = await testbed.status();
         const [epochBefore, epochAfter] = [before, after].map(
           (status) => new Map(status.agents.map(({ id, epoch }) => [id, epoch])),
