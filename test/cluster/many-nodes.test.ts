@@ -18,10 +18,10 @@ const source = `export default {
 
 const seconds = (sinceMs: number): string => `${((performance.now() - sinceMs) / 1_000).toFixed(1)} s`;
 
-/** The events of one kind, as the leader has them. */
+/** The events of one kind, as the leader of a status has them. */
 async function eventsOf(testbed: Testbed, { leader }: StatusJson, wanted: string) {
   const { body } = await testbed.call(leader?.admin ?? '', '/events?follow=false');
-  const events = body as { kind: string; text: string; details: Record<string, unknown> }[];
+  const events = body as { kind: string; at_ms: number; text: string; details: Record<string, unknown> }[];
   return events.filter(({ kind }) => kind === wanted);
 }
 
@@ -43,7 +43,9 @@ test(`${nodes} nodes are one cluster, and lose no agent and no leader while othe
   await Testbed.with((await dockerAvailable()) ? 'docker' : 'processes', async (testbed) => {
     const random = new Random('many nodes');
     let sinceMs = performance.now();
-    const { leader } = await testbed.up(nodes);
+    const first = await testbed.up(nodes);
+    const { leader } = first;
+    const upAtMs = Date.now();
     say(`${nodes} nodes in ${testbed.fleet.kind} are one cluster after ${seconds(sinceMs)}`);
     const body = { agent_type: 'sum', name: 'sum', count: agents, source, isolation: 'type' };
     await testbed.ask('POST', '/agents/deploy', body, 60_000);
@@ -70,7 +72,9 @@ test(`${nodes} nodes are one cluster, and lose no agent and no leader while othe
     }
     const status = await testbed.status();
     const elections = (await eventsOf(testbed, status, 'leaderElected')).map(({ text }) => text);
-    expect(status.leader, elections.join('; ')).toEqual(leader);
+    // A leader is rightly replaced if the machine does not run it for more than 1.5 s, which it reports.
+    const stoodStill = (await eventsOf(testbed, first, 'stoodStill')).some(({ at_ms: atMs }) => atMs > upAtMs);
+    if (!stoodStill) expect(status.leader, elections.join('; ')).toEqual(leader);
     expect((await eventsOf(testbed, status, 'memberDead')).map(({ details }) => details['name'])).toEqual(victims);
   });
 });
