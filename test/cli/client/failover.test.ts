@@ -75,7 +75,7 @@ describe('requests of a command', () => {
           ? errors.agentNotReady({ agent })
           : { agent, task, value: new TextEncoder().encode('"done"') };
     }
-    const made = await client([first.url, second.url]);
+    const made = await patientClient([first.url, second.url]);
     expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ result: 'done' });
     const ids = [...taskIds(first.node.asked), ...taskIds(second.node.asked)];
     expect(ids).toHaveLength(4);
@@ -90,7 +90,7 @@ describe('requests of a command', () => {
       return new Promise(() => {});
     };
     second.node.readiness = { ready: false, reason: 'not yet' };
-    const made = await client([first.url, second.url]);
+    const made = await patientClient([first.url, second.url]);
     expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ agent: 'a' });
     await dying;
     expect(differentTasks(second)).toEqual(differentTasks(first));
@@ -112,8 +112,8 @@ describe('requests of a command', () => {
     };
     second.node.answers.delete = ({ agent }) => errors.agentUnknown({ agent });
     second.node.readiness = { ready: false, reason: 'not yet' };
-    expect(await (await client([first.url, second.url])).delete('/agents/a')).toEqual({ agent: 'a' });
-    await expect((await client([second.url])).delete('/agents/a')).rejects.toBeInstanceOf(CallRefused);
+    expect(await (await patientClient([first.url, second.url])).delete('/agents/a')).toEqual({ agent: 'a' });
+    await expect((await patientClient([second.url])).delete('/agents/a')).rejects.toBeInstanceOf(CallRefused);
   });
 
   it('the outcome of scaling a group is unknown if the answer was lost and the group has changed', async () => {
@@ -123,15 +123,16 @@ describe('requests of a command', () => {
     };
     second.node.answers.scaleGroup = ({ group }) => errors.groupChanged({ group, ifReplicas: 5, replicas: 20 });
     second.node.readiness = { ready: false, reason: 'not yet' };
-    const scaled = (await client([first.url, second.url])).put('/groups/web?if-replicas=5', { replicas: 8 });
+    const scaled = (await patientClient([first.url, second.url])).put('/groups/web?if-replicas=5', { replicas: 8 });
     await expect(scaled).rejects.toMatchObject({ body: { code: 'outcomeUnknown', details: { replicas: 20 } } });
-    const refused = (await client([second.url])).put('/groups/web?if-replicas=5', { replicas: 8 });
+    const refused = (await patientClient([second.url])).put('/groups/web?if-replicas=5', { replicas: 8 });
     await expect(refused).rejects.toMatchObject({ body: { code: 'groupChanged' } });
   });
 
   it('a task is sent again under the same id if the node closed the connection as it arrived', async () => {
     first.node.answers.task = () => errors.requestIncomplete({ withinMs: 30_000 });
-    const made = await client([first.url, second.url]);
+    second.node.readiness = { ready: false, reason: 'not yet' };
+    const made = await patientClient([first.url, second.url]);
     expect(await made.post('/agents/a/tasks', { payload: 1 })).toMatchObject({ agent: 'a' });
     expect(differentTasks(second)).toEqual(differentTasks(first));
     expect(differentTasks(second).size).toBe(1);
@@ -182,7 +183,7 @@ describe('requests of a command', () => {
     };
     second.node.answers.cancelMigration = ({ agent }) => errors.migrationUnknown({ agent });
     second.node.readiness = { ready: false, reason: 'not yet' };
-    const made = await client([first.url, second.url]);
+    const made = await patientClient([first.url, second.url]);
     await expect(made.delete('/agents/a/migration')).rejects.toMatchObject({ body: { code: 'outcomeUnknown' } });
   });
 
