@@ -395,7 +395,8 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
     const late = waitForMembers({ fleet, home, timeoutMs: 2_000 });
     await expect(late).rejects.toMatchObject({
       exitCode: 124,
-      message: expect.stringMatching(/missing: node-2; node-2 is paused/),
+      // If the machine stalls the last request to node-1, there is no status, and both are missing.
+      message: expect.stringMatching(/(leads; missing:|no leader yet; missing: node-1,) node-2; node-2 is paused/),
     });
   });
 });
