@@ -37,7 +37,8 @@ const isTopics = (value: unknown): boolean => isListOf(value, limits.topicsOfAge
 /** The id that the user gave a request, optionally with the hash of its content. */
 const isRequest = ({ request, contentHash }: Fields): boolean =>
   (request === undefined || isText(request, 256)) && (contentHash === undefined || isIndex(contentHash));
-const isTtl = (value: unknown): boolean => isCount(value, limits.taskTtlMsMax);
+/** Whether a value is the time limit of a request, ms. */
+export const isTtl = (value: unknown): value is number => isCount(value, limits.taskTtlMsMax);
 
 const kvKeyPattern = /^[A-Za-z0-9_][A-Za-z0-9._:-]*(?:\/[A-Za-z0-9_][A-Za-z0-9._:-]*)*$/;
 /**

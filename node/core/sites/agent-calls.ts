@@ -1,11 +1,12 @@
 import type { Operation, Outcome } from '../interface/operation.ts';
-import { checkRead, checkTask, checkTaskCancel } from '../interface/operation-check.ts';
+import { checkRead, checkTask, checkTaskCancel, isTtl } from '../interface/operation-check.ts';
 import { errors, refusal } from '../model/errors.ts';
 import type { SiteCall } from '../model/sites/account.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import { notAllowed } from '../state-machine/sites/allowance-check.ts';
 import { agentOfHome } from '../state-machine/sites/move-orders.ts';
 import type { CallHandler } from './call-scope.ts';
+import { tryAgain } from './frames.ts';
 
 const tasks = { allowance: 'tasks', reason: notAllowed('tasks from home', '--tasks') } as const;
 const reads = { allowance: 'stateReads', reason: notAllowed('home to read states', '--state-reads') } as const;
@@ -64,7 +65,24 @@ const handlerOf =
     });
   };
 
+/** A deposed leader may still get calls, and does not know what the owner has forbidden since. */
+const asConfirmedLeader =
+  (handler: CallHandler): CallHandler =>
+  (call, at, done) => {
+    const { context, decisions } = at;
+    const arrivedMs = context.nowMs;
+    decisions.read((isLeader) => {
+      const home = decisions.state.home.record;
+      if (!isLeader || home?.siteId !== at.home.siteId) return done(tryAgain);
+      // The handler refuses a malformed time limit.
+      if (!isTtl(call.ttlMs)) return handler(call, { ...at, home }, done);
+      const ttlMs = Math.floor(call.ttlMs - (context.nowMs - arrivedMs));
+      if (ttlMs < 1) done(tryAgain);
+      else handler({ ...call, ttlMs }, { ...at, home }, done);
+    });
+  };
+
 /** At a site: carries out what home's users ask of home's agents, as far as the owner allows. */
 export const agentCalls: Record<string, CallHandler> = Object.fromEntries(
-  (Object.keys(crossing) as CrossingType[]).map((type) => [type, handlerOf(type)]),
+  (Object.keys(crossing) as CrossingType[]).map((type) => [type, asConfirmedLeader(handlerOf(type))]),
 );

@@ -166,3 +166,26 @@ test("a message that moves with its sender does not reach the owner's agent of i
   sites.runUntil(() => site.world.reports.get('a1')?.some(({ kind }) => kind === 'letterDropped') === true);
   expect(roaming.state('clerk', site).counts).toEqual({});
 });
+
+test("a site's deposed leader passes on no task after the site has left its home", () => {
+  const roaming = new Roaming('deposed');
+  const { sites, site } = roaming;
+  const { world, leader } = site;
+  deployAt(roaming, 'eu-1');
+  const others = world.nodes.filter((node) => node !== leader);
+  const [other = ''] = others;
+  site.result({ type: 'migrate', agent: 'envoy-1', target: other });
+  // The next leader's link must not replace the old one.
+  sites.line().delay(500);
+  world.pause(leader, true);
+  world.partition([[leader], others]);
+  sites.runUntil(() => site.leader !== leader);
+  site.result({ type: 'homeLeave' }, other);
+  const asked = roaming.send({ ...task('envoy-1', 1), ttlMs });
+  sites.runFor(600);
+  world.resume(leader);
+  sites.runFor(100);
+  world.heal();
+  sites.runUntil(() => asked.state !== 'waiting');
+  expect(roaming.state('envoy-1', site).counts).toEqual({});
+});
