@@ -149,10 +149,18 @@ export class HolderNeeds {
     const better = this.steps.last(agent, host, stateCounts);
     if (better.length > holders.length) return 'there are enough nodes for all its holders now';
     if (draining.every((node) => better.includes(node))) return undefined;
-    // An agent that is about to move changes its holders with the move. Without replacements, all nodes may be stopping.
-    if (state.isDraining(host) && (better.length < holders.length || !this.#events.isUnmovable(agent)))
-      return undefined;
+    if (state.isDraining(host) && this.#waitsForMove(agent, better)) return undefined;
     return 'a holder is drained';
+  }
+
+  /**
+   * An agent on a drained host changes its holders with its move. One that cannot move gets the `better` holders at once,
+   * unless too few of them stay: when all nodes stop, it would only lose replicas.
+   */
+  #waitsForMove(agent: AgentRecord, better: readonly NodeId[]): boolean {
+    const staying = better.filter((node) => !this.#decisions.state.isDraining(node)).length;
+    const isEnough = better.length >= agent.holdersWanted || staying >= majorityOf(better.length);
+    return !isEnough || !this.#events.isUnmovable(agent);
   }
 
   /**

@@ -213,6 +213,15 @@ describe('a drained holder of an agent whose host is drained too', () => {
     expect([needOf(scene, false), needOf(scene, true)]).toEqual([undefined, 'a holder is drained']);
   });
 
+  test.each([
+    ['the last step of a replacement', 5, ['n1', 'n2', 'n3'], 2, 'n1 n3'],
+    ['no node can replace it', 4, ['n1', 'n2', 'n3', 'n4'], 5, 'n1 n3 n4'],
+  ])('the holder is removed from an agent that cannot move: %s', (_name, nodes, holders, holdersWanted, next) => {
+    const scene = new Scene(nodes, holders).drain('n1', 'n2');
+    scene.agent = { ...scene.agent, holdersWanted };
+    expect([needOf(scene, true), scene.step()]).toEqual(['a holder is drained', next]);
+  });
+
   test('the holder stays when all nodes are drained', () => {
     expect(needOf(new Scene(2, ['n1', 'n2']).drain('n1', 'n2'), true)).toBeUndefined();
   });
