@@ -10,6 +10,8 @@ const bytesMax = 15 * 1024 * 1024;
 const sampleBytesMin = 64 * 1024;
 /** Older measurements are void: the shard may have moved, or other nodes may use the line now. */
 const measuredForMs = 1_000;
+/** The shortest ping counts for this long. A shard that has moved further away looks slow until then. */
+const shortestPingForMs = 60_000;
 
 export interface PartWindowInit {
   /** The room before any answer, and on the slowest line. One request is sent even if it is larger. */
@@ -59,6 +61,8 @@ export class PartWindow {
   #answeredBytes = 0;
   #answeredMs = Number.NEGATIVE_INFINITY;
   #roundTripMs = 0;
+  /** Longer pings have waited in a queue, for example behind the parts of other nodes. */
+  #shortestPing = { tookMs: Number.POSITIVE_INFINITY, sentMs: 0 };
   #pingedMs = Number.NEGATIVE_INFINITY;
   /** The shortest time that a part has taken since the ping. */
   #quickestMs: number | undefined;
@@ -148,7 +152,11 @@ export class PartWindow {
     this.#roundTripMs = 0;
     this.#quickestMs = undefined;
     const onAnswer = (): void => {
-      this.#roundTripMs = this.#ports.monotonicMs() - nowMs;
+      const tookMs = this.#ports.monotonicMs() - nowMs;
+      const shortest = this.#shortestPing;
+      if (tookMs <= shortest.tookMs || nowMs - shortest.sentMs > shortestPingForMs)
+        this.#shortestPing = { tookMs, sentMs: nowMs };
+      this.#roundTripMs = this.#shortestPing.tookMs;
     };
     // The part that follows the ping reports a failure.
     this.#ports.ping().then(onAnswer, () => {});

@@ -122,6 +122,17 @@ describe('blobs on a slow line', () => {
     expect(line.partsMax).toBeLessThanOrEqual(1);
   });
 
+  it('does not take the parts of other readers for a long distance', async () => {
+    const blob = await stored(50_000);
+    line.bytesPerMs = 1_250;
+    const readOn = async (reader: ShardClient): Promise<void> => {
+      while (line.nowMs < 12_000) await reader.read(blob);
+    };
+    const nodes = times(8, () => new ShardClient({ ask: line.ask, unique: randomUUID, monotonicMs: () => line.nowMs }));
+    await line.run(Promise.all(nodes.flatMap((reader) => times(10, () => readOn(reader)))));
+    expect(line.partsMax).toBeLessThanOrEqual(nodes.length);
+  });
+
   it('measures the line again after a pause', async () => {
     const blob = await stored(6 * partBytes);
     line.bytesPerMs = 1e6;
