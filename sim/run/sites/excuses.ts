@@ -112,6 +112,14 @@ export class Excuses {
     });
   }
 
+  /** Whether a cluster that an agent has left is still fencing its deleted copy, which keeps the name taken. */
+  isBeingDeleted(agent: string): boolean {
+    return this.#init.all.clusters.some(({ ledger }) => {
+      const deletion = ledger.deletions.get(agent);
+      return deletion !== undefined && !deletion.isGone && !ledger.agents.has(agent);
+    });
+  }
+
   /** Whether home cannot be expected to reach an agent. The copies at a site that parts are decided over a healed line. */
   isUnreachable(agent: string): boolean {
     const site = this.#init.brokenSite();

@@ -331,6 +331,13 @@ export class SitesSimulation {
     const haveHolders = (): boolean =>
       !excuses.hasUnnoticedLoss() && !roamers.filter(isFree).some((agent) => excuses.lacksHolders(agent));
     world.runUntil(haveHolders, all.home.patienceMs, 'that the roamers have living holders', 'eventually-progress');
+    const areCopiesGone = (): boolean => !roamers.filter(isFree).some((agent) => excuses.isBeingDeleted(agent));
+    world.runUntil(
+      areCopiesGone,
+      all.home.patienceMs,
+      'that deleted copies of roamers are gone',
+      'eventually-progress',
+    );
     const free = roamers.filter(isFree);
     if (this.#room !== undefined) return this.#room.expectMoves(free, this.#connectedSites);
     this.callers.poke();
@@ -361,8 +368,10 @@ export class SitesSimulation {
     this.#awaitOperators(withinMs);
     const { parting } = this.#operators;
     // A removed site learns of its removal only over its line.
-    if (parting.site !== this.#broken?.site)
-      parting.complete(this.#parted, roamers, () => this.#excuses.openMoves().length === 0, withinMs);
+    if (parting.site !== this.#broken?.site) {
+      const haveMovesEnded = (): boolean => this.#excuses.openMoves().length === 0;
+      parting.complete(this.#parted, roamers, haveMovesEnded, withinMs + (this.#room?.stuckMs ?? 0));
+    }
     // Intents and moves have to end under the allowance that the faults have left, too.
     this.#reconcile(withinMs);
     this.#operators.relent();
