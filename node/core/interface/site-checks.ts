@@ -204,6 +204,7 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
     checkSite(f) ??
     unless(isSiteCall(f.call), 'call') ??
     unless(isTtl(f.ttlMs), 'ttl') ??
+    unless(f.name === undefined || typeof f.name === 'string', 'name') ??
     unless(f.attempt === undefined || Number.isSafeInteger(f.attempt), 'attempt'),
   siteAccount: (f) =>
     unless(isId(f.siteId) && isId(f.node) && text(512)(f.link) && isTtl(f.ttlMs) && isAccount(f.account), 'account') ??

@@ -24,9 +24,9 @@ export type SiteOperation =
   | { type: 'siteRemove'; site: string }
   /**
    * Sends a request to the site's leader, again if it may be lost. `attempt` counts from 1: the entry node wants to be
-   * told if this attempt does not leave home. Older programs omit and ignore it.
+   * told if this attempt does not leave home. `name`: the agent's name in the request. Older programs omit and ignore both.
    */
-  | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number; attempt?: number }
+  | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number; attempt?: number; name?: string }
   /**
    * From the node that holds a link to the leader: what the site has sent. `replaces`: the site's `linkVersion`
    * when that node accepted the link; older programs omit it.

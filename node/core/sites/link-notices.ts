@@ -3,8 +3,8 @@ import { tryAgain } from './frames.ts';
 
 /**
  * What the node that holds a link tells the entry node of a call that it has not sent. `queued`: that attempt will never
- * leave, and an invitation follows unless the queue is full. `unlinked`: the same, but this node has no link.
- * `invited`: there is room for another attempt now.
+ * leave, and an invitation follows unless the queue is full. `unlinked`: the same, but this node has no link, or
+ * does not know the agent at that site. `invited`: there is room for another attempt now.
  */
 export type LinkNotice = { is: 'queued' | 'unlinked'; attempt: number } | { is: 'invited' };
 

@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import type { Results } from '../../../node/core/interface/operation.ts';
+import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { needs } from '../../core/sites/pair.ts';
+import { deployment } from '../cluster.ts';
 import { deployAt, Roaming, roamer, task } from './roaming.ts';
 
 /** A task whose agent sends the next serial, and counts the answer under the one after that. */
@@ -49,6 +51,28 @@ test("tasks with one key keep their order when a site's agent gets its plain nam
   const last = keyed('envoy-1', 20);
   sites.runUntil(() => last.state !== 'waiting', 60_000);
   expect(last.outcome?.ok && fromBytes((last.outcome.result as Results['task']).value)).toBe('{"total":21}');
+});
+
+test('an entry node that lags behind the log sends no task to a site by a name that home has taken since', () => {
+  const roaming = new Roaming('stale name', { nodes: 1, homeNodes: 3 });
+  const { home, site, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  const { world, leader } = home;
+  const stale = world.nodes.find((node) => node !== leader && node !== sites.line().homeNode) as string;
+  sites.poll(() => home.ask({ type: 'agent', agent: 'envoy-1', consistency: 'stale' }, stale).ok);
+  world.partition([[stale], world.nodes.filter((node) => node !== stale)], 'held');
+  const order = (order: Order) => home.result({ type: 'siteOrder', site: 'eu-1', order }, leader);
+  order({ kind: 'delete', name: 'envoy' });
+  sites.poll(() => home.ask(deployment('envoy-1', { agentType: 'roamer', source: 'roamer' }), leader).ok);
+  order({ kind: 'deploy', ...needs, agentType: 'envoy', source: 'envoy', group: 'envoy', replicas: 1 });
+  sites.poll(() => site.ask({ type: 'state', agent: 'envoy-1', ttlMs: 1_000 }).ok);
+  const asked = world.request(stale, task('envoy-1', 1));
+  sites.runFor(10);
+  world.heal();
+  sites.runUntil(() => asked.state !== 'waiting');
+  // A call may still be on the line.
+  sites.runFor(1_000);
+  expect([home, site].map((at) => roaming.state('envoy-1', at).counts)).toEqual([{ 1: 1 }, {}]);
 });
 
 /** Deploys an `envoy-1` at eu-1 that never starts, so that messages to it stay open. */

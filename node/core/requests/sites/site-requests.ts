@@ -8,11 +8,13 @@ import { logVersionFor } from '../../model/settings.ts';
 import type { Order } from '../../model/sites/intent.ts';
 import { type Site, type SiteKey, type SiteView, stateOfSite } from '../../model/sites/site.ts';
 import { hasCode, runtimeOf } from '../../model/type-capability.ts';
+import { withNotice } from '../../sites/link-notices.ts';
 import type { Sites } from '../../sites/sites.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import { intentsOf, isJoined, redeemable } from '../../state-machine/sites/site-apply.ts';
+import { atSite } from '../../state-machine/sites/site-names.ts';
 import type { NodeId } from '../../wire/message.ts';
 import { afterEffect, refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
@@ -169,6 +171,10 @@ export function linkNodeOf({ context, decisions }: SiteParts, site: string, trie
 }
 
 export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, request: string, done: Done<'siteCall'>) {
+  const { name, attempt } = operation;
+  // An entry node that lags behind the log may not know that the name means another agent now.
+  if (name !== undefined && attempt !== undefined && atSite(at.decisions.state, name)?.site.name !== operation.site)
+    return done(withNotice({ is: 'unlinked', attempt }));
   const site = at.decisions.state.sites.get(operation.site);
   // Only the entry node knows that no earlier attempt has reached the site.
   const isEntryNode = request.startsWith(`${at.context.start}-`);

@@ -21,6 +21,7 @@ export const siteCallOf = (
   call: agentCall(operation, agent.id),
   ttlMs: operation.ttlMs,
   attempt,
+  name: operation.agent,
 });
 
 /** The error for an operation that only the site's owner can ask for; undefined for every other. */
