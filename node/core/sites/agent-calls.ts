@@ -1,6 +1,7 @@
 import type { Operation, Outcome } from '../interface/operation.ts';
 import { checkRead, checkTask, checkTaskCancel, isTtl } from '../interface/operation-check.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { limits } from '../model/settings.ts';
 import type { SiteCall } from '../model/sites/account.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import { notAllowed } from '../state-machine/sites/allowance-check.ts';
@@ -76,9 +77,11 @@ const asConfirmedLeader =
       if (!isLeader || home?.siteId !== at.home.siteId) return done(tryAgain);
       // The handler refuses a malformed time limit.
       if (!isTtl(call.ttlMs)) return handler(call, { ...at, home }, done);
-      const ttlMs = Math.floor(call.ttlMs - (context.nowMs - arrivedMs));
-      if (ttlMs < 1) done(tryAgain);
-      else handler({ ...call, ttlMs }, { ...at, home }, done);
+      const waitedMs = Math.ceil(context.nowMs - arrivedMs);
+      if (waitedMs >= call.ttlMs) return done(tryAgain);
+      const { sentBeforeMs } = call;
+      const age = isTtl(sentBeforeMs) && { sentBeforeMs: Math.min(sentBeforeMs + waitedMs, limits.taskTtlMsMax) };
+      handler({ ...call, ...age, ttlMs: call.ttlMs - waitedMs }, { ...at, home }, done);
     });
   };
 
