@@ -239,7 +239,7 @@ export class Manager {
       holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
       onTargetFull: (target, stateBytes) => holders.onTargetFull(target, stateBytes),
     });
-    const rebalancer = new Rebalancer(context, decisions, loads, migrations, {
+    this.rebalancer = new Rebalancer(context, decisions, loads, migrations, {
       ...observers,
       inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
       isOnTrial: (node) => health.isOnTrial(node),
@@ -247,7 +247,6 @@ export class Manager {
       queuedAgents: () => this.#queue.agents(),
     });
     this.migrations = migrations;
-    this.rebalancer = rebalancer;
     this.drains = new DrainController(context, decisions, placer, holders, init.branches);
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.#whyGivenUp(agent) };
@@ -257,7 +256,7 @@ export class Manager {
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
     this.#groups = new GroupController(context, decisions, { placer, lastResort, migrations, withoutRoom });
     const planParts = { loads, holders, migrations, placer, isSilent, isAvoided, isLastResort: observers.isLastResort };
-    this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => rebalancer.moveCosts() });
+    this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => this.rebalancer.moveCosts() });
   }
 
   /** Forgets everything that is not in the log: a new leadership begins with the replicated state. */
