@@ -7,7 +7,7 @@ import type { Fields } from '../primitives/plain-json.ts';
 import { notAllowed } from '../state-machine/sites/allowance-check.ts';
 import { agentOfHome } from '../state-machine/sites/move-orders.ts';
 import type { CallHandler } from './call-scope.ts';
-import { tryAgain } from './frames.ts';
+import { tryAgain } from './link-notices.ts';
 
 const tasks = { allowance: 'tasks', reason: notAllowed('tasks from home', '--tasks') } as const;
 const reads = { allowance: 'stateReads', reason: notAllowed('home to read states', '--state-reads') } as const;

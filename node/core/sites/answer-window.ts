@@ -1,7 +1,8 @@
 import type { Context } from '../interface/context.ts';
 import { siteLimits } from '../model/sites/limits.ts';
-import { encodeFrame, tryAgain } from './frames.ts';
+import { encodeFrame } from './frames.ts';
 import { LineWindow } from './line-window.ts';
+import { tryAgain } from './link-notices.ts';
 
 /** The encoded answer to a call of home. */
 export interface Answer {

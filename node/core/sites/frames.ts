@@ -1,6 +1,6 @@
 import { frameBytesMax } from '../interface/codec.ts';
 import { isAccount, isReceipt, isSiteCall } from '../interface/site-checks.ts';
-import { type ErrorBody, type ErrorCode, errorCodes, errors, refusal } from '../model/errors.ts';
+import { type ErrorBody, type ErrorCode, errorCodes } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { Account, Receipt, SiteCall } from '../model/sites/account.ts';
 import { type Fields, isObject } from '../primitives/plain-json.ts';
@@ -10,9 +10,6 @@ import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 export const siteFrameVersion = 1;
 
 export type CallOutcome = { ok: true; value: Fields } | { ok: false; error: ErrorBody };
-
-/** Makes the entry node of a call send it again, to the node that holds the link by then. */
-export const tryAgain = refusal(errors.notLeader({ leader: '' }));
 
 /** The sender's `siteSilentMs`, which accounts and receipts carry. */
 interface Timed {

@@ -5,9 +5,9 @@ import { limits, taskPriorityDefault } from '../model/settings.ts';
 import type { SiteCall } from '../model/sites/account.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import type { NodeId } from '../wire/message.ts';
-import { type CallOutcome, encodeFrame, tryAgain } from './frames.ts';
+import { type CallOutcome, encodeFrame } from './frames.ts';
 import { LineWindow } from './line-window.ts';
-import { withNotice } from './link-notices.ts';
+import { tryAgain, withNotice } from './link-notices.ts';
 import { errorOfSite } from './site-texts.ts';
 
 const ranks = ['move', 'cancel', 'agent'] as const;

@@ -1,5 +1,8 @@
 import type { Outcome } from '../interface/operation.ts';
-import { tryAgain } from './frames.ts';
+import { errors, refusal } from '../model/errors.ts';
+
+/** Makes the entry node of a call send it again, to the node that holds the link by then. */
+export const tryAgain = refusal(errors.notLeader({ leader: '' }));
 
 /**
  * What the node that holds a link tells the entry node of a call that it has not sent. `queued`: that attempt will never

@@ -5,11 +5,11 @@ import { linkVersion } from '../model/sites/site.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Ask } from './call-scope.ts';
-import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames, tryAgain } from './frames.ts';
+import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { LateAccount } from './late-account.ts';
 import { Line } from './line.ts';
 import { LinkCalls, type TasksSentMs } from './link-calls.ts';
-import { withNotice } from './link-notices.ts';
+import { tryAgain, withNotice } from './link-notices.ts';
 import { Pace } from './pace.ts';
 import { withoutControls } from './site-texts.ts';
 
