@@ -162,7 +162,7 @@ export class Operator {
       const answer = () => done(result.ok ? { ok: true, result: { agent } } : result);
       const endIndex = this.#state.deletedAgents.get(agent)?.index;
       if (endIndex === undefined) return answer();
-      // A deletion that finds nothing may follow another one in the log, and the name is taken until that one has ended.
+      // An earlier deletion may have removed the record. The name stays taken until the deleted agent is fenced.
       if (result.ok ? endIndex <= result.index : result.error.code === 'agentUnknown') this.#awaitGone(agent, answer);
       else answer();
     };

@@ -66,7 +66,7 @@ const handlerOf =
     });
   };
 
-/** A deposed leader may still get calls, and does not know what the owner has forbidden since. */
+/** Runs a handler after a linearizable read: a deposed leader would check the call against stale permissions. */
 const asConfirmedLeader =
   (handler: CallHandler): CallHandler =>
   (call, at, done) => {

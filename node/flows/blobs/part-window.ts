@@ -79,7 +79,7 @@ export class PartWindow {
 
   #fits(bytes: number): boolean {
     if (this.#inFlightBytes === 0) return true;
-    // Without a round trip a distant line looks slow, and the next ping needs an empty window.
+    // While the round-trip time is unknown, high latency looks like low bandwidth. The window drains for a new ping.
     if (this.#roundTripMs === 0 && this.#ports.monotonicMs() - this.#pingedMs >= measuredForMs) return false;
     return this.#inFlightBytes + bytes <= Math.max(this.#init.bytesMin, this.#sizeBytes);
   }
