@@ -359,7 +359,10 @@ export class Membership {
       return this.#exit('all others stop, too');
     if (this.#isUndone()) return this.#stay();
     this.#reportWhatItWaitsFor();
-    if (left || member.drain?.stopping === true || nowMs - this.#askedMs < settings.retryIntervalMs) return;
+    if (left || nowMs - this.#askedMs < settings.retryIntervalMs) return;
+    // The log lists an earlier start. The others hear this one, so only its admission recovers that start's agents.
+    if (!this.isMember()) return this.#askToJoin();
+    if (member.drain?.stopping === true) return;
     this.#askedMs = nowMs;
     const body = { node: self, boot };
     if (leader === self) this.onLeave(self, body);

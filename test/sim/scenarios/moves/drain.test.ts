@@ -316,6 +316,25 @@ describe('a node that is asked to stop', () => {
     expect(world.exits.at(-1)?.reason).toMatch(/a second time/);
   });
 
+  test('a node that is asked to stop before its restart is admitted hands over its agents, and does not wait for its time limit', () => {
+    const cluster = new Cluster('stop at the start', { settings: { leaveTimeoutMs: 60_000 } }).begin();
+    const { world, leader } = cluster;
+    const [agent = ''] = cluster.agents;
+    const node = world.nodes.find((one) => one !== leader) ?? '';
+    cluster.ask(leader, { type: 'migrate', agent, target: node });
+    // Without a majority the log can neither declare the earlier start dead nor admit this one.
+    for (const one of world.nodes) world.crash(one);
+    for (const one of [node, leader]) world.restart(one);
+    world.runFor(2_000);
+    world.stop(node);
+    for (const one of world.nodes) if (one !== node && one !== leader) world.restart(one);
+    cluster.progress(5, 15_000, agent);
+    world.runUntil(() => world.host(node).state === 'off', 15_000, `${node} is gone`);
+    expect(world.exits.at(-1)?.reason).toBe('it left');
+    world.restart(node);
+    cluster.finish();
+  });
+
   test('no node waits for others when all are asked to stop', () => {
     const cluster = new Cluster('all stop').begin();
     const { world } = cluster;
