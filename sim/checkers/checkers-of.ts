@@ -56,6 +56,7 @@ import { BranchQuota } from './anytime/quotas/branch-quota.ts';
 import { KeptBranchQuota } from './anytime/quotas/kept-branches.ts';
 import { KvQuota } from './anytime/quotas/kv-quota.ts';
 import { TypeQuota } from './anytime/quotas/type-quota.ts';
+import { Readmitted } from './anytime/readmitted.ts';
 import { ActiveRegistrant } from './anytime/registrants/active-registrant.ts';
 import { AsRegistered } from './anytime/registrants/as-registered.ts';
 import { Leased } from './anytime/registrants/leased.ts';
@@ -103,6 +104,7 @@ export function checkersOf(judged: Judged): Checker[] {
   );
   world.watch(proposals);
   const times = { nowMs: () => world.nowMs, proposedMs: (index: number) => proposals.of(index) };
+  const leader = (): NodeId | undefined => leaders.leader?.node;
   const asInvited = new AsInvited();
   return [
     leaders,
@@ -140,11 +142,8 @@ export function checkersOf(judged: Judged): Checker[] {
     ...placementCheckers(judged),
     ...(plan.extensions ? extensionCheckers(judged, plan.extensions) : []),
     ...(loses(plan) ? [] : [justlyDead(world, proposals)]),
-    new HeardAlive({
-      ...times,
-      leader: () => leaders.leader?.node,
-      watchesAll: () => ledger.members.size <= settings.fullMeshMax,
-    }),
+    new HeardAlive({ ...times, leader, watchesAll: () => ledger.members.size <= settings.fullMeshMax }),
+    new Readmitted(ledger.members, { ...times, leader }),
     new MajorityOnly(ledger, clockMs),
     new OneVersion(ledger),
     new TurnedBack((agent) => ledger.agents.get(agent)?.type),

@@ -8,6 +8,7 @@ const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; strea
   atPlacement: { variant: 'laggingHolder', chance: 0.4, stream: 'lagging holder' },
   bitRot: { variant: 'rottenLog', chance: 0.5, stream: 'rotten log' },
   deploy: { variant: 'otherCode', chance: 0.3, stream: 'other code' },
+  drain: { variant: 'unadmittedNode', chance: 0.3, stream: 'unadmitted node' },
   holdersLost: { variant: 'slowClock', chance: 0.4, stream: 'slow clock' },
   lateSwitch: { variant: 'drainedTarget', chance: 0.3, stream: 'drained target' },
   missedMoves: { variant: 'missedDeletion', chance: 0.4, stream: 'missed deletion' },

@@ -15,6 +15,8 @@ export type Variant =
   | 'otherCode'
   /** `lateSwitch`: an operator drains the target just before the switch. */
   | 'drainedTarget'
+  /** `drain`: the node has just restarted, and no leader has admitted it yet. */
+  | 'unadmittedNode'
   /** `evacuate`: the node runs an agent of the varying group, if any does. */
   | 'varyingHost'
   /** `lateSwitch`: the old host acknowledges tasks after the target was prepared, and the target's copy lacks them. */

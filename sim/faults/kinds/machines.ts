@@ -10,7 +10,8 @@ export function crash(scene: Scene, nodes: readonly NodeId[], how: 'noticed' | '
   }
 }
 
-function restart({ world }: Scene, node: NodeId): void {
+/** Starts a process again, unless another fault has done so. */
+export function restart({ world }: Scene, node: NodeId): void {
   if (world.host(node).state === 'off') world.restart(node);
 }
 

@@ -1,6 +1,7 @@
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { varyingType } from '../../clients/placement/picky-sets.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
+import { restart } from './machines.ts';
 import { soon } from './moves.ts';
 import { repeatMessage } from './repeated-message.ts';
 
@@ -13,6 +14,22 @@ function maintain(scene: Scene, node: NodeId): void {
   world.stop(node);
   const isOff = (): boolean => world.host(node).state === 'off';
   soon(scene, isOff, () => world.restart(node), lastsMs);
+}
+
+/** Restarts a node together with the leader, and asks it to stop while the others elect a new one. */
+function stopUnadmitted(scene: Scene): void {
+  const { world, losses, random, lastsMs, mend } = scene;
+  const { leader } = losses.ledger;
+  const [node] = random.shuffle(world.running.filter((one) => one !== leader));
+  if (node === undefined || leader === undefined || !world.running.includes(leader)) return;
+  world.crash(leader, 'silent');
+  world.crash(node, 'silent');
+  world.restart(node);
+  mend(random.between(20, 800), () => {
+    if (world.host(node).state === 'running') world.stop(node);
+  });
+  mend(random.between(200, 1_500), () => restart(scene, leader));
+  mend(5_000 + lastsMs, () => restart(scene, node));
 }
 
 /** Often enough that names are used again within a short run. */
@@ -85,13 +102,12 @@ export const operatorFaults = {
     'a node, or several at once, are asked to stop: their leadership and agents go to others; later they come back',
     (scene) => {
       const { world, random, lastsMs, mend } = scene;
+      if (scene.variant === 'unadmittedNode') return stopUnadmitted(scene);
       const nodes = random.shuffle(world.running);
       const most = random.chance(0.4) ? Math.max(1, nodes.length - 1) : 1;
       for (const node of nodes.slice(0, 1 + random.below(most))) {
         world.stop(node);
-        mend(5_000 + lastsMs, () => {
-          if (world.host(node).state === 'off') world.restart(node);
-        });
+        mend(5_000 + lastsMs, () => restart(scene, node));
       }
     },
   ),

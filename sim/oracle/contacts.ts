@@ -1,0 +1,33 @@
+import type { Event } from '../../node/core/interface/event.ts';
+import type { MessageType, NodeId } from '../../node/core/wire/message.ts';
+
+/** Longest time without an answer that is no silence, ms. */
+const gapMsMax = 700;
+/** A node that hears nobody sends none of these. */
+const answers: ReadonlySet<MessageType> = new Set(['probeAck', 'appendReply']);
+
+/** Records since when nodes have answered each other without a gap. */
+export class Contacts {
+  readonly #nowMs: () => number;
+  /** By receiver and sender. */
+  readonly #times = new Map<string, { sinceMs: number; lastMs: number }>();
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  happened(node: NodeId, event: Event): void {
+    if (event.type === 'disconnected') this.#times.delete(`${node} ${event.node}`);
+    if (event.type !== 'message' || !answers.has(event.message.type)) return;
+    const nowMs = this.#nowMs();
+    const times = this.#times.get(`${node} ${event.from}`);
+    if (times !== undefined && nowMs - times.lastMs <= gapMsMax) times.lastMs = nowMs;
+    else this.#times.set(`${node} ${event.from}`, { sinceMs: nowMs, lastMs: nowMs });
+  }
+
+  /** Since when the receiver has had answers from the sender, ms; undefined when it has none now. */
+  sinceMs(receiver: NodeId, sender: NodeId): number | undefined {
+    const times = this.#times.get(`${receiver} ${sender}`);
+    return times !== undefined && this.#nowMs() - times.lastMs <= gapMsMax ? times.sinceMs : undefined;
+  }
+}
