@@ -3,22 +3,23 @@ import type { MessageType, NodeId } from '../../node/core/wire/message.ts';
 
 /** Longest time without an answer that is no silence, ms. */
 const gapMsMax = 700;
-/** A node that hears nobody sends none of these. */
-const answers: ReadonlySet<MessageType> = new Set(['probeAck', 'appendReply']);
 
 /** Records since when nodes have answered each other without a gap. */
 export class Contacts {
   readonly #nowMs: () => number;
+  readonly #answers: readonly MessageType[];
   /** By receiver and sender. */
   readonly #times = new Map<string, { sinceMs: number; lastMs: number }>();
 
-  constructor(nowMs: () => number) {
+  /** `answers`: the messages that count. */
+  constructor(nowMs: () => number, answers: readonly MessageType[]) {
+    this.#answers = answers;
     this.#nowMs = nowMs;
   }
 
   happened(node: NodeId, event: Event): void {
     if (event.type === 'disconnected') this.#times.delete(`${node} ${event.node}`);
-    if (event.type !== 'message' || !answers.has(event.message.type)) return;
+    if (event.type !== 'message' || !this.#answers.includes(event.message.type)) return;
     const nowMs = this.#nowMs();
     const times = this.#times.get(`${node} ${event.from}`);
     if (times !== undefined && nowMs - times.lastMs <= gapMsMax) times.lastMs = nowMs;

@@ -28,7 +28,8 @@ export class HeardAlive implements Checker {
 
   constructor(world: Watched) {
     this.#world = world;
-    this.#contacts = new Contacts(world.nowMs);
+    // A node that hears nobody sends none of these.
+    this.#contacts = new Contacts(world.nowMs, ['probeAck', 'appendReply']);
   }
 
   happened(node: NodeId, event: Event): void {

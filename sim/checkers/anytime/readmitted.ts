@@ -33,7 +33,8 @@ export class Readmitted implements Checker {
   constructor(members: Ledger['members'], world: Watched) {
     this.#members = members;
     this.#world = world;
-    this.#contacts = new Contacts(world.nowMs);
+    // A node that waits for the comparison of its disk answers only probes, and loses its agents as a silent host.
+    this.#contacts = new Contacts(world.nowMs, ['appendReply']);
   }
 
   sent(node: NodeId, _cluster: string, { type, body }: Message): void {
