@@ -159,7 +159,8 @@ export class HolderNeeds {
    */
   #waitsForMove(agent: AgentRecord, better: readonly NodeId[]): boolean {
     const staying = better.filter((node) => !this.#decisions.state.isDraining(node)).length;
-    const isEnough = better.length >= agent.holdersWanted || staying >= majorityOf(better.length);
+    const losesNone = better.length >= Math.min(agent.holdersWanted, agent.placement?.holders.length ?? 0);
+    const isEnough = losesNone || staying >= majorityOf(better.length);
     return !isEnough || !this.#events.isUnmovable(agent);
   }
 

@@ -222,6 +222,12 @@ describe('a drained holder of an agent whose host is drained too', () => {
     expect([needOf(scene, true), scene.step()]).toEqual(['a holder is drained', next]);
   });
 
+  test('the holder is replaced by the only open node, although the agent wants more holders than there are', () => {
+    const scene = new Scene(4, ['n1', 'n2', 'n3']).drain('n1', 'n2', 'n3');
+    scene.agent = { ...scene.agent, holdersWanted: 5 };
+    expect(needOf(scene, true)).toBe('a holder is drained');
+  });
+
   test('the holder stays when all nodes are drained', () => {
     expect(needOf(new Scene(2, ['n1', 'n2']).drain('n1', 'n2'), true)).toBeUndefined();
   });
