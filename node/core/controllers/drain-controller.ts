@@ -1,6 +1,7 @@
 import type { AutonomyBoard } from '../branches/autonomy-board.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import type { DeadMembers } from '../membership/dead-members.ts';
 import type { DrainView } from '../model/drain.ts';
 import type { Placer } from '../placement/placer.ts';
 import type { AgentRecord, Member } from '../state-machine/cluster-state.ts';
@@ -22,6 +23,7 @@ export class DrainController {
    */
   readonly #drainStarts = new Map<NodeId, { since: number; atMs: number }>();
   readonly #branches: Pick<AutonomyBoard, 'branchesAt'>;
+  readonly #isSilent: (node: NodeId) => boolean;
 
   constructor(
     context: Context,
@@ -29,7 +31,9 @@ export class DrainController {
     placer: Placer,
     holders: HolderBoard,
     branches: Pick<AutonomyBoard, 'branchesAt'>,
+    deadMembers: Pick<DeadMembers, 'isSilent'>,
   ) {
+    this.#isSilent = (node) => deadMembers.isSilent(node);
     this.#branches = branches;
     this.#context = context;
     this.#decisions = decisions;
@@ -56,7 +60,8 @@ export class DrainController {
     const lacking: Lacking = (agent) => (leader === this.#context.self ? this.#holders.lacking(agent) : []);
     const preview: Preview = (agent) => this.#placer.preview(agent);
     const withoutRoom: WithoutRoom = (agent) => this.#holders.withoutRoom(agent);
-    return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, withoutRoom });
+    const heard = { taskBefore, branchesAt, lacking, withoutRoom, isSilent: this.#isSilent };
+    return drainsProgress(state, preview, roles, nodes, heard);
   }
 
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */

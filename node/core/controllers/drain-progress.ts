@@ -37,6 +37,8 @@ export interface Heard {
   branchesAt: BranchesAt;
   lacking: Lacking;
   withoutRoom: WithoutRoom;
+  /** Whether a living member has long not answered the leader. */
+  isSilent(node: NodeId): boolean;
 }
 
 const nothingHeard: Heard = {
@@ -44,11 +46,14 @@ const nothingHeard: Heard = {
   branchesAt: () => [],
   lacking: () => [],
   withoutRoom: () => new Set(),
+  isSilent: () => false,
 };
 
 interface DrainFacts extends Omit<Heard, 'branchesAt'> {
   preview: Preview;
   roles: Roles;
+  /** Whether a node counts towards a majority without the drained ones, and could take a vote or a state. */
+  stays(node: NodeId): boolean;
 }
 
 interface Left {
@@ -56,6 +61,8 @@ interface Left {
   /** Agents that were placed on another host, and are not active there yet. */
   moving: AgentRecord[];
   states: AgentRecord[];
+  /** Agents whose state no further node could take, and whose other holders are no majority. */
+  needed: AgentRecord[];
   /** Agents that run nowhere for now: other nodes get their acknowledged state only once they run again. */
   failing: AgentRecord[];
   /** Restored agents that have had no host yet: only a host copies a state to other nodes. */
@@ -74,9 +81,10 @@ export function drainsProgress(
   { branchesAt, ...heard }: Heard = nothingHeard,
 ): Map<NodeId, DrainView> {
   const left = new Map(nodes.map((node) => [node, nothingLeft()]));
-  for (const agent of state.agents.on(nodes)) sortOut(state, agent, left, heard.lacking);
+  const stays = (node: NodeId): boolean => state.isAlive(node) && !state.isDraining(node) && !heard.isSilent(node);
+  const seen = { preview, roles, stays, ...heard };
+  for (const agent of state.agents.on(nodes)) sortOut(state, seen, agent, left);
   const copies = onlyCopies(state, nodes, branchesAt);
-  const seen = { preview, roles, ...heard };
   return new Map(
     nodes.map((node) => [node, viewOf(state, seen, node, left.get(node) as Left, copies.get(node) as OnlyCopies)]),
   );
@@ -86,15 +94,16 @@ const nothingLeft = (): Left => ({
   agents: [],
   moving: [],
   states: [],
+  needed: [],
   failing: [],
   unplaced: [],
   coming: [],
   keptStates: 0,
 });
 
-function sortOut(state: ClusterState, agent: AgentRecord, left: Map<NodeId, Left>, lacking: Lacking): void {
+function sortOut(state: ClusterState, seen: DrainFacts, agent: AgentRecord, left: Map<NodeId, Left>): void {
   const { placement, active } = agent;
-  if (placement === undefined) return sortOutUnplaced(state, agent, left);
+  if (placement === undefined) return sortOutUnplaced(seen, agent, left);
   const isNowhere = agent.gaveWay !== undefined;
   if (!isNowhere) left.get(placement.host)?.agents.push(agent);
   const isMoving = active !== undefined && active.host !== placement.host && !isHeldUp(agent);
@@ -103,18 +112,19 @@ function sortOut(state: ClusterState, agent: AgentRecord, left: Map<NodeId, Left
     const there = left.get(node);
     const isHost = placement.host === node && !isNowhere;
     if (there === undefined || isHost || (isMoving && active.host === node)) continue;
-    if (!isKeptWithout(state, agent, placement, node)) {
-      (active !== undefined && isHeldUp(agent) ? there.failing : there.states).push(agent);
-    } else if (placement.holders.includes(node) && !isOnOthers(state, placement, lacking(agent))) {
+    if (!isKeptWithout(state, seen, agent, placement, node)) {
+      if (active !== undefined && isHeldUp(agent)) there.failing.push(agent);
+      else (lacksNodes(state, seen, placement) ? there.needed : there.states).push(agent);
+    } else if (placement.holders.includes(node) && !isOnOthers(seen, placement, seen.lacking(agent))) {
       there.coming.push(agent);
     } else if (active !== undefined) there.keptStates += 1;
   }
 }
 
 /** A restored agent has holders before it has a host. */
-function sortOutUnplaced(state: ClusterState, agent: AgentRecord, left: Map<NodeId, Left>): void {
+function sortOutUnplaced(seen: DrainFacts, agent: AgentRecord, left: Map<NodeId, Left>): void {
   const { host, holders = [] } = agent.active ?? {};
-  const isSafe = staying(state, holders) >= majorityOf(holders.length);
+  const isSafe = staying(seen, holders) >= majorityOf(holders.length);
   for (const node of holders) {
     const there = left.get(node);
     if (there === undefined) continue;
@@ -128,44 +138,52 @@ function sortOutUnplaced(state: ClusterState, agent: AgentRecord, left: Map<Node
 const isHeldUp = ({ crashLoop, gaveWay }: AgentRecord): boolean => crashLoop !== undefined || gaveWay !== undefined;
 
 /** Whether the agent's state on this node does not hold up the drain: no other node needs it, or none could take it. */
-function isKeptWithout(state: ClusterState, agent: AgentRecord, placement: Placement, node: NodeId): boolean {
+function isKeptWithout(
+  state: ClusterState,
+  seen: DrainFacts,
+  agent: AgentRecord,
+  placement: Placement,
+  node: NodeId,
+): boolean {
   const { active, gaveWay } = agent;
   // A preempted agent runs nowhere, so its holders get nothing new.
-  if (gaveWay === undefined && placement.holders.includes(node) && !isKept(state, agent, placement)) return false;
+  if (gaveWay === undefined && placement.holders.includes(node) && !isKept(state, seen, agent, placement)) return false;
   // An epoch that never became active has acknowledged nothing: the holders of the last active epoch have the
   // acknowledged state.
   if (active === undefined || active.epoch === placement.epoch || !active.holders.includes(node)) return true;
   // The holders of the last active epoch stay until the agent runs. When that time is unknown, a majority of them is
   // enough.
-  return isHeldUp(agent) && staying(state, active.holders) >= majorityOf(active.holders.length);
+  return isHeldUp(agent) && staying(seen, active.holders) >= majorityOf(active.holders.length);
 }
 
-const staying = (state: ClusterState, holders: readonly NodeId[]): number =>
-  holders.filter((node) => state.isAlive(node) && !state.isDraining(node)).length;
+const staying = ({ stays }: DrainFacts, nodes: readonly NodeId[]): number => nodes.filter(stays).length;
+
+const lacksNodes = (state: ClusterState, seen: DrainFacts, { holders }: Placement): boolean =>
+  staying(seen, holders) < majorityOf(holders.length) && !hasOpenNode(state, seen, (node) => !holders.includes(node));
 
 /** Whether a draining holder stays a holder: no node can replace it, and the others are a majority without it. */
-function isKept(state: ClusterState, agent: AgentRecord, { holders }: Placement): boolean {
-  const rest = staying(state, holders);
+function isKept(state: ClusterState, seen: DrainFacts, agent: AgentRecord, { holders }: Placement): boolean {
+  const rest = staying(seen, holders);
   const draining = holders.filter((node) => state.isDraining(node)).length;
-  if (hasOpenNode(state, (node) => !holders.includes(node)) && rest < agent.holdersWanted) return false;
+  if (hasOpenNode(state, seen, (node) => !holders.includes(node)) && rest < agent.holdersWanted) return false;
   return rest >= majorityOf(holders.length) && drainingKept(rest, draining, agent.holdersWanted) >= draining;
 }
 
 /** Whether the holders that stay and have the whole state are a majority. A new holder may still be receiving it. */
-function isOnOthers(state: ClusterState, { holders }: Placement, lacking: readonly LackingHolder[]): boolean {
+function isOnOthers(seen: DrainFacts, { holders }: Placement, lacking: readonly LackingHolder[]): boolean {
   const having = holders.filter((node) => !lacking.some((one) => one.node === node));
-  return lacking.length === 0 || staying(state, having) >= majorityOf(holders.length);
+  return lacking.length === 0 || staying(seen, having) >= majorityOf(holders.length);
 }
 
-/** Whether a living member that is not drained meets a condition. */
-const hasOpenNode = (state: ClusterState, suits: (node: NodeId) => boolean): boolean =>
-  state.alive().some(({ node, drain }) => drain === undefined && suits(node));
+/** Whether a member that stays meets a condition. */
+const hasOpenNode = (state: ClusterState, { stays }: DrainFacts, suits: (node: NodeId) => boolean): boolean =>
+  state.alive().some(({ node }) => suits(node) && stays(node));
 
 function viewOf(
   state: ClusterState,
   seen: DrainFacts,
   node: NodeId,
-  { agents, moving, states, failing, unplaced, coming, keptStates }: Left,
+  { agents, moving, states, needed, failing, unplaced, coming, keptStates }: Left,
   copies: OnlyCopies,
 ): DrainView {
   const drain = state.members.get(node)?.drain;
@@ -177,6 +195,10 @@ function viewOf(
   if (agents.length > explainedMax) waitsFor.push(`${agents.length - explainedMax} more agents`);
   if (moving.length > 0) waitsFor.push(`agents that are moving away: ${namesOf(moving)}`);
   if (states.length > 0) waitsFor.push(`the state of ${namesOf(states)}: other nodes have to copy it first`);
+  if (needed.length > 0) {
+    const why = 'no other node can take it, and its other holders are no majority. Add a node';
+    waitsFor.push(`the state of ${namesOf(needed)}: ${why}`);
+  }
   if (failing.length > 0) {
     const why = 'they keep failing; other nodes can copy it only when they run, and are no majority without this node';
     waitsFor.push(`the state of ${namesOf(failing)}: ${why}`);
@@ -192,9 +214,8 @@ function viewOf(
   }
   waitsFor.push(...copies.waitsFor);
   kept.push(...copies.kept);
-  const { roles } = seen;
-  if (roles.leader === node) waitsFor.push('its leadership: another voter has to take over');
-  const vote = voteOf(state, roles.voters, node);
+  if (seen.roles.leader === node) waitsFor.push('its leadership: another voter has to take over');
+  const vote = voteOf(state, seen, node);
   if (vote !== undefined) (vote.isKept ? kept : waitsFor).push(vote.text);
   return {
     stopping: drain?.stopping === true,
@@ -203,7 +224,7 @@ function viewOf(
     // Since the drain was decided to be done, a branch may have been found, or another holder lost and replaced.
     done: drain?.done === true && copies.waitsFor.length === 0 && coming.length === 0,
     agents: agents.length + moving.length,
-    states: states.length + failing.length + unplaced.length + coming.length,
+    states: states.length + needed.length + failing.length + unplaced.length + coming.length,
     waitsFor,
     kept,
   };
@@ -234,25 +255,23 @@ function whyStill(state: ClusterState, { preview, taskBefore, withoutRoom }: Dra
  * What happens to the vote of a draining node. Another node takes the vote if one can. Otherwise the node keeps it,
  * where the other voters are a majority without it.
  */
-function voteOf(
-  state: ClusterState,
-  voters: readonly NodeId[],
-  node: NodeId,
-): { isKept: boolean; text: string } | undefined {
+function voteOf(state: ClusterState, seen: DrainFacts, node: NodeId): { isKept: boolean; text: string } | undefined {
+  const { voters } = seen.roles;
   if (!voters.includes(node)) return undefined;
   const isSuccessor = (other: NodeId): boolean => !voters.includes(other) && state.admissions.mayVote(other);
-  if (hasOpenNode(state, isSuccessor)) return { isKept: false, text: 'its vote: another node has to become a voter' };
-  const staying = voters.filter((voter) => state.isAlive(voter) && !state.isDraining(voter)).length;
+  if (hasOpenNode(state, seen, isSuccessor))
+    return { isKept: false, text: 'its vote: another node has to become a voter' };
+  const rest = staying(seen, voters);
   const needed = majorityOf(voters.length);
-  if (staying < needed)
+  if (rest < needed)
     return {
       isKept: false,
-      text: `its vote: only ${staying} other voters remain, and ${needed} are needed. Add a node`,
+      text: `its vote: only ${rest} other voters remain, and ${needed} are needed. Add a node`,
     };
   if (voters.length % 2 === 0) return { isKept: false, text: 'its vote: the others no longer need it' };
   return {
     isKept: true,
-    text: `its vote, because no other node can take it; ${staying} others are a majority without it`,
+    text: `its vote, because no other node can take it; ${rest} others are a majority without it`,
   };
 }
 

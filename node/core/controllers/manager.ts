@@ -247,7 +247,7 @@ export class Manager {
       queuedAgents: () => this.#queue.agents(),
     });
     this.migrations = migrations;
-    this.drains = new DrainController(context, decisions, placer, holders, init.branches);
+    this.drains = new DrainController(context, decisions, placer, holders, init.branches, deadMembers);
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.#whyGivenUp(agent) };
     this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, (node) =>

@@ -18,7 +18,14 @@ test.each([
   const proposing = proposals((draft, done: () => void) => void pending.push({ draft, done }));
   const decisions = { state: log.state, raft, leader: 'n1', ...proposing } as unknown as Decisions;
   const holders = { lacking: () => [], withoutRoom: () => new Set() } as unknown as HolderBoard;
-  const drains = new DrainController(nodeContext(), decisions, {} as Placer, holders, { branchesAt: () => [] });
+  const drains = new DrainController(
+    nodeContext(),
+    decisions,
+    {} as Placer,
+    holders,
+    { branchesAt: () => [] },
+    { isSilent: () => false },
+  );
   const kindsAfterTick = (): string[] => {
     drains.tick();
     return pending.map(({ draft }) => draft.kind);

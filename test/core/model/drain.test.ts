@@ -69,6 +69,7 @@ class Log {
       branchesAt: () => [],
       lacking: () => lacking,
       withoutRoom: () => full,
+      isSilent: () => false,
     };
     return drainsProgress(this.state, previewOf(this.state), { leader: 'n1', voters }, [node], heard).get(node);
   }
@@ -151,7 +152,9 @@ describe('a drain and an agent that does not run', () => {
     expect(log.progress('n2', ['n1'])).toMatchObject({ states: 0, waitsFor: [], kept: [] });
     // Two are needed for a majority of its future holders.
     log.drain('n3');
-    expect(log.progress('n2', ['n1'])?.waitsFor).toEqual(['the state of bad: other nodes have to copy it first']);
+    expect(log.progress('n2', ['n1'])?.waitsFor).toEqual([
+      'the state of bad: no other node can take it, and its other holders are no majority. Add a node',
+    ]);
   });
 
   test('an agent that does not run gets other holders first, without waiting for its turn', () => {

@@ -187,6 +187,44 @@ describe('a node that an operator drains', () => {
   });
 });
 
+describe('a drain beside a member that the leader does not hear, and the others do', () => {
+  /** Cuts the link between the leader and a node until the leader counts that node as silent. */
+  function silence({ world, leader }: Cluster, node: string): void {
+    world.cut(node, leader);
+    world.cut(leader, node);
+    world.runFor(12_000);
+  }
+
+  test('the drain does not wait for that member to take its vote', () => {
+    const cluster = new Cluster('silent 6', { nodes: 6 }, { agents: 3 }).begin();
+    const { world, leader } = cluster;
+    world.runFor(3_000);
+    const { voters } = cluster.simulation.ledger;
+    const node = voters.find((one) => one !== leader) ?? '';
+    silence(cluster, world.nodes.find((one) => !voters.includes(one)) ?? '');
+    cluster.ask(leader, { type: 'drain', node });
+    until(cluster, 'the drain is done', () => told(cluster, 'drainDone').length > 0);
+    expect(told(cluster, 'memberDead')).toEqual([]);
+  });
+
+  test('the drain does not count that member towards the majority without the node', () => {
+    const cluster = new Cluster('silent voter', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const [node = '', silent = ''] = world.nodes.filter((one) => one !== leader);
+    cluster.ask(leader, { type: 'migrate', agent: cluster.agents[0] ?? '', target: leader });
+    silence(cluster, silent);
+    cluster.ask(leader, { type: 'drain', node });
+    world.runFor(2_000);
+    expect(statusOf(cluster, leader).nodes.find(({ id }) => id === node)?.drain).toMatchObject({
+      done: false,
+      waitsFor: [
+        expect.stringMatching(/^the state of .*: no other node can take it, and its other holders are no majority/),
+        expect.stringMatching(/^its vote: only 1 other voters remain/),
+      ],
+    });
+  });
+});
+
 describe('the agents of a draining node', () => {
   test('agents go to any node once their group no longer needs what only the draining node has', () => {
     const cluster = new Cluster('loosened').begin();
