@@ -350,8 +350,8 @@ export class Membership {
     if (left && this.#hosting.size === 0 && leader !== self) return this.#exit('it left');
     const leavingMs = nowMs - (this.#leavingSinceMs ?? nowMs);
     if (leavingMs >= settings.leaveTimeoutMs) return this.#exit('it left without waiting longer');
-    // A longer timeout is only for the drain. The leader sends nothing more to a node that has left and does not vote,
-    // perhaps not even the commit of that.
+    // A longer timeout is only for the drain. The leader soon sends nothing more to a node that has left and does not
+    // vote, so the node may miss the commit of that.
     const isDrained = member?.drain?.stopping === true && member.drain.done && this.#hosting.size === 0;
     if (isDrained && leavingMs >= defaultSettings.leaveTimeoutMs && !this.#decisions.hearsQuorum())
       return this.#exit('it is drained, and hears no leader any more');

@@ -25,6 +25,8 @@ const learnerAnsweringMs = 600;
  * members: where many nodes join together, one configuration admits several.
  */
 const pauseMsPerLearner = 2;
+/** A node that has left stays a learner for several heartbeats, ms. */
+const leftLearnerMs = 2_000;
 /** So many new learners at once are a mass join. Their handshakes will keep a machine busy that they share. */
 const massJoinNodes = 4;
 
@@ -130,9 +132,10 @@ export class VoterChanges {
     if (nowMs - this.#learnersChangedMs < learners.length * pauseMsPerLearner) return false;
     const known = new Set([...voters, ...learners]);
     const unknown = state.alive().filter(({ node }) => !known.has(node));
-    const gone = learners.filter((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
+    const left = learners.filter((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
+    const gone = left.filter((node) => !this.#hasJustLeft(node));
     if (unknown.length === 0 && gone.length === 0) {
-      this.#agreed = { version, configuration };
+      if (left.length === 0) this.#agreed = { version, configuration };
       return false;
     }
     this.#learnersChangedMs = nowMs;
@@ -140,6 +143,12 @@ export class VoterChanges {
     this.#decisions.changeConfiguration({ voters, learners: [...kept, ...unknown.map(({ node }) => node)] });
     if (unknown.length >= massJoinNodes) raft.expectLoad(nowMs);
     return true;
+  }
+
+  /** Such a learner still gets the log, from which alone it learns that its process may end. */
+  #hasJustLeft(node: NodeId): boolean {
+    const { members, admissions } = this.#decisions.state;
+    return members.has(node) && !admissions.removals.has(node) && this.#deadForMs(node) < leftLearnerMs;
   }
 
   /**

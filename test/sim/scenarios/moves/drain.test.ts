@@ -336,6 +336,21 @@ describe('a node that is asked to stop', () => {
     cluster.finish();
   });
 
+  test.each([4, 7])('a stopping node among %i learns that it has left, although it no longer votes', (nodes) => {
+    const cluster = new Cluster('left learner', { nodes }, { agents: 2 }).begin();
+    const { world, leader } = cluster;
+    world.runFor(3_000);
+    for (const node of [world.nodes.findLast((one) => one !== leader) ?? '', leader]) {
+      world.stop(node);
+      world.runUntil(() => world.host(node).state === 'off', 9_000, `${node} is gone`);
+      expect(world.exits.at(-1)?.reason).toBe('it left');
+      world.restart(node);
+      cluster.settle();
+    }
+    expect(told(cluster, 'quorumLost')).toEqual([]);
+    cluster.finish();
+  });
+
   test('a stopping node leaves after its deadline, and at once when it is asked a second time', () => {
     const { cluster, host } = withPicky('stop overdue');
     const { world } = cluster;

@@ -76,6 +76,11 @@ test('a drained node ends without waiting for its stop timeout when it does not 
   ).begin();
   const { world } = cluster;
   const [node = ''] = followers(cluster);
+  world.watch({
+    reported(_node, { kind }) {
+      if (kind === 'memberLeft') world.network.cut([[cluster.leader, node]], true);
+    },
+  });
   world.stop(node);
   world.runUntil(() => world.host(node).state === 'off', 10_000, `${node} is gone`);
   expect(world.exits.at(-1)).toMatchObject({ node, code: 0, reason: 'it is drained, and hears no leader any more' });
