@@ -789,6 +789,7 @@ export class Node {
     }
     if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
     if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));
+    if (applied.kind === 'drainBegun') this.#membership.noteStop();
     if (applied.kind === 'forkDeleted') {
       const { agent, branch, number } = applied.details;
       this.#autonomy.reports.onForkDeleted(String(agent), String(branch), Number(number));

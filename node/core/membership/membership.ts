@@ -374,10 +374,16 @@ export class Membership {
    * anew meanwhile asks to leave again instead.
    */
   #isUndone(): boolean {
+    this.noteStop();
     const member = this.#decisions.state.members.get(this.#context.self);
     if (member?.membership !== 'alive') return false;
-    if (member.drain?.stopping === true) this.#stoppingAs = member.since;
     return this.#stoppingAs === member.since && member.drain?.stopping !== true;
+  }
+
+  /** Notes whether the log has this node's stop. Call it when a drain begins: its undo may come before the next tick. */
+  noteStop(): void {
+    const member = this.#decisions.state.members.get(this.#context.self);
+    if (this.isLeaving && this.isMember() && member?.drain?.stopping === true) this.#stoppingAs = member.since;
   }
 
   #stay(): void {

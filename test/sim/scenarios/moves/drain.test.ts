@@ -351,6 +351,22 @@ describe('a node that is asked to stop', () => {
     cluster.finish();
   });
 
+  test('a stopping node stays when it applies the stop and its undo together', () => {
+    const cluster = new Cluster('undone in one step').begin();
+    const { world, leader } = cluster;
+    const node = world.nodes.find((one) => one !== leader) ?? '';
+    cluster.ask(leader, { type: 'migrate', agent: cluster.agents[0] ?? '', target: node });
+    const held = world.network.cut([[leader, node]], true);
+    world.stop(node);
+    world.runUntil(() => told(cluster, 'drainBegun').length > 0, 1_000, 'the drain');
+    expect(cluster.ask(leader, { type: 'undrain', node })).toMatchObject({ ok: true });
+    world.mend(held);
+    world.runFor(2_000);
+    expect(told(cluster, 'stopUndone')).toHaveLength(1);
+    expect(viewOf(cluster, node)).toMatchObject({ status: 'active', drain: undefined });
+    cluster.finish();
+  });
+
   test('a stopping node leaves after its deadline, and at once when it is asked a second time', () => {
     const { cluster, host } = withPicky('stop overdue');
     const { world } = cluster;
