@@ -82,6 +82,7 @@ export class LeaderAlone {
       applied: ({ kind, agents }) => void (kind === 'agentPlaced' && this.#placedAgents.push(...agents)),
       snapshotInstalled: () => {},
       leadershipChanged: () => {},
+      leaderReady: () => {},
     });
     // As learners, the other members would have to answer heartbeats. So only the control loops get to know of them.
     decisions.changeConfiguration = (configuration) => {

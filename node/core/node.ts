@@ -700,6 +700,7 @@ export class Node {
     applied: (applied) => this.#onApplied(applied),
     snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
+    leaderReady: () => this.#hosting.repeatActivations(),
   };
 
   readonly #detectorEvents: DetectorEvents = {

@@ -208,6 +208,11 @@ export class Hosting {
     return [...this.#instances.values()].filter(({ assignment }) => assignment.branch === undefined);
   }
 
+  /** Tasks wait for an activation, and a request for it is lost when the leader changes. */
+  repeatActivations(): void {
+    for (const instance of this.own()) instance.reportCopied();
+  }
+
   #stop(instance: Instance): QueuedTask[] {
     this.#instances.delete(instance.name);
     return instance.end();

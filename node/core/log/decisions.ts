@@ -34,6 +34,8 @@ export interface DecisionEvents {
   snapshotInstalled(before: ClusterState['agents']): void;
   /** The leader, its readiness, or the voters changed. */
   leadershipChanged(): void;
+  /** A leader's first entry is committed, so it decides from now on. */
+  leaderReady(): void;
 }
 
 type OnResult = (result: Result) => void;
@@ -361,6 +363,8 @@ export class Decisions {
       const { term, reason = '' } = entry;
       const text = `${name} leads in term ${term}${reason === '' ? '' : ` (${reason})`}`;
       this.#report(index, entry.atMs, 'leaderElected', text, { leader, term, name, ...(reason !== '' && { reason }) });
+      this.raft.hurryCommitIndex();
+      this.#events.leaderReady();
     }
     if (entry.kind === entryKinds.configuration) {
       const { voters, learners } = JSON.parse(fromBytes(entry.data)) as Configuration;

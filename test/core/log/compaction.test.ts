@@ -15,7 +15,7 @@ const settings = {
   snapshotStepAgents: 5,
   snapshotPartBytes: 512,
 };
-const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {} };
+const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {}, leaderReady: () => {} };
 
 /** The only voter of a cluster, on a disk in memory. */
 class Voter {

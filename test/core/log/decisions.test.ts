@@ -14,7 +14,7 @@ const nothingStored = {
   committed: undefined,
   snapshotKeys: [],
 };
-const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {} };
+const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {}, leaderReady: () => {} };
 
 /** The only voter of a cluster, with a disk that writes when `write` is called. */
 class Leader {

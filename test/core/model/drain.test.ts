@@ -198,6 +198,7 @@ describe('a drain and an agent that does not run', () => {
     log.apply({ kind: 'migrationBegin', agent: 'a', after, target: 'n1', boot: 1, reason: 'why' });
     const progress = drainsProgress(log.state, previewOf(log.state), { leader: 'n1', voters: ['n1'] }, ['n2'], {
       taskBefore: () => 'long-1',
+      isSilent: () => false,
       branchesAt: () => [],
       lacking: () => [],
       withoutRoom: () => new Set(),

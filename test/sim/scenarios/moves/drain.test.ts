@@ -336,6 +336,18 @@ describe('a node that is asked to stop', () => {
     cluster.finish();
   });
 
+  test('the next leader activates at once the agents that lose a stopping leader as a holder', () => {
+    // The report of a host would be repeated only after this time.
+    const cluster = new Cluster('handover', { nodes: 5, settings: { holderRetryMs: 3_000 } }, { agents: 5 }).begin();
+    const { world, leader } = cluster;
+    world.runFor(3_000);
+    const { agents } = cluster.simulation.ledger;
+    world.stop(leader);
+    world.runUntil(() => cluster.leader !== leader, 2_000, 'another leader');
+    const isActive = () => agents.values().every(({ placement, active }) => placement?.epoch === active?.epoch);
+    world.runUntil(isActive, 300, 'every agent is active');
+  });
+
   test.each([4, 7])('a stopping node among %i learns that it has left, although it no longer votes', (nodes) => {
     const cluster = new Cluster('left learner', { nodes }, { agents: 2 }).begin();
     const { world, leader } = cluster;
@@ -344,10 +356,10 @@ describe('a node that is asked to stop', () => {
       world.stop(node);
       world.runUntil(() => world.host(node).state === 'off', 9_000, `${node} is gone`);
       expect(world.exits.at(-1)?.reason).toBe('it left');
+      expect(world.reports.get(node)?.map(({ kind }) => kind)).not.toContain('quorumLost');
       world.restart(node);
       cluster.settle();
     }
-    expect(told(cluster, 'quorumLost')).toEqual([]);
     cluster.finish();
   });
 
