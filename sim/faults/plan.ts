@@ -272,6 +272,8 @@ export interface Plan {
   noteBursts?: number;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
+  /** Whether a node of the recovered cluster is asked to stop. */
+  stopsAtEnd?: true;
   /** Large requests on narrow lines at the end; none when omitted. */
   burst?: BurstSettings;
   /** The loss of a majority and `conclave recover`, after all other checks; none when omitted. */
@@ -428,6 +430,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(wishes.faults === undefined && drawNodeOptions(random, operators)),
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
+    ...(wishes.faults === undefined && random.fork('stop at the end').chance(0.3) && { stopsAtEnd: true }),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,

@@ -27,6 +27,7 @@ import { allowancesOf, Prompt, slownessOf } from '../checkers/eventually-prompt.
 import { Replayed } from '../checkers/eventually-replayed.ts';
 import { awaitSettled, type Settled } from '../checkers/eventually-settled.ts';
 import { StableUnderLoad } from '../checkers/eventually-stable-under-load.ts';
+import { expectStopped } from '../checkers/eventually-stopped.ts';
 import { Admissions } from '../clients/access/admissions.ts';
 import { KeyChanges } from '../clients/access/key-changes.ts';
 import { Administrator } from '../clients/administrator.ts';
@@ -804,6 +805,16 @@ export class Simulation {
     this.#settleAll();
   }
 
+  /** Stops a node of the healthy cluster, which is then restarted as every healthy node is. */
+  #stopOne(): void {
+    const { world, ledger, plan, patienceMs } = this;
+    const node = world.random.fork('stopped at the end').pick(world.running);
+    const slowness = slownessOf(plan) * this.#slowestFactor('election');
+    expectStopped(world, { ledger, node, slowness, withinMs: patienceMs });
+    this.healing.awaitRestarts();
+    this.#settleAll(() => [...ledger.agents].flatMap(([agent, { type }]) => (type === spreadType ? [agent] : [])));
+  }
+
   #finishCheckers(): void {
     const notified = this.#notified;
     if (notified !== undefined)
@@ -849,6 +860,7 @@ export class Simulation {
     this.#restoreFlows();
     this.restoredWorld = undefined;
     this.prompt.end();
+    if (this.plan.stopsAtEnd) this.#stopOne();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();
     if (this.plan.burst) new Burst(world, this.ledger, this.plan.burst, new StableUnderLoad()).run(this.patienceMs);
