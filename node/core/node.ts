@@ -57,6 +57,7 @@ import type { Applied } from './state-machine/applied.ts';
 import { kvChanged } from './state-machine/appliers/kv-apply.ts';
 import { changesMembers } from './state-machine/apply.ts';
 import type { ClusterState } from './state-machine/cluster-state.ts';
+import { MailWakeups } from './tasks/mail-wakeups.ts';
 import { queuedTask } from './tasks/task-queue.ts';
 import {
   type Message,
@@ -197,6 +198,7 @@ export class Node {
   readonly #sites: Sites;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
+  readonly #mailWakeups = new MailWakeups();
   #tickMs = Number.NEGATIVE_INFINITY;
   #wakeAtMs: number;
 
@@ -415,11 +417,12 @@ export class Node {
     this.#context.out.nowMs = at.nowMs;
     this.#decisions.freshness.observe();
     this.#disks.observe();
-    const isTickDue = at.nowMs >= this.#tickMs + this.#context.settings.tickMs;
+    const isTickDue = at.nowMs >= this.#tickAtMs(1);
     if (isTickDue) this.#decisions.raft.ranLate(this.#detector.judgeSelf(this.#wakeAtMs), at.nowMs);
     for (const event of events) (this.#onEvent[event.type] as (event: Event) => void)(event);
     this.#decisions.tick();
     if (isTickDue) this.#tick();
+    this.#mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();
     this.#askToWake();
@@ -448,8 +451,15 @@ export class Node {
     return this.#removed.filterEffects(out.take());
   }
 
+  /** The time after so many tick intervals. An agent's timer brings it forward, to half an interval at the earliest. */
+  #tickAtMs(intervals: number): number {
+    const { tickMs } = this.#context.settings;
+    return Math.min(this.#tickMs + intervals * tickMs, Math.max(this.#mailWakeups.timerMs, this.#tickMs + tickMs / 2));
+  }
+
   #tick(): void {
     this.#tickMs = this.#context.nowMs;
+    this.#mailWakeups.forgetTimers();
     this.#peers.overlay.voters = this.#decisions.raft.configuration().voters;
     this.#peers.setCutOff(this.#autonomy.isAutonomous);
     this.#peers.patience = this.#decisions.raft.sharedPatience;
@@ -515,9 +525,7 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
-    const ticks = isQuiet ? quietTicks : 1;
-    const tickAtMs = this.#tickMs + ticks * this.#context.settings.tickMs;
-    const atMs = Math.min(tickAtMs, this.#decisions.deadlineMs());
+    const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), this.#decisions.deadlineMs());
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
     this.#context.out.push({ type: 'wakeAt', atMs });
@@ -731,6 +739,7 @@ export class Node {
       const { restore, agents } = this.#decisions.state;
       return restore !== undefined && agents.get(agent)?.origin?.id === restore.id;
     },
+    wakeups: this.#mailWakeups,
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
     receiverOf: (name) => this.#addressing.receiverOf(name),
     ask: (operation, done, trace) => {

@@ -8,6 +8,7 @@ import { parseExactly } from '../../node/core/primitives/exact-json.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { type Address, noOutputs } from '../../node/core/tasks/agent-outputs.ts';
 import { Mail, type MailHost } from '../../node/core/tasks/mail.ts';
+import { MailWakeups } from '../../node/core/tasks/mail-wakeups.ts';
 import { NoRoom } from '../../node/core/tasks/mailbox-room.ts';
 import type { QueuedTask } from '../../node/core/tasks/task-queue.ts';
 
@@ -51,6 +52,7 @@ export class Host implements MailHost {
           : 'topic' in to && to.topic !== 'nothing'
             ? ['x', 'y']
             : [],
+      wakeups: new MailWakeups(),
       receiverOf: (name) => name.replace(/^eu:/, ''),
       ask: (operation, done) => void this.asked.push({ operation, done }),
       mayAcknowledge: () => this.mayAcknowledge,
@@ -67,6 +69,8 @@ export class Host implements MailHost {
   isAsked({ task }: QueuedTask): boolean {
     return this.isBusy && this.given.some(([id]) => id === task);
   }
+
+  sendMail(): void {}
 
   settle(): void {
     this.settled += 1;

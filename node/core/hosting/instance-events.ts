@@ -2,6 +2,7 @@ import type { Outcome, TaskOperation } from '../interface/operation.ts';
 import type { StepName } from '../model/branch.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
+import type { MailWakeups } from '../tasks/mail-wakeups.ts';
 import type { QueuedTask } from '../tasks/task-queue.ts';
 import type { Message, MessageOf, TraceContext } from '../wire/message.ts';
 
@@ -28,6 +29,7 @@ export interface InstanceEvents {
   resolve(to: Address, unsent: Unsent, from: string): string[];
   /** One name for all names that may mean the same agent. */
   receiverOf(name: string): string;
+  readonly wakeups: MailWakeups;
   /** Sends a task to another agent. */
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */

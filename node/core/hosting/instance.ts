@@ -628,6 +628,10 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#events.copied(this.name, this.assignment.epoch, this.#history.from);
   }
 
+  sendMail(): void {
+    if (this.#phase === 'active' && !this.runner.isSuspended) this.#mail.send(this.durableSequence());
+  }
+
   #pumpMail(): void {
     if (!this.#rules.sendsMessages || this.runner.isSuspended) return;
     if (isEmpty(this.mailbox)) this.#mail.clear();

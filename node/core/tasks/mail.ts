@@ -27,6 +27,7 @@ import { fromBytes, toBytes } from '../primitives/text.ts';
 import type { TaskAside, TraceContext } from '../wire/message.ts';
 import { type AgentOutputs, noOutputs, readOutputs, type Sending, type TimerSetting } from './agent-outputs.ts';
 import { lateAnswer, outcomeOfRetry, withAwaited } from './late-answers.ts';
+import type { MailWakeups } from './mail-wakeups.ts';
 import { type NoRoom, whyNoRoom } from './mailbox-room.ts';
 import { MessageDrops } from './message-drops.ts';
 import { MessageMarks } from './message-marks.ts';
@@ -49,10 +50,13 @@ export interface MailHost {
   isAsked(task: QueuedTask): boolean;
   /** Records a step without a task, in which settled messages leave the mailbox. */
   settle(): void;
+  /** Calls `send`, if the instance may send now. */
+  sendMail(): void;
 }
 
 /** The way to other agents. */
 export interface MailCarrier {
+  readonly wakeups: MailWakeups;
   /** The agents that an address stands for now; empty if there are none. */
   resolve(to: Sending['to'], unsent: Unsent, from: string): string[];
   /** One name for all names that may mean the same agent. */
@@ -458,7 +462,11 @@ export class Mail {
     }
     if (!isTimerTask(task)) return true;
     const timer = this.#instance.mailbox.timers.find(({ id }) => id === task);
-    return timer !== undefined && this.#isDue(timer) && JSON.stringify(timer.task) === fromBytes(payload);
+    return (
+      timer !== undefined &&
+      this.#dueMsOf(timer) <= this.#context.nowMs &&
+      JSON.stringify(timer.task) === fromBytes(payload)
+    );
   }
 
   /** How far each message of the mailbox is. */
@@ -471,9 +479,24 @@ export class Mail {
 
   // ---- sending ----
 
-  /** Sends durable messages that are not in flight, and fires timers that are due. */
+  /** Sends durable messages that are not in flight, fires timers that are due, and settles answered messages. */
   pump(durableSequence: number): void {
     const { letters: messages, timers } = this.#instance.mailbox;
+    this.send(durableSequence);
+    for (const timer of timers) {
+      const dueMs = this.#dueMsOf(timer);
+      if (dueMs > this.#context.nowMs) this.#carrier.wakeups.onTimer(dueMs);
+      else this.#give(timer.id, () => timer.task, timer.trace);
+    }
+    const needsStep = (message: AgentMessage): boolean =>
+      this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#foundNoReceiver(message));
+    if (messages.some(needsStep)) this.#instance.settle();
+    this.#forget(messages, timers);
+  }
+
+  /** Sends the messages whose turn has come, and gives the agent its replies. No step is written for the answers. */
+  send(durableSequence: number): void {
+    const { letters: messages } = this.#instance.mailbox;
     if (messages.length > 0) this.#marks.look(messages, this.#instance.sequence, durableSequence);
     this.#undelivered.look(messages, this.#instance.sequence, durableSequence);
     // Of the messages with one key to one agent only the first unanswered one is in flight, so that none overtakes
@@ -489,11 +512,6 @@ export class Mail {
       }
       if (!this.#answers.has(message.id)) lanes.add(lane);
     }
-    for (const timer of timers) if (this.#isDue(timer)) this.#give(timer.id, () => timer.task, timer.trace);
-    const needsStep = (message: AgentMessage): boolean =>
-      this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#foundNoReceiver(message));
-    if (messages.some(needsStep)) this.#instance.settle();
-    this.#forget(messages, timers);
   }
 
   /** Messages with one key to one agent form a lane, in which none may overtake another. */
@@ -584,6 +602,7 @@ export class Mail {
       else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
       else tries.notBeforeMs = nowMs + settings.retryIntervalMs;
+      this.#carrier.wakeups.onAnswer(this.#instance);
     };
     this.#carrier.ask({ type: 'task', ...body, ...answerTo }, done, trace);
   }
@@ -666,15 +685,15 @@ export class Mail {
   /**
    * Timers for a time of day follow the wall clock. Others follow this host's monotonic clock, which nobody adjusts.
    */
-  #isDue({ id, atMs, withinMs }: Timer): boolean {
+  #dueMsOf({ id, atMs, withinMs }: Timer): number {
     const { nowMs, wallMs } = this.#context;
-    if (withinMs === undefined) return atMs <= wallMs;
+    if (withinMs === undefined) return nowMs + (atMs - wallMs);
     let dueMs = this.#dueMs.get(id);
     if (dueMs === undefined) {
       dueMs = nowMs + Math.min(withinMs, Math.max(0, atMs - wallMs));
       this.#dueMs.set(id, dueMs);
     }
-    return dueMs <= nowMs;
+    return dueMs;
   }
 
   #forget(messages: readonly AgentMessage[], timers: readonly Timer[]): void {
