@@ -708,7 +708,7 @@ export class Node {
     applied: (applied) => this.#onApplied(applied),
     snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
-    leaderReady: () => this.#hosting.repeatActivations(),
+    leaderReady: () => this.#hosting.onLeaderReady(),
   };
 
   readonly #detectorEvents: DetectorEvents = {

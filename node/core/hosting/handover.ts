@@ -139,6 +139,12 @@ export class Handover {
     this.#behindMax = Math.min(2 * this.#behindMax, behindMax * 2 ** doublingsMax);
   }
 
+  /** A new leader has not heard that the target is prepared. */
+  repeatReport(): void {
+    this.#reportedMs = Number.NEGATIVE_INFINITY;
+    this.look();
+  }
+
   #reportIfDue(since: number, bytes: number, reason: string): void {
     const { nowMs, settings } = this.#init.context;
     if (nowMs - this.#reportedMs >= settings.retryIntervalMs) this.#report(since, bytes, reason);

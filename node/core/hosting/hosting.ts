@@ -208,9 +208,8 @@ export class Hosting {
     return [...this.#instances.values()].filter(({ assignment }) => assignment.branch === undefined);
   }
 
-  /** Tasks wait for an activation, and a request for it is lost when the leader changes. */
-  repeatActivations(): void {
-    for (const instance of this.own()) instance.reportCopied();
+  onLeaderReady(): void {
+    for (const instance of this.own()) instance.onLeaderReady();
   }
 
   #stop(instance: Instance): QueuedTask[] {

@@ -613,7 +613,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** Holders may have new steps: everything that waits for these is checked again. */
   #onDurable(): void {
     // The leader needs one report for each epoch, not one for each holder; `tick` repeats a report that was lost.
-    if (this.#copiedEpoch !== this.#epoch) this.reportCopied();
+    if (this.#copiedEpoch !== this.#epoch) this.#reportCopied();
     this.acknowledge();
     if (this.#phase === 'active') this.handover.look();
     this.#tasks.pump();
@@ -621,8 +621,13 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (this.#phase === 'active') this.seal.look();
   }
 
-  /** Asks for the activation of the epoch, if a majority of its holders has the state and it is not active yet. */
-  reportCopied(): void {
+  /** Repeats the reports for which tasks wait. Those to the previous leader are lost. */
+  onLeaderReady(): void {
+    this.#reportCopied();
+    if (this.#phase === 'active') this.handover.repeatReport();
+  }
+
+  #reportCopied(): void {
     if (this.#phase !== 'copying' || this.durableSequence() < this.sequence) return;
     this.#copiedEpoch = this.#epoch;
     this.#events.copied(this.name, this.assignment.epoch, this.#history.from);
@@ -757,7 +762,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#retryMs = nowMs + settings.holderRetryMs * this.#events.patience();
     if (this.#phase === 'sealing') this.recovery?.tick();
     if (this.#phase === 'copying' || this.#phase === 'active') this.replication.pump();
-    this.reportCopied();
+    this.#reportCopied();
     this.runner.repeatRelinquish();
     this.runner.sendReports();
     this.#epoch.reads.retry(this.onConfirmed);

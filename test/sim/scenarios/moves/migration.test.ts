@@ -191,6 +191,27 @@ describe('a planned move', () => {
     cluster.finish();
   });
 
+  test('the next leader hears at once that the target is prepared, since the agent is paused until then', () => {
+    const scene = stage('prepared again');
+    const { cluster, host, target, asked } = scene;
+    const { world, leader } = cluster;
+    let isReported = false;
+    world.watch({
+      sent(from, _cluster, { type }) {
+        if (isReported || from !== host || type !== 'prepared') return;
+        isReported = true;
+        world.network.cut([[host, leader]], true);
+      },
+    });
+    cluster.ask(asked, migrate(target));
+    until(scene, 'the report', () => isReported);
+    world.request(leader, { type: 'lead', node: asked });
+    const isSwitched = () => cluster.simulation.ledger.agents.get(agent)?.placement?.host === target;
+    world.runUntil(isSwitched, 150, 'the switch-over, before the report is due again');
+    world.heal();
+    cluster.finish();
+  });
+
   test('tasks do not wait when the link to the target is lost at the moment of the switch', () => {
     let putOff = 0;
     for (const seed of ['path lost 1', 'path lost 2', 'path lost 3', 'path lost 4']) {
