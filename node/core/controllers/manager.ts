@@ -641,6 +641,11 @@ export class Manager {
     return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
   }
 
+  /** Whether a member has long not answered this leader. */
+  isSilent(node: NodeId): boolean {
+    return this.#deadMembers.isSilent(node);
+  }
+
   /** Where an agent could go now; nothing is changed. */
   preview(agent: AgentToPlace): Decision {
     return this.#placer.preview(agent);

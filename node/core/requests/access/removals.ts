@@ -78,7 +78,9 @@ export class Removals {
     if (earlier !== undefined) return this.#beginFormers(asked, earlier);
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
-    const error = reason === undefined ? whyNotRemove(this.#decisions.state, order) : errors.commandInvalid({ reason });
+    const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);
+    const error =
+      reason === undefined ? whyNotRemove(this.#decisions.state, order, isSilent) : errors.commandInvalid({ reason });
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
     this.#onChanged();

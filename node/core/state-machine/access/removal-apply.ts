@@ -42,16 +42,27 @@ export const removalAppliers = {
   },
 };
 
-/** Why the removal of a node would lose acknowledged state; undefined when it would not, or the operator accepts that. */
-export function whyNotRemove(state: ClusterState, { node, force }: RemovalOrder): ConclaveError | undefined {
+/**
+ * Why the removal of a node would lose acknowledged state; undefined when it would not, or the operator accepts that.
+ * `isSilent`: the living members that do not answer, which only the leader knows.
+ */
+export function whyNotRemove(
+  state: ClusterState,
+  { node, force }: RemovalOrder,
+  isSilent?: (node: NodeId) => boolean,
+): ConclaveError | undefined {
   if (force === true) return undefined;
-  const { agents, count } = agentsThatNeed(state, node);
+  const { agents, count } = agentsThatNeed(state, node, isSilent);
   return count === 0 ? undefined : errors.removalLosesState({ node: nameOf(state, node), agents, count });
 }
 
 /** The agents whose state the other living members cannot recover: the first few, and their number. */
-function agentsThatNeed(state: ClusterState, node: NodeId): { agents: string[]; count: number } {
-  const stays = (other: NodeId): boolean => other !== node && state.isAlive(other);
+function agentsThatNeed(
+  state: ClusterState,
+  node: NodeId,
+  isSilent: (node: NodeId) => boolean = () => false,
+): { agents: string[]; count: number } {
+  const stays = (other: NodeId): boolean => other !== node && state.isAlive(other) && !isSilent(other);
   // An epoch that is not active yet counts, too: its activation may follow this entry in the log.
   const needsReplica = (agent: AgentRecord): boolean =>
     [agent.active, agent.placement].some(

@@ -45,6 +45,20 @@ describe('the removal of a node', () => {
     });
   });
 
+  test('a removal is refused if an agent would be left with a holder that has long not answered the leader', () => {
+    const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
+    const { world, leader, agents } = cluster;
+    const [agent = ''] = agents;
+    cluster.ask(leader, { type: 'migrate', agent, target: leader });
+    world.runFor(3_000);
+    const holders = cluster.simulation.ledger.agents.get(agent)?.active?.holders ?? [];
+    const [silent = '', node = ''] = holders.filter((holder) => holder !== leader);
+    world.cut(silent, leader);
+    world.cut(leader, silent);
+    world.runFor(8_000);
+    expect(cluster.ask(leader, remove(node))).toMatchObject({ error: { code: 'removalLosesState' } });
+  });
+
   test('a new leader refuses a removal that would leave it with a founder that never joined', () => {
     const cluster = new Cluster('absent founder', { nodes: 3 }, idle);
     const { world, simulation } = cluster;
