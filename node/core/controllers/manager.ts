@@ -492,6 +492,10 @@ export class Manager {
     if (node !== undefined && leavesMachine && areOnOneMachine(state, [node, agent.placement?.host ?? ''])) return;
     if (node !== undefined) return this.#start(agent, reason, found, pass, reserved);
     this.rollouts.onNoPlace(agent);
+    // A rollout can leave out only an agent that is not active, and a silent host activates no new epoch.
+    const host = agent.placement?.host ?? '';
+    if (this.#deadMembers.isSilent(host) && this.rollouts.waitsToChange(agent))
+      return this.#carryOut(agent, { type: 'renew', host, reason }, pass);
     if (!keepsRunning && !this.#firstReservations.requestRoom(agent)) this.#leavePending(agent, found.decision, pass);
   }
 

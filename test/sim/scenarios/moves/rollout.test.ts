@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { TypeView } from '../../../../node/core/model/rollout.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
-import { Cluster } from '../../cluster.ts';
+import { Cluster, deployment } from '../../cluster.ts';
 
 const agentType = 'counter';
 
@@ -303,6 +303,26 @@ describe('a new version of the code', () => {
     expect(versions()).toEqual(cluster.agents.map((agent) => (stuck.includes(agent) ? 1 : 2)));
     for (const each of down) world.restart(each);
     cluster.finish();
+  });
+
+  test('a rollout ends without an agent whose only possible host the leader does not hear', () => {
+    const cluster = new Cluster('silent host', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const host = world.nodes.findLast((node) => node !== leader) ?? '';
+    const affinities = [{ kind: 'node', to: host, weight: 100, required: true } as const];
+    cluster.ask(leader, deployment('bound', { constraints: { affinities } }));
+    world.runFor(3_000);
+    world.cut(host, leader);
+    world.cut(leader, host);
+    world.runFor(8_000);
+    cluster.ask(leader, { type: 'upgrade', agentType, source: sourceOf(good), settleMs: 1 });
+    world.runUntil(() => cluster.simulation.ledger.rollouts.size === 0, 45_000, 'the end of the rollout');
+    expect(cluster.ask(leader, { type: 'agentType', agentType })).toMatchObject({
+      result: { rolloutEnd: { outcome: 'complete', left: [{ agent: 'bound' }] } },
+    });
+    world.heal();
+    const answer = cluster.ask(leader, { type: 'state', agent: 'bound', ttlMs: 10_000 });
+    expect(answer).toMatchObject({ ok: true });
   });
 
   test('an agent that is recovered while it is watched keeps the new version', () => {
