@@ -20,6 +20,7 @@ import { deathKnown100, idleMessagesGrowth } from './figures/large_cluster.ts';
 import { largeStateBlock } from './figures/large_state.ts';
 import { leaderFailover } from './figures/leader_failover_ms.ts';
 import { leaderDeploy, leaderIdle, leaderLoss } from './figures/leader_work.ts';
+import { messageReply } from './figures/message_reply_ms.ts';
 import { metricsScrape } from './figures/metrics_scrape_ms.ts';
 import { migrationPause } from './figures/migration_pause_ms.ts';
 import { pageFirstView, pageSize, watchingCost } from './figures/page.ts';
@@ -47,6 +48,7 @@ export const figures: readonly Figure[] = [
   agentTasks,
   clusterTasks,
   taskLatency,
+  messageReply,
   tracingCost,
   agentsPerGb,
   stepTime,
