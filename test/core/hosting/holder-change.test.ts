@@ -10,6 +10,7 @@ import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
+import { MailWakeups } from '../../../node/core/tasks/mail-wakeups.ts';
 import type { MessageOf, NodeId } from '../../../node/core/wire/message.ts';
 import { nodeContext } from '../node-context.ts';
 
@@ -44,6 +45,7 @@ class Stage {
       resolve: () => [],
       isAtSite: () => false,
       isRestored: () => false,
+      wakeups: new MailWakeups(),
       receiverOf: (name) => name,
       ask: () => {},
       mayAcknowledge: () => true,

@@ -10,6 +10,7 @@ import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
+import { MailWakeups } from '../../../node/core/tasks/mail-wakeups.ts';
 import { nodeContext } from '../node-context.ts';
 
 /** An agent that this node takes over from itself, while the only holder's seal is being written. */
@@ -43,6 +44,7 @@ function recovering(planned = false, version = 1) {
     resolve: () => [],
     isAtSite: () => false,
     isRestored: () => false,
+    wakeups: new MailWakeups(),
     receiverOf: (name) => name,
     ask: () => {},
     mayAcknowledge: () => true,
