@@ -430,7 +430,6 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(wishes.faults === undefined && drawNodeOptions(random, operators)),
     ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
-    ...(wishes.faults === undefined && random.fork('stop at the end').chance(0.3) && { stopsAtEnd: true }),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
       fromStart: faultsFromStart,
@@ -443,7 +442,9 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 
 /** Adds the parts that depend on the rest of the plan. */
 function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
-  const placed = withExtensions(random.fork('extensions'), wishes, withPicky(random.fork('picky'), wishes, plan));
+  const stops = wishes.faults === undefined && random.fork('stop at the end').chance(0.3);
+  const picky = withPicky(random.fork('picky'), wishes, stops ? { ...plan, stopsAtEnd: true } : plan);
+  const placed = withExtensions(random.fork('extensions'), wishes, picky);
   const whole = withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
   return withShortSenderMemory(random.fork('senders'), wishes, whole);
 }
