@@ -102,7 +102,8 @@ test('a holder that missed a deletion does not offer the old state when the new 
   const { world, host, result, replace, view } = withGuest({ nodes: 7, settings: compacting });
   result(count('old'));
   const [stale = '', other = ''] = view().holders.filter((node) => node !== host);
-  replace(stale);
+  const constraints = { affinities: [{ kind: 'node' as const, to: host, weight: 100, required: false }] };
+  replace(stale, deployment(guest, { constraints, strategy: 'affinity_based' }));
   expect(view()).toMatchObject({ status: 'active', holders: [host, stale, other] });
   for (const node of [host, other]) world.crash(node);
   world.heal();
@@ -296,9 +297,9 @@ test.each([
   expect(holders).not.toContain(leader);
   let isRefused = false;
   world.watch({
-    // The refusal is recorded in a step without a task.
+    // The refusal is recorded in the step of the reply, or in one without a task.
     sent(_node, _cluster, { type, body }) {
-      isRefused ||= type === 'replicate' && body.agent === 'asker' && body.results.some(({ task }) => task === '');
+      isRefused ||= type === 'replicate' && body.agent === 'asker' && body.results.some(({ task }) => task !== 'ask');
     },
   });
   const send = [
