@@ -44,6 +44,8 @@ export class Handover {
   readonly #init: HandoverInit;
   #migration: Migration | undefined;
   #isThere = false;
+  /** The target's report for a move that this host's log does not have yet. The target would repeat it only after 500 ms. */
+  #early: { from: NodeId; report: MessageOf<'prepared'> } | undefined;
   #holds = false;
   #restsSinceMs: number | undefined;
   #behindMax = behindMax;
@@ -82,6 +84,9 @@ export class Handover {
     replication.prepare(migration?.target);
     replication.pump();
     this.#goOn();
+    const early = this.#early;
+    this.#early = undefined;
+    if (early !== undefined) this.onPrepared(early.from, early.report);
   }
 
   /** The task that has to end before the agent can be switched over; undefined when the handover waits for no task. */
@@ -100,8 +105,10 @@ export class Handover {
   }
 
   /** The target reports that its runner for the agent is ready, or why it is not. */
-  onPrepared(from: NodeId, { since, reason }: MessageOf<'prepared'>): void {
+  onPrepared(from: NodeId, report: MessageOf<'prepared'>): void {
+    const { since, reason } = report;
     const { target, since: mine } = this.#migration ?? {};
+    if (since > (mine ?? 0)) this.#early = { from, report };
     if (from !== target || since !== mine) return;
     if (reason === '') this.#isThere = true;
     else this.#report(since, 0, reason);
