@@ -25,6 +25,6 @@ export const messaging: readonly Mutant[] = [
         to: "    if (task.settledBelow !== undefined) return this.#answers.answer(task, known);\n    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())",
       },
     ],
-    foundAfter: 1,
+    foundAfter: 12,
   },
 ];
