@@ -9,6 +9,8 @@ import type { NodeId } from '../wire/message.ts';
 import { drainsProgress, type Lacking, type Preview, type WithoutRoom } from './drain-progress.ts';
 import type { HolderBoard } from './holder-board.ts';
 
+type Silences = Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
+
 /**
  * DrainController decides that a drain is done or overdue, and that a node which was asked to stop may leave. The
  * agents and their state are moved by `manager.ts`, votes by `voters.ts`, and the leadership by `fitness.ts`.
@@ -23,7 +25,7 @@ export class DrainController {
    */
   readonly #drainStarts = new Map<NodeId, { since: number; atMs: number }>();
   readonly #branches: Pick<AutonomyBoard, 'branchesAt'>;
-  readonly #isSilent: (node: NodeId) => boolean;
+  readonly #deadMembers: Silences;
 
   constructor(
     context: Context,
@@ -31,9 +33,9 @@ export class DrainController {
     placer: Placer,
     holders: HolderBoard,
     branches: Pick<AutonomyBoard, 'branchesAt'>,
-    deadMembers: Pick<DeadMembers, 'isSilent'>,
+    deadMembers: Silences,
   ) {
-    this.#isSilent = (node) => deadMembers.isSilent(node);
+    this.#deadMembers = deadMembers;
     this.#branches = branches;
     this.#context = context;
     this.#decisions = decisions;
@@ -51,7 +53,10 @@ export class DrainController {
   }
 
   /** Progress of the drains of these nodes, as far as this node knows. */
-  progress(nodes: readonly NodeId[]): Map<NodeId, DrainView> {
+  progress(
+    nodes: readonly NodeId[],
+    isSilent = (node: NodeId) => this.#deadMembers.isSilent(node),
+  ): Map<NodeId, DrainView> {
     const { state, raft, leader } = this.#decisions;
     const roles = { leader, voters: raft.configuration().voters };
     const branchesAt = (node: NodeId) => this.#branches.branchesAt(node);
@@ -60,8 +65,7 @@ export class DrainController {
     const lacking: Lacking = (agent) => (leader === this.#context.self ? this.#holders.lacking(agent) : []);
     const preview: Preview = (agent) => this.#placer.preview(agent);
     const withoutRoom: WithoutRoom = (agent) => this.#holders.withoutRoom(agent);
-    const heard = { taskBefore, branchesAt, lacking, withoutRoom, isSilent: this.#isSilent };
-    return drainsProgress(state, preview, roles, nodes, heard);
+    return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, withoutRoom, isSilent });
   }
 
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */
@@ -79,6 +83,9 @@ export class DrainController {
     if (progress !== undefined && progress.waitsFor.length === 0) {
       // A member that is being declared dead still counts as a holder, and may have the only other copy of a state.
       if (this.#decisions.countProposed('memberDead') > 0) return;
+      // A new leader does not know yet who is silent, and the drain of a leader always meets a new one.
+      const atWorst = this.progress([node], (other) => this.#deadMembers.mayBeSilent(other)).get(node);
+      if (atWorst?.waitsFor.length !== 0) return;
       const { kept } = progress;
       this.#decisions.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
     } else if (progress !== undefined && drain.overdue === undefined && this.#isOverdue(node, drain.deadlineMs)) {

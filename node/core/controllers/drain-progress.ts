@@ -166,7 +166,9 @@ function isKept(state: ClusterState, seen: DrainFacts, agent: AgentRecord, { hol
   const rest = staying(seen, holders);
   const draining = holders.filter((node) => state.isDraining(node)).length;
   if (hasOpenNode(state, seen, (node) => !holders.includes(node)) && rest < agent.holdersWanted) return false;
-  return rest >= majorityOf(holders.length) && drainingKept(rest, draining, agent.holdersWanted) >= draining;
+  // A silent holder stays a holder, so it counts for the choice of holders.
+  const others = holders.filter((node) => state.isAlive(node) && !state.isDraining(node)).length;
+  return rest >= majorityOf(holders.length) && drainingKept(others, draining, agent.holdersWanted) >= draining;
 }
 
 /** Whether the holders that stay and have the whole state are a majority. A new holder may still be receiving it. */

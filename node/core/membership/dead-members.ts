@@ -110,6 +110,12 @@ export class DeadMembers {
     return this.silentForMs(node) >= this.#silentAfterMs;
   }
 
+  /** Whether a member is silent, or has not answered this leader at all: it may have been silent under the last one. */
+  mayBeSilent(node: NodeId): boolean {
+    const ledMs = this.#context.nowMs - (this.#ledSinceMs ?? this.#context.nowMs);
+    return node !== this.#context.self && this.silentForMs(node) >= Math.min(ledMs, this.#silentAfterMs);
+  }
+
   get #silentAfterMs(): number {
     return this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
   }

@@ -24,7 +24,7 @@ test.each([
     {} as Placer,
     holders,
     { branchesAt: () => [] },
-    { isSilent: () => false },
+    { isSilent: () => false, mayBeSilent: () => false },
   );
   const kindsAfterTick = (): string[] => {
     drains.tick();

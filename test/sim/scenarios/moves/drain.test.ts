@@ -207,6 +207,31 @@ describe('a drain beside a member that the leader does not hear, and the others 
     expect(told(cluster, 'memberDead')).toEqual([]);
   });
 
+  test('the drain leaves a state in place whose other holders are a majority without that member', () => {
+    const cluster = new Cluster('silent among five', {}, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    cluster.ask(leader, deployment('wide', { holders: 5 }));
+    world.runFor(4_000);
+    const [node = '', silent = ''] = world.nodes.filter((one) => one !== leader && one !== cluster.hostOf('wide'));
+    silence(cluster, silent);
+    cluster.ask(leader, { type: 'drain', node });
+    until(cluster, 'the drain is done', () => told(cluster, 'drainDone').length > 0);
+  });
+
+  test('the next leader does not count a member that has not answered it yet', () => {
+    const cluster = new Cluster('lead', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const [next = '', silent = ''] = world.nodes.filter((one) => one !== leader);
+    cluster.ask(leader, { type: 'migrate', agent: cluster.agents[0] ?? '', target: next });
+    world.runFor(3_000);
+    world.setDiskTrouble(silent, 'hung');
+    cluster.ask(leader, { type: 'kvPut', key: 'any', value: new Uint8Array(1) });
+    world.runFor(12_000);
+    cluster.ask(leader, { type: 'drain', node: leader });
+    world.runFor(10_000);
+    expect([cluster.leader, told(cluster, 'drainDone')]).toEqual([next, []]);
+  });
+
   test('the drain does not count that member towards the majority without the node', () => {
     const cluster = new Cluster('silent voter', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
     const { world, leader } = cluster;
