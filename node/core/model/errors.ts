@@ -356,7 +356,7 @@ const definitions = {
     (d) =>
       `Without "${d.node}" the acknowledged state of ${d.agents.join(', ')}` +
       `${d.count > d.agents.length ? ` and ${d.count - d.agents.length} more` : ''} cannot be recovered. Nothing was changed. ` +
-      `Start the nodes that are down, and move the state away with "conclave drain ${d.node}". For a node that is lost or ` +
+      `Bring back the nodes that are down or silent, and move the state away with "conclave drain ${d.node}". For a node that is lost or ` +
       'stolen, "--force" removes it all the same; "conclave recover-agent" then goes on with what is left.',
   ),
   nodeNameTaken: define<{ name: string }>(
