@@ -185,6 +185,8 @@ export class Workload {
         else if (outcome === undefined || retried.has(outcome.error.code)) again();
         // The cluster is founded, but no node has joined yet that could host an agent.
         else if (outcome.error.code === 'agentUnplaceable') again();
+        // An operator was quicker to deploy an agent of the type, and has begun a rollout.
+        else if (outcome.error.code === 'typeUpgrading') again();
         // The preferred program is not registered at the moment.
         else if (outcome.error.code === 'registrantUnknown' && remoteSpec?.preferredContainer) again();
         else throw new Violation('workload', `deploy was refused: ${outcome.error.message}`);
