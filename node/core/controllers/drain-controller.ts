@@ -83,7 +83,7 @@ export class DrainController {
     if (progress !== undefined && progress.waitsFor.length === 0) {
       // A member that is being declared dead still counts as a holder, and may have the only other copy of a state.
       if (this.#decisions.countProposed('memberDead') > 0) return;
-      // A new leader does not know yet who is silent, and the drain of a leader always meets a new one.
+      // Draining a leader transfers the leadership, and the new leader cannot tell yet which members are unreachable.
       const atWorst = this.progress([node], (other) => this.#deadMembers.mayBeSilent(other)).get(node);
       if (atWorst?.waitsFor.length !== 0) return;
       const { kept } = progress;

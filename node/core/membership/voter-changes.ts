@@ -145,7 +145,7 @@ export class VoterChanges {
     return true;
   }
 
-  /** Such a learner still gets the log, from which alone it learns that its process may end. */
+  /** A node that has just left stays a learner: it exits only when it has applied the entry of its departure. */
   #hasJustLeft(node: NodeId): boolean {
     const { members, admissions } = this.#decisions.state;
     return members.has(node) && !admissions.removals.has(node) && this.#deadForMs(node) < leftLearnerMs;

@@ -2,7 +2,7 @@ interface Sender {
   sendMail(): void;
 }
 
-/** The reasons for which the mailboxes of a node's agents must not wait for the next tick, which may be 300 ms away. */
+/** Tracks answered messages and the earliest timer of a node's agents, so that neither waits for the next tick. */
 export class MailWakeups {
   /** When the first timer is due that was seen since `forgetTimers`, ms. */
   timerMs = Number.POSITIVE_INFINITY;

@@ -403,7 +403,7 @@ export class Mail {
   #sendersTimeMs(task: string, leftMs: number): number {
     if (isTimerTask(task)) return 0;
     if (!isReplyTask(task)) return leftMs;
-    const question = this.#instance.mailbox.letters.find(({ id }) => replyIdOf(id) === task);
+    const question = this.#messages.find(({ id }) => replyIdOf(id) === task);
     const { endMs } = (question && this.#tries.get(question.id)) ?? {};
     return endMs === undefined ? 0 : endMs - this.#context.nowMs;
   }
@@ -455,7 +455,7 @@ export class Mail {
   isWanted(task: string, payload: Uint8Array): boolean {
     const message = answeredBy(task);
     if (message !== undefined) {
-      const isOpen = this.#instance.mailbox.letters.some(({ id }) => id === message);
+      const isOpen = this.#messages.some(({ id }) => id === message);
       const code = errorCodeIn(payload);
       const answer = this.#answers.get(message);
       return isOpen && (!changeable.has(code) || (answer?.ok === false && answer.error.code === code));
@@ -469,9 +469,14 @@ export class Mail {
     );
   }
 
+  /** The pending messages. Their field keeps the name that it has in stored states. */
+  get #messages(): readonly AgentMessage[] {
+    return this.#instance.mailbox.letters;
+  }
+
   /** How far each message of the mailbox is. */
   deliveries(): Delivery[] {
-    return this.#instance.mailbox.letters.map(({ id }) => {
+    return this.#messages.map(({ id }) => {
       if (this.#answers.has(id)) return 'answered';
       return this.#inFlight.has(id) ? 'sent' : 'waiting';
     });
@@ -481,7 +486,8 @@ export class Mail {
 
   /** Sends durable messages that are not in flight, fires timers that are due, and settles answered messages. */
   pump(durableSequence: number): void {
-    const { letters: messages, timers } = this.#instance.mailbox;
+    const messages = this.#messages;
+    const { timers } = this.#instance.mailbox;
     this.send(durableSequence);
     for (const timer of timers) {
       const dueMs = this.#dueMsOf(timer);
@@ -496,7 +502,7 @@ export class Mail {
 
   /** Sends the messages whose turn has come, and gives the agent its replies. No step is written for the answers. */
   send(durableSequence: number): void {
-    const { letters: messages } = this.#instance.mailbox;
+    const messages = this.#messages;
     if (messages.length > 0) this.#marks.look(messages, this.#instance.sequence, durableSequence);
     this.#undelivered.look(messages, this.#instance.sequence, durableSequence);
     // Of the messages with one key to one agent only the first unanswered one is in flight, so that none overtakes
@@ -625,7 +631,7 @@ export class Mail {
   #endLate(first: AgentMessage, outcome: Outcome<'task'>): void {
     this.#end(first, outcome);
     const { nowMs } = this.#context;
-    for (const message of this.#instance.mailbox.letters) {
+    for (const message of this.#messages) {
       if (this.#laneOf(message) !== this.#laneOf(first) || this.#answers.has(message.id)) continue;
       if (nowMs - (this.#tries.get(message.id)?.seenMs ?? nowMs) >= limits.taskTtlMsMax) this.#end(message, outcome);
     }
