@@ -798,7 +798,10 @@ export class Node {
       this.#peers.resetBackoff(String(applied.details.node));
     }
     if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
-    if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));
+    if (applied.kind === 'memberDead') {
+      this.#membership.onDead(String(applied.details.node));
+      this.#backups.onDead(String(applied.details.node));
+    }
     if (applied.kind === 'drainBegun') this.#membership.noteStop();
     if (applied.kind === 'forkDeleted') {
       const { agent, branch, number } = applied.details;

@@ -4,6 +4,8 @@ import type { Peers } from '../membership/peers.ts';
 import { backupLimits } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, refusal } from '../model/errors.ts';
 import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
+import { nameOf } from '../state-machine/member-name.ts';
+import type { NodeId } from '../wire/message.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from './cut-attempt.ts';
 import { cutTimes } from './cut-times.ts';
 import { Pins, type PinsInit } from './pins.ts';
@@ -70,6 +72,12 @@ export class Backups {
     this.#open.get(backup)?.attempt.end();
     this.#open.delete(backup);
     return { ok: true, result: {} };
+  }
+
+  /** A death makes every attempt void, so no message has to wait for the dead node's answer, or for its `release`. */
+  onDead(node: NodeId): void {
+    for (const { attempt } of this.#wanted.values()) attempt?.fail(`${nameOf(this.#init.state, node)} has died`);
+    this.pins.dropHolds();
   }
 
   /** An attempt that has to fail would hold messages back for nothing. */

@@ -98,7 +98,8 @@ export class CutAttempt {
     for (const node of this.#members.keys()) this.#ask(node, 'drop', [], () => undefined);
   }
 
-  #fail(reason: string, error = toErrorBody(errors.backupFailed({ reason }))): void {
+  /** Ends the attempt without a cut. */
+  fail(reason: string, error = toErrorBody(errors.backupFailed({ reason }))): void {
     this.end();
     this.#done({ ok: false, error });
   }
@@ -116,9 +117,9 @@ export class CutAttempt {
         if (this.#isOver) return;
         if (!outcome.ok) {
           const isPlain = ['nodeTooOld', 'backupFailed', 'backlogFull'].includes(outcome.error.code);
-          return this.#fail(`${profile.name} does not answer`, isPlain ? outcome.error : undefined);
+          return this.fail(`${profile.name} does not answer`, isPlain ? outcome.error : undefined);
         }
-        if (outcome.result.start !== start) return this.#fail(`${profile.name} has restarted`);
+        if (outcome.result.start !== start) return this.fail(`${profile.name} has restarted`);
         if (answers.set(node, outcome.result).size === this.#members.size) then(answers);
       });
     }
@@ -131,7 +132,7 @@ export class CutAttempt {
     const untilMs = context.nowMs + cutTimes(context.settings).stepMs;
     const look = (): void => {
       if (state.index >= index) then();
-      else if (context.nowMs >= untilMs) this.#fail(`the log of ${context.profile.name} is behind`);
+      else if (context.nowMs >= untilMs) this.fail(`the log of ${context.profile.name} is behind`);
       else this.#next = look;
     };
     look();
@@ -188,13 +189,13 @@ export class CutAttempt {
     const { context, state } = this.#init;
     // A node that came meanwhile has not held its messages back.
     const changed = [...state.members.values()].find(({ since }) => since > this.#index);
-    if (changed !== undefined) return this.#fail(`${changed.profile.name} has joined or left meanwhile`);
+    if (changed !== undefined) return this.fail(`${changed.profile.name} has joined or left meanwhile`);
     // A checkpoint from before a rollback can only be restored with the code that wrote it.
     const pruned = [...state.types.values()].find((type) => hasDroppedCode(type, this.#types.get(type.type)));
-    if (pruned !== undefined) return this.#fail(`a version of type ${pruned.type} was dropped meanwhile`);
+    if (pruned !== undefined) return this.fail(`a version of type ${pruned.type} was dropped meanwhile`);
     // The code may have been uploaded after the release, and so after the capture of its shard.
     const grown = [...state.types.values()].find((type) => hasNewBlob(type, this.#types.get(type.type)));
-    if (grown !== undefined) return this.#fail(`type ${grown.type} got new code meanwhile`);
+    if (grown !== undefined) return this.fail(`type ${grown.type} got new code meanwhile`);
     const { agents, missing, isFinal } = this.#choose(answers);
     const { index, logVersion } = state;
     const head = { backup: this.id, cluster: context.out.cluster, index, logVersion, takenMs: this.#takenMs };

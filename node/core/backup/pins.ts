@@ -159,6 +159,11 @@ export class Pins {
     return released;
   }
 
+  /** Drops the attempts that still hold messages back here; their next step fails. */
+  dropHolds(): void {
+    for (const [backup, { released }] of this.#parts) if (released === undefined) this.#drop(backup);
+  }
+
   #drop(backup: string): void {
     this.#parts.delete(backup);
     const [oldest = ''] = this.#ended.add(backup);

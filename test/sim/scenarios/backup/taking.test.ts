@@ -150,7 +150,7 @@ describe('a backup of a running cluster', () => {
     expect(checkpoints.size + cut.missing.length).toBe(cut.contents.agents);
   });
 
-  test('does not hold messages back for good when its entry node dies during the cut', () => {
+  test('does not hold messages back for good when its entry node is cut off from a host', () => {
     const relays = new Relays('backup-entry-dies');
     const { cluster } = relays;
     const { world } = cluster;
@@ -161,11 +161,33 @@ describe('a backup of a running cluster', () => {
     let hasArrived = false;
     world.watch({ began: (_node, agent) => void (hasArrived ||= agent === 'b') });
     world.runFor(100);
-    world.crash(entry);
-    relays.sendAndWait({ route: ['a', 'b'] });
-    world.runFor(1_000);
+    world.cut(entry, cluster.hostOf('a'));
+    world.resume(entry);
+    relays.send({ route: ['a', 'b'] }, cluster.hostOf('a'));
+    world.runFor(5_000);
     expect(hasArrived).toBe(false);
     world.runUntil(() => hasArrived, 15_000, 'the message');
+  });
+
+  test.each(['entry node', 'other node'])('lets messages pass once the %s dies during the cut', (victim) => {
+    const relays = new Relays('backup-death', { disk: { stallChance: 0 }, network: { tailChance: 0 } });
+    const { cluster } = relays;
+    const { world } = cluster;
+    const hosts = ['a', 'b'].map((agent) => cluster.hostOf(agent));
+    const [entry = '', other = ''] = world.nodes.filter((node) => !hosts.includes(node));
+    let hasArrived = false;
+    world.watch({ began: (_node, agent) => void (hasArrived ||= agent === 'b') });
+    world.pause(other);
+    const asked = world.request(entry, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    world.runFor(20);
+    relays.send({ route: ['a', 'b'] }, hosts[0]);
+    world.runFor(50);
+    expect(hasArrived).toBe(false);
+    world.crash(victim === 'entry node' ? entry : other);
+    world.resume(other);
+    world.runUntil(() => hasArrived, 500, 'the message');
+    world.runUntil(() => asked.state !== 'waiting', 1_500, 'the end of the request');
+    expect(asked.outcome?.ok).toBe(victim === 'entry node' ? undefined : true);
   });
 
   test('is refused by a node without a majority', () => {
