@@ -214,7 +214,7 @@ export class MigrationController {
     const what = { after, ...where, reason, decision: summary, migration: since };
     const draft = { kind: 'agentPlace' as const, agent: agent.id, ...what, ...versionPlaced(agent, { version }) };
     this.#propose(agent.id, draft, (result) => {
-      if (result.ok) this.#forget(agent.id);
+      if (result.ok) this.forget(agent.id);
       // After another decision or the loss of a holder, the switch is tried again. Any other refusal would repeat for
       // ever.
       else if (state.agents.get(agent.id)?.placement?.epoch === after && holders.every((node) => state.isAlive(node)))
@@ -223,7 +223,7 @@ export class MigrationController {
   }
 
   /** Forgets the failed moves of an agent. */
-  #forget(agent: string): void {
+  forget(agent: string): void {
     this.#pauses.forget(agent);
     this.#timeouts.delete(agent);
   }
@@ -251,7 +251,7 @@ export class MigrationController {
     for (const id of this.#pauses.names()) {
       const agent = agents.get(id);
       if (agent === undefined || (agent.migration === undefined && agent.migrationEnd === undefined)) {
-        this.#forget(id);
+        this.forget(id);
       }
     }
     for (const agent of agents.unsettled()) {

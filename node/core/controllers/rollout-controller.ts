@@ -316,6 +316,8 @@ export class RolloutController {
     if (at !== undefined && isBusy(state, at.agent, since)) return this.#watch(type, rollout, at.agent);
     if (at !== undefined && at.failures >= preparationsMax) {
       const reason = state.agents.get(at.agent)?.migrationEnd?.reason ?? 'it could not be prepared';
+      // The failures were those of this version, and must not delay the next rollout or a move.
+      this.#migrations.forget(at.agent);
       return this.#turnBack(type.type, rollout, at.agent, reason);
     }
     // An agent whose preparation failed is tried again before all others, so that its failures are counted together.

@@ -339,6 +339,20 @@ describe('a new version of the code', () => {
     cluster.finish();
   });
 
+  test('a rollout does not wait because the versions before it could not be prepared', () => {
+    const cluster = new Cluster('again', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const { runner } = world.host(cluster.hostOf('counter'));
+    const count = (kind: string): number => world.reports.get(leader)?.filter((one) => one.kind === kind).length ?? 0;
+    if (runner !== undefined) runner.isFull = true;
+    for (const serial of [1, 2, 3]) {
+      const begun = count('migrationBegun');
+      cluster.ask(leader, { type: 'upgrade', agentType, source: sourceOf({ ...good, serial }) });
+      world.runUntil(() => count('migrationBegun') > begun, 500, 'the first preparation');
+      world.runUntil(() => count('rolloutEnded') === serial, 30_000, 'the rollback');
+    }
+  });
+
   test('a new version repairs an agent in a crash loop, for which nothing could be prepared', () => {
     const { cluster, world, upgrade, over, versions } = begin('mended');
     const [agent = ''] = cluster.agents;
