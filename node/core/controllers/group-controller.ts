@@ -125,7 +125,7 @@ export class GroupController {
         }
         inFlight += 1;
         this.#propose(agent.id, { kind: 'groupAdopt', agent: agent.id, since: group.since, mayDrain: true });
-      } else if (!isMoving && tries < triesMax && this.#isReady(agent)) {
+      } else if (!isMoving && tries < triesMax && this.#isReady(group, agent)) {
         tries += 1;
         isMoving = this.#move(group, agent);
       }
@@ -153,11 +153,11 @@ export class GroupController {
   }
 
   /** Whether the agent is active, is in no plan, and was not tried without success a moment ago. */
-  #isReady({ id, placement, active }: AgentRecord): boolean {
+  #isReady(group: GroupRecord, { id, placement, active }: AgentRecord): boolean {
     const { state } = this.#decisions;
     if (placement === undefined || active?.epoch !== placement.epoch || !state.stands(placement)) return false;
     if (state.plannedMoves.has(id) || !this.#migrations.mayBegin(id)) return false;
-    return this.#pauses.isOver(id, this.#context.nowMs);
+    return this.#pauses.isOver(searchName(group, id), this.#context.nowMs);
   }
 
   #move(group: GroupRecord, agent: AgentRecord): boolean {
@@ -166,7 +166,7 @@ export class GroupController {
     this.#placer.look();
     const best = this.#placer.decide(agent, { wanted });
     const decision = this.#placer.withRoom(agent, best, this.#withoutRoom(agent), wanted);
-    const refused = (): void => this.#pauses.fail(agent.id, this.#context.nowMs);
+    const refused = (): void => this.#pauses.fail(searchName(group, agent.id), this.#context.nowMs);
     const { host, registrant } = agent.placement ?? {};
     if (decision?.node === undefined || (decision.node === host && decision.containers?.node === registrant)) {
       refused();
@@ -186,6 +186,9 @@ export class GroupController {
     });
   }
 }
+
+/** The pause after a search for a node delays neither the agent's deletion nor the group's next declaration. */
+const searchName = ({ since }: GroupRecord, agent: string): string => `${agent} ${since}`;
 
 const hasLostHost = (state: ClusterState, { placement, gaveWay }: AgentRecord): boolean =>
   placement !== undefined && (gaveWay !== undefined || !state.stands(placement));

@@ -153,6 +153,21 @@ describe('a group', () => {
     cluster.finish();
   });
 
+  test.each<{ change: Operation; event: string }>([
+    { change: { type: 'deleteGroup', group: 'web' }, event: 'agentGone' },
+    { change: declared, event: 'agentAdopted' },
+  ])('$change.type takes effect at once after requirements that no node meets', ({ change, event }) => {
+    const cluster = smallCluster('typo').begin();
+    const { world, leader } = cluster;
+    insist(cluster, declared);
+    expectAgents(cluster, 3);
+    insist(cluster, { ...declared, capabilities: ['nowhere'] } as Operation);
+    world.runFor(35_000);
+    cluster.ask(leader, change);
+    world.runFor(1_000);
+    expect(world.reports.get(leader)?.filter(({ kind }) => kind === event)).toHaveLength(3);
+  });
+
   test('the agents of a group get the declared number of holders', () => {
     const cluster = new Cluster('holders', { nodes: 5 }).begin();
     insist(cluster, declared);
