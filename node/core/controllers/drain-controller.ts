@@ -74,6 +74,10 @@ export class DrainController {
     const draining = this.#decisions.state.members.draining();
     const open = draining.filter(({ drain }) => drain?.done !== true).map(({ node }) => node);
     const progress = this.progress(open);
+    // Draining a leader transfers the leadership, and the new leader cannot tell yet which members are unreachable.
+    const ready = open.filter((node) => progress.get(node)?.waitsFor.length === 0);
+    const atWorst = this.progress(ready, (node) => this.#deadMembers.mayBeSilent(node));
+    for (const [node, view] of atWorst) if (view.waitsFor.length > 0) progress.set(node, view);
     for (const member of draining) this.#decide(member, progress.get(member.node));
   }
 
@@ -83,9 +87,6 @@ export class DrainController {
     if (progress !== undefined && progress.waitsFor.length === 0) {
       // A member that is being declared dead still counts as a holder, and may have the only other copy of a state.
       if (this.#decisions.countProposed('memberDead') > 0) return;
-      // Draining a leader transfers the leadership, and the new leader cannot tell yet which members are unreachable.
-      const atWorst = this.progress([node], (other) => this.#deadMembers.mayBeSilent(other)).get(node);
-      if (atWorst?.waitsFor.length !== 0) return;
       const { kept } = progress;
       this.#decisions.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
     } else if (progress !== undefined && drain.overdue === undefined && this.#isOverdue(node, drain.deadlineMs)) {

@@ -232,6 +232,22 @@ describe('a drain beside a member that the leader does not hear, and the others 
     expect([cluster.leader, told(cluster, 'drainDone')]).toEqual([next, []]);
   });
 
+  test('a stopping leader leaves at its deadline, although the next one does not know by then who is silent', () => {
+    const cluster = new Cluster('lead', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const [next = '', silent = ''] = world.nodes.filter((one) => one !== leader);
+    cluster.ask(leader, { type: 'setTimeouts', profile: 'wan' });
+    cluster.ask(leader, { type: 'migrate', agent: cluster.agents[0] ?? '', target: next });
+    world.runFor(3_000);
+    world.setDiskTrouble(silent, 'hung');
+    cluster.ask(leader, { type: 'kvPut', key: 'any', value: new Uint8Array(1) });
+    world.runFor(12_000);
+    world.stop(leader);
+    world.runUntil(() => world.host(leader).state === 'off', 9_000, `${leader} is gone`);
+    expect(world.exits.at(-1)?.reason).toBe('it left');
+    expect(told(cluster, 'drainOverdue')).toEqual([expect.stringContaining('only 1 other voters remain')]);
+  });
+
   test('the drain does not count that member towards the majority without the node', () => {
     const cluster = new Cluster('silent voter', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
     const { world, leader } = cluster;
