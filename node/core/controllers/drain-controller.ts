@@ -23,7 +23,7 @@ export class DrainController {
   /**
    * When this node first saw each drain. Every node notes it, so that a new leader does not start the deadline again.
    */
-  readonly #drainStarts = new Map<NodeId, { since: number; atMs: number }>();
+  readonly #drainStarts = new Map<NodeId, { since: number; atMs: number; stoppingBoot: number | undefined }>();
   readonly #branches: Pick<AutonomyBoard, 'branchesAt'>;
   readonly #deadMembers: Silences;
 
@@ -47,9 +47,15 @@ export class DrainController {
   observe(): void {
     const { state } = this.#decisions;
     for (const node of this.#drainStarts.keys()) if (!state.isDraining(node)) this.#drainStarts.delete(node);
-    for (const { node, drain } of state.members.draining())
-      if (drain !== undefined && this.#drainStarts.get(node)?.since !== drain.since)
-        this.#drainStarts.set(node, { since: drain.since, atMs: this.#context.nowMs });
+    for (const { node, boot, drain } of state.members.draining()) {
+      const known = this.#drainStarts.get(node);
+      if (drain === undefined || known?.since === drain.since) continue;
+      const stoppingBoot = drain.stopping ? boot : undefined;
+      // An operator's drain does not extend a stop: the process exits at its own time limit.
+      const isSameStop = drain.asked && drain.stopping && known?.stoppingBoot === boot;
+      const atMs = isSameStop ? known.atMs : this.#context.nowMs;
+      this.#drainStarts.set(node, { since: drain.since, atMs, stoppingBoot });
+    }
   }
 
   /** Progress of the drains of these nodes, as far as this node knows. */

@@ -438,6 +438,15 @@ describe('a node that is asked to stop', () => {
     expect(world.exits.at(-1)?.reason).toMatch(/a second time/);
   });
 
+  test('a stopping node leaves at the deadline of its stop when an operator drains it meanwhile', () => {
+    const { cluster, host, asked } = withPicky('stop drained');
+    const { world } = cluster;
+    world.stop(host);
+    world.runFor(3_000);
+    expect(cluster.ask(asked, { type: 'drain', node: host })).toMatchObject({ ok: true });
+    until(cluster, 'it has left', () => told(cluster, 'memberLeft').length > 0, 4_000);
+  });
+
   test('a node that is asked to stop before its restart is admitted hands over its agents, and does not wait for its time limit', () => {
     const cluster = new Cluster('stop at the start', { settings: { leaveTimeoutMs: 60_000 } }).begin();
     const { world, leader } = cluster;
