@@ -645,9 +645,9 @@ export class Manager {
     return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
   }
 
-  /** Whether a member has long not answered this leader. */
-  isSilent(node: NodeId): boolean {
-    return this.#deadMembers.isSilent(node);
+  /** Whether a member has not answered this leader for long, or not at all. */
+  mayBeSilent(node: NodeId): boolean {
+    return this.#deadMembers.mayBeSilent(node);
   }
 
   /** Where an agent could go now; nothing is changed. */

@@ -20,6 +20,8 @@ interface Asked {
   done: Done<'removeNode'>;
   deadlineMs: number;
   isProposed: boolean;
+  /** Set when the holders that have to stay have answered; the node keeps its vote until then. */
+  isBegun?: boolean;
   /** Set when the node itself is removed. */
   formers?: Formers;
 }
@@ -30,7 +32,7 @@ interface Formers {
   outcome: Outcome<'removeNode'>;
 }
 
-/** Time for the node to lose its vote, ms. A voter that is late for a moment does not cause a refusal. */
+/** Time for holders to answer, and again for the node to lose its vote, ms. A late answer causes no refusal. */
 const demotedWithinMs = 3_000;
 const askedMax = 64;
 
@@ -78,12 +80,9 @@ export class Removals {
     if (earlier !== undefined) return this.#beginFormers(asked, earlier);
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
-    const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);
-    const error =
-      reason === undefined ? whyNotRemove(this.#decisions.state, order, isSilent) : errors.commandInvalid({ reason });
+    const error = reason === undefined ? whyNotRemove(this.#decisions.state, order) : errors.commandInvalid({ reason });
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
-    this.#onChanged();
     this.#advance(asked);
   }
 
@@ -95,9 +94,23 @@ export class Removals {
     const { leader } = this.#decisions;
     if (!this.#decisions.mayLead()) return this.#end(asked, refusal(errors.notLeader({ leader })));
     if (asked.formers !== undefined) return this.#advanceFormers(asked, asked.formers);
-    const obstacle = this.#prepare(asked.order.node);
+    const obstacle = this.#begin(asked) ?? this.#prepare(asked.order.node);
     if (obstacle === undefined) this.#propose(asked, { kind: 'memberRemove', ...asked.order });
     else if (this.#context.nowMs >= asked.deadlineMs) this.#refuse(asked, obstacle());
+  }
+
+  /**
+   * Begins a removal once no agent depends on a holder that may be silent, and returns what is in the way until then. A
+   * new leader needs a heartbeat to hear even the holders that are well.
+   */
+  #begin(asked: Asked): (() => ConclaveError) | undefined {
+    if (asked.isBegun) return undefined;
+    const error = whyNotRemove(this.#decisions.state, asked.order, (node) => this.#manager.mayBeSilent(node));
+    if (error !== undefined) return () => error;
+    asked.isBegun = true;
+    asked.deadlineMs = this.#context.nowMs + demotedWithinMs;
+    this.#onChanged();
+    return undefined;
   }
 
   /** Takes the next step towards a removal. Returns what is in its way; undefined when it can be proposed. */
@@ -173,7 +186,7 @@ export class Removals {
   /** A node gets no vote until its removal is decided: a configuration after that entry must not have it as a voter. */
   #onChanged(): void {
     this.#manager.voters.beingRemoved = new Set(
-      [...this.#asked].flatMap(({ order, formers }) => formers?.nodes ?? order.node),
+      [...this.#asked].flatMap(({ order, formers, isBegun }) => formers?.nodes ?? (isBegun ? order.node : [])),
     );
     this.#manager.touch();
   }

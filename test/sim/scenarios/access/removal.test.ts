@@ -59,6 +59,29 @@ describe('the removal of a node', () => {
     expect(cluster.ask(leader, remove(node))).toMatchObject({ error: { code: 'removalLosesState' } });
   });
 
+  test.each([
+    ['refuses', 'hung', { error: { code: 'removalLosesState' } }],
+    ['makes', undefined, { ok: true }],
+  ] as const)('a new leader %s a removal that depends on a holder whose disk trouble is %s', (_, trouble, outcome) => {
+    const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
+    const { world, leader, agents } = cluster;
+    const { ledger } = cluster.simulation;
+    const [agent = ''] = agents;
+    cluster.ask(leader, { type: 'migrate', agent, target: leader });
+    world.runFor(3_000);
+    const holders = ledger.agents.get(agent)?.active?.holders ?? [];
+    const [other = '', node = ''] = holders.filter((holder) => holder !== leader);
+    world.setDiskTrouble(other, trouble);
+    cluster.ask(leader, { type: 'kvPut', key: 'k', value: new Uint8Array() });
+    world.runFor(8_000);
+    const next = ledger.voters.find((voter) => !holders.includes(voter)) ?? '';
+    cluster.ask(leader, { type: 'lead', node: next });
+    world.runUntil(() => cluster.leader === next, 2_000, 'the next leader');
+    const { voters } = ledger;
+    expect(cluster.ask(next, remove(node))).toMatchObject(outcome);
+    if (trouble !== undefined) expect(ledger.voters).toEqual(voters);
+  });
+
   test('a new leader refuses a removal that would leave it with a founder that never joined', () => {
     const cluster = new Cluster('absent founder', { nodes: 3 }, idle);
     const { world, simulation } = cluster;
