@@ -53,6 +53,7 @@ export class Membership {
   readonly #waitsFor: () => readonly string[];
   readonly #disks: () => DisksForJoin;
   #askedMs = Number.NEGATIVE_INFINITY;
+  #joinAskedMs = Number.NEGATIVE_INFINITY;
   #lookMs = Number.NEGATIVE_INFINITY;
   #leavingSinceMs: number | undefined;
   /** The log index since which this node was a member when the log said that it is to stop; undefined before that. */
@@ -165,6 +166,7 @@ export class Membership {
     if (this.#holdsJoin) return;
     const { nowMs, out } = this.#context;
     this.#askedMs = nowMs;
+    this.#joinAskedMs = nowMs;
     const join = this.#join();
     const { leader } = this.#decisions;
     if (this.#decisions.isReady()) this.#admit(join);
@@ -346,6 +348,9 @@ export class Membership {
       ({ node, membership }) => node !== self && membership !== 'left' && this.#peers.canReach(node),
     );
     const left = member?.membership !== 'alive';
+    // A node that exits while its admission is on its way would be declared dead.
+    const mayBeAdmitted = !this.isMember() && nowMs - this.#joinAskedMs < settings.retryIntervalMs;
+    if (mayBeAdmitted && (left || others.length === 0)) return;
     if (others.length === 0) return this.#exit('there are no other nodes');
     if (left && this.#hosting.size === 0 && leader !== self) return this.#exit('it left');
     const leavingMs = nowMs - (this.#leavingSinceMs ?? nowMs);

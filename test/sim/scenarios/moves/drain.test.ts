@@ -466,6 +466,31 @@ describe('a node that is asked to stop', () => {
     cluster.finish();
   });
 
+  test.each(['dead', 'new'])('a %s node that is asked to stop while it is being admitted leaves', (kind) => {
+    const cluster = new Cluster('stop at the admission', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const { members } = cluster.simulation.ledger;
+    const node = kind === 'new' ? world.addNode() : (world.nodes.findLast((one) => one !== leader) ?? '');
+    if (kind === 'dead') {
+      world.crash(node);
+      world.runFor(4_000);
+      world.restart(node);
+    }
+    // The node reads its admission only after the stop.
+    const held: ReturnType<typeof world.cut>[] = [];
+    world.watch({
+      sent(from, _cluster, { type }) {
+        if (from === node && type === 'join' && held.length === 0) held.push(world.network.cut([[leader, node]], true));
+      },
+    });
+    world.runUntil(() => members.get(node)?.membership === 'alive', 5_000, 'the admission');
+    world.stop(node);
+    world.runFor(20);
+    for (const cut of held) world.mend(cut);
+    world.runFor(4_000);
+    expect([world.host(node).state, members.get(node)?.membership]).toEqual(['off', 'left']);
+  });
+
   test('no node waits for others when all are asked to stop', () => {
     const cluster = new Cluster('all stop').begin();
     const { world } = cluster;
