@@ -134,6 +134,7 @@ function bundles() {
       external: ['esbuild'],
       plugins: [lessDockerode, lightHttp],
       minifyWhitespace: true,
+      minifySyntax: true,
       // Node prints the whole line of an uncaught error.
       lineLimit: 160,
     },
