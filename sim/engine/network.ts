@@ -422,7 +422,7 @@ export class Network {
       this.#timeline.after(waitMs, () => (turn + 1 < dialTriesMs.length ? attempt(turn + 1) : end(true)));
     };
     const roundTrips = 3 * this.#latencyMs(from, target() ?? from);
-    this.#timeline.after(roundTrips + this.#settings.handshakeMs, () => attempt(0));
+    this.#timeline.after(roundTrips + this.#settings.handshakeMs * this.#timeline.hardwareFactor, () => attempt(0));
   }
 
   /**
@@ -537,7 +537,8 @@ export class Network {
 
   #latencyMs(from: NodeId, to: NodeId): number {
     const { latencyMsMin, latencyMsMax, tailChance, tailMsMax } = this.#settings;
-    const times = this.#slow.size === 0 ? 1 : (this.#slow.get(`${from}>${to}`) ?? 1);
+    const slowness = this.#slow.size === 0 ? 1 : (this.#slow.get(`${from}>${to}`) ?? 1);
+    const times = slowness * this.#timeline.hardwareFactor;
     if (this.#random.chance(tailChance)) return this.#random.between(latencyMsMax, tailMsMax) * times;
     return this.#random.between(latencyMsMin, latencyMsMax) * times;
   }

@@ -54,7 +54,7 @@ export class Processor {
   work(ms: number): number {
     const { nowMs } = this.#timeline;
     const freeMs = Math.min(...this.#doneMs);
-    const doneMs = Math.max(nowMs, freeMs) + ms * this.#slowness;
+    const doneMs = Math.max(nowMs, freeMs) + ms * this.#slowness * this.#timeline.hardwareFactor;
     this.#doneMs[this.#doneMs.indexOf(freeMs)] = doneMs;
     return doneMs - nowMs;
   }

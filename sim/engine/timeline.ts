@@ -5,6 +5,8 @@ export class Timeline {
   readonly #heap = new Heap();
   #sequence = 0;
   #nowMs = 0;
+  /** Factor by which networks, disks, processors and the code of agents take longer. Timers are not affected. */
+  hardwareFactor = 1;
 
   get nowMs(): number {
     return this.#nowMs;

@@ -87,6 +87,8 @@ export interface Process extends ProgramHost {
   instant(): Instant;
   /** An agent's code begins a task. */
   began(agent: string, task: string): void;
+  /** The time that work of usually `ms` takes on the present hardware, ms. */
+  scaled(ms: number): number;
   /** Starts a thread, which occupies a core of the machine. Returns how long that takes, ms. */
   threadMs(): number;
   /** Whether the container engine of the machine is stopped; it runs when omitted. */
@@ -144,7 +146,7 @@ export class SimRunner {
     this.#preparedEnvironments.set(agent, prepared);
     const slowness = this.#random.chance(slowPreparations) ? slowTimes : 1;
     const fails = this.#random.chance(failedPreparations) || this.isFull || !this.#programs.has(agentType);
-    this.#process.later(this.#random.between(startMsMin, startMsMax) * slowness + this.#process.threadMs(), () => {
+    this.#process.later(this.#workMs(startMsMin, startMsMax) * slowness + this.#process.threadMs(), () => {
       if (this.#preparedEnvironments.get(agent) !== prepared) return;
       prepared.isReady = !fails;
       if (fails) this.#preparedEnvironments.delete(agent);
@@ -198,8 +200,8 @@ export class SimRunner {
     const wasReady = ready?.isReady === true && ready.source === source;
     if (wasReady) this.#preparedEnvironments.delete(agent);
     const startMs = wasReady
-      ? preparedStartMs
-      : this.#random.between(startMsMin, startMsMax) + this.#process.threadMs();
+      ? this.#process.scaled(preparedStartMs)
+      : this.#workMs(startMsMin, startMsMax) + this.#process.threadMs();
     this.#whenStartable(instance, startMs, () => {
       if (this.#instances.get(key) !== instance || program.stalls === true) return;
       if (order.remote) {
@@ -407,7 +409,7 @@ export class SimRunner {
     const { turn } = instance;
     const { task, merges, deadlineMs } = next;
     const withinMs = taskTimeMs({ task, merges, leftMs: deadlineMs - this.#process.instant().nowMs }, this.#settings);
-    const tookMs = this.#random.between(runMsMin, runMsMax) * instance.slowness;
+    const tookMs = this.#workMs(runMsMin, runMsMax) * instance.slowness;
     this.#process.later(Math.min(tookMs, withinMs), () => {
       if (instance.turn !== turn) return;
       if (!instance.hangs && tookMs < withinMs) return this.#answer(instance, next);
@@ -415,6 +417,10 @@ export class SimRunner {
         if (this.#isAt(instance, turn)) this.#timeOut(instance, next, withinMs, Math.max(0, tookMs - withinMs));
       });
     });
+  }
+
+  #workMs(msMin: number, msMax: number): number {
+    return this.#process.scaled(this.#random.between(msMin, msMax));
   }
 
   #isAt(instance: Instance, turn: number): boolean {
@@ -484,7 +490,7 @@ export class SimRunner {
       const { agent, epoch } = instance;
       this.#process.feed({ type: 'stateChunk', agent, epoch, bytes: bytes.slice(at, next) });
       if (next > chunkPausesMax * chunkBytes) continue;
-      const pauseMs = this.#random.between(0, chunkPauseMsMax);
+      const pauseMs = this.#workMs(0, chunkPauseMsMax);
       return this.#process.later(pauseMs, () => this.#sendInChunks(instance, bytes, last, next));
     }
   }

@@ -212,6 +212,7 @@ export class Host {
       gather: this.#gather.bind(this),
       instant: () => this.#instant(),
       began: (agent: string, task: string) => events.began(id, agent, task),
+      scaled: this.#scaled.bind(this),
       threadMs: () => processor?.work(workMs.thread) ?? 0,
       isEngineStopped: () => this.#engineReportMs !== undefined,
       openSession: (order: EffectOf<'startAgent'>) => this.#registrantAccess?.openSession?.(order),
@@ -316,7 +317,7 @@ export class Host {
     if (gatherMsMax === 0) return this.feed(event, frame);
     const isFirst = this.#gathered === undefined;
     this.#add(event, frame);
-    if (isFirst) this.#later(random.between(0, gatherMsMax), this.#handleGathered);
+    if (isFirst) this.#later(this.#scaled(random.between(0, gatherMsMax)), this.#handleGathered);
   }
 
   feed(event: Event, frame = 0): void {
@@ -407,7 +408,11 @@ export class Host {
       events.durable(this.id, written);
       this.#afterSync(through);
     };
-    this.#afterWrite(disk.begin(writes), synced, workMs.sync);
+    this.#afterWrite(this.#scaled(disk.begin(writes)), synced, workMs.sync);
+  }
+
+  #scaled(ms: number): number {
+    return ms * this.#parts.timeline.hardwareFactor;
   }
 
   /** Like `#later`, for the end of a write, which does not come while the disk hangs. */
