@@ -422,6 +422,7 @@ export class Node {
     for (const event of events) (this.#onEvent[event.type] as (event: Event) => void)(event);
     this.#decisions.tick();
     if (isTickDue) this.#tick();
+    else if (at.nowMs >= this.#holder.laterMs) this.#holder.runLater();
     this.#mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();
@@ -525,7 +526,7 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
-    const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), this.#decisions.deadlineMs());
+    const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), this.#decisions.deadlineMs(), this.#holder.laterMs);
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
     this.#context.out.push({ type: 'wakeAt', atMs });

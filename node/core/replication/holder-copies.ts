@@ -13,10 +13,8 @@ import type { Sweep } from './sweep.ts';
 
 type Offer = MessageOf<'stateOffer'>;
 
-/**
- * Most parts that are processed in one turn, over several states. A single state with more parts has a turn of its own.
- */
-const turnPartsMax = 512;
+/** Most parts that are processed between two ticks, over several states. A single state may have more. */
+const tickPartsMax = 512;
 
 /** An agent's state and results as they are on disk. */
 export interface Stored {
@@ -57,6 +55,8 @@ export class HolderCopies {
   readonly #queue: CopyQueue;
   /** Work that waits for a later turn, by key, and when it was queued. The key of an offer is its agent; other work has epoch 0. */
   readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number; epoch: number }>();
+  /** Parts that such work has processed since the last tick. */
+  #partsDone = 0;
 
   /** Total size of the states that are stored here. */
   readonly #heldBytes: () => number;
@@ -290,14 +290,20 @@ export class HolderCopies {
     this.#take(agent, incoming.stored.unstage());
   }
 
+  /** When `runLater` has work: in the next turn, unless that would be too much before the next tick. */
+  get laterMs(): number {
+    if (this.#later.size === 0 || this.#partsDone >= tickPartsMax) return Number.POSITIVE_INFINITY;
+    return (this.#later.values().next().value?.sinceMs ?? 0) + 1;
+  }
+
   /** Queued offers that fit run first. Behind many new offers they would leave free room unused. */
-  #runLater(): void {
+  runLater(): void {
     const due = [...this.#later].filter(([, { sinceMs }]) => sinceMs < this.#context.nowMs);
     const offers = this.#queue.due().map((work) => [undefined, work] as const);
-    let gone = 0;
     for (const [key, { run, parts }] of [...offers, ...due]) {
-      if (gone > 0 && gone + parts > turnPartsMax) return;
-      gone += parts;
+      const isFirst = this.#partsDone === 0;
+      this.#partsDone += parts;
+      if (!isFirst && this.#partsDone > tickPartsMax) return;
       if (key !== undefined) this.#later.delete(key);
       run();
     }
@@ -314,7 +320,8 @@ export class HolderCopies {
 
   tick(): void {
     const { nowMs, settings } = this.#context;
-    this.#runLater();
+    this.#partsDone = 0;
+    this.runLater();
     for (const incoming of [...this.#incomingCopies.values()]) {
       // A copy that is being written waits for the disk, and is not idle. A timeout here would end every retry, too.
       if (incoming.isWriting) continue;

@@ -292,6 +292,14 @@ export class Holder {
     this.#copies.later(key, parts, run);
   }
 
+  get laterMs(): number {
+    return this.#copies.laterMs;
+  }
+
+  runLater(): void {
+    this.#copies.runLater();
+  }
+
   onPieces(from: NodeId, pieces: MessageOf<'statePieces'>): void {
     this.#copies.onPieces(from, pieces);
   }
