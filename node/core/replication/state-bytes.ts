@@ -146,17 +146,20 @@ export function checksumOf(parts: readonly Pick<StatePart, 'hash' | 'power'>[]):
   return parts.reduce((sum, { hash, power }) => (Math.imul(sum, power) + hash) >>> 0, 0);
 }
 
-/** Hashes the bytes of a part. The array is kept and not copied. */
+/**
+ * Hashes the bytes of a part. The array is kept and not copied. The hashes are signed, so that V8 stores them in the
+ * object and not in boxes: under Node 24.21 a part was seen to have the boxed hashes of the next one.
+ */
 export function partOf(bytes: Uint8Array): StatePart {
   let hash = 0;
-  let digest = 0x811c9dc5;
+  let digest = 0x811c9dc5 | 0;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at] as number;
     hash = (Math.imul(hash, base) + byte + 1) | 0;
     // FNV-1a: Fowler, Noll, Vo.
     digest = Math.imul(digest ^ byte, 0x01000193);
   }
-  return { bytes, hash: hash >>> 0, digest: digest >>> 0, power: powerOf(bytes.length) };
+  return { bytes, hash, digest, power: powerOf(bytes.length) };
 }
 
 /** The factor by which a checksum is multiplied when this many bytes follow. */

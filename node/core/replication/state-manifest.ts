@@ -21,8 +21,8 @@ function encodeParts({ parts }: StateBytes): Uint8Array {
   const view = new DataView(bytes.buffer);
   for (const [i, { bytes: of, hash, digest }] of parts.entries()) {
     view.setUint32(i * nameBytes, of.byteLength);
-    view.setUint32(i * nameBytes + 4, hash);
-    view.setUint32(i * nameBytes + 8, digest);
+    view.setInt32(i * nameBytes + 4, hash);
+    view.setInt32(i * nameBytes + 8, digest);
   }
   return bytes;
 }
@@ -46,7 +46,7 @@ export function decodeManifest(bytes: Uint8Array, checksum: number): PartName[] 
     sum += length;
     if (length === 0 || length > limits.statePartBytesMax || sum > replicatedBytesMax) return undefined;
     if (length !== last.length) last = { length, power: powerOf(length) };
-    names.push({ length, hash: view.getUint32(at + 4), digest: view.getUint32(at + 8), power: last.power });
+    names.push({ length, hash: view.getInt32(at + 4), digest: view.getInt32(at + 8), power: last.power });
   }
   return checksumOf(names) === checksum ? names : undefined;
 }
