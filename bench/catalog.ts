@@ -18,6 +18,7 @@ import { idleRss } from './figures/idle_rss_mb.ts';
 import { install } from './figures/install_mb.ts';
 import { deathKnown100, idleMessagesGrowth } from './figures/large_cluster.ts';
 import { largeStateBlock } from './figures/large_state.ts';
+import { largeStep } from './figures/large_step_ms.ts';
 import { leaderFailover } from './figures/leader_failover_ms.ts';
 import { leaderDeploy, leaderIdle, leaderLoss } from './figures/leader_work.ts';
 import { messageReply } from './figures/message_reply_ms.ts';
@@ -45,6 +46,7 @@ export const figures: readonly Figure[] = [
   hostCutoff50,
   migrationPause,
   largeStateBlock,
+  largeStep,
   agentTasks,
   clusterTasks,
   taskLatency,
