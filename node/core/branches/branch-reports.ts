@@ -89,7 +89,7 @@ export class BranchReports {
 
   onReport(from: NodeId, report: MessageOf<'branchTold'>): void {
     const { agent, branch: id, created, number, numbers, sequence, host, sinceMs, untilMs, tasks } = report;
-    if (isBranch(agent) || !branchPattern.test(id) || !this.#decisions.isReady()) return;
+    if (isBranch(agent) || !branchPattern.test(id) || !this.#decisions.mayLead()) return;
     const branch = { id, number, numbers, base: baseOf(report), sequence, host, sinceMs, untilMs, tasks };
     const found = { kind: 'branchFound', agent, created, keeper: from, branch } as const;
     // Each keeper repeats its report, so commands that the log would refuse are not proposed.
@@ -102,7 +102,7 @@ export class BranchReports {
   onDone(from: NodeId, done: MessageOf<'branchDone'>): void {
     const { agent, branch, number, reason, steps } = done;
     const { state } = this.#decisions;
-    if (state.agents.get(agent)?.placement?.host !== from || !this.#decisions.isReady()) return;
+    if (state.agents.get(agent)?.placement?.host !== from || !this.#decisions.mayLead()) return;
     const outcome = done.outcome as Extract<BranchCommand, { kind: 'branchEnd' }>['outcome'];
     const end = { kind: 'branchEnd', agent, branch, number, outcome, reason, steps } as const;
     this.#decisions.proposeOnce('branch', `${agent} ${branch} ${number}`, end);

@@ -70,7 +70,7 @@ export class AgentDeletion {
   }
 
   #endIfSealed(agent: string, { index, holders, awaitsFormerHost }: DeletedAgent): void {
-    if (!this.#decisions.isReady()) return;
+    if (!this.#decisions.mayLead()) return;
     const isFenced = this.#isFenced(agent, index);
     if (awaitsFormerHost && !isFenced) return;
     const sealed = holders.filter(

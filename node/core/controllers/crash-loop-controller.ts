@@ -32,7 +32,7 @@ export class CrashLoopController {
   /** A host's crash report: how often the agent has failed there in a row; 0 after a start that held. */
   onCrashReport(from: NodeId, { agent: id, epoch, failures, reason, retryInMs }: MessageOf<'crashReport'>): void {
     const agent = this.#decisions.state.agents.get(id);
-    if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !this.#decisions.isReady()) return;
+    if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !this.#decisions.mayLead()) return;
     const { crashLoop } = agent;
     if (failures === 0) {
       this.#streaks.delete(id);

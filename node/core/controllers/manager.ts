@@ -371,7 +371,7 @@ export class Manager {
     const record = this.#decisions.state.agents.get(agent);
     if (record?.placement?.host !== from || record.placement.epoch !== epoch || record.active?.epoch === epoch) return;
     const name = `${agent}/${epoch}`;
-    if (!this.#decisions.isReady() || this.#decisions.isProposed('agentActive', name)) return;
+    if (!this.#decisions.mayLead() || this.#decisions.isProposed('agentActive', name)) return;
     if (record.active?.host !== from || record.active.boot !== record.placement.boot) this.health.started(from);
     const more = { ...(step && { from: step }), ...(this.rollouts.isBack(record) && { returned: true }) };
     this.#decisions.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, ({ ok }) => {

@@ -191,7 +191,7 @@ export class MigrationController {
     const agent = this.#decisions.state.agents.get(id);
     const migration = agent?.migration;
     if (agent?.placement?.host !== from || migration?.since !== since || migration.epoch !== undefined) return;
-    if (!this.#decisions.isReady() || this.isProposed(id)) return;
+    if (!this.#decisions.mayLead() || this.isProposed(id)) return;
     if (reason === targetIsFull) this.#view.onTargetFull(migration.target, bytes);
     if (reason !== '') this.#fail(agent.id, migration, reason, true);
     else this.#switch(agent, migration, bytes);

@@ -148,7 +148,7 @@ export class Decisions {
 
   /**
    * Like `isReady`, but stays true within a batch of events while an entry that an earlier event committed is not
-   * applied yet.
+   * applied yet. Handlers of messages ask this: a message that they drop is repeated only much later.
    */
   mayLead(): boolean {
     return (

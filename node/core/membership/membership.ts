@@ -207,7 +207,7 @@ export class Membership {
 
   onJoin(from: NodeId, join: MessageOf<'join'>): void {
     const { leader } = this.#decisions;
-    if (this.#decisions.isReady()) this.#onJoinAsLeader(join);
+    if (this.#decisions.mayLead()) this.#onJoinAsLeader(join);
     // A join request is forwarded only once: when it comes from the joining node itself.
     else if (join.node === from && leader !== '' && leader !== this.#context.self && this.#peers.canReach(leader)) {
       this.#context.out.send(leader, { type: 'join', body: join });
@@ -226,7 +226,7 @@ export class Membership {
 
   #admitBatch(): void {
     const batch = this.#batches.takeDue(this.#ring.length + this.#decisions.countProposed('memberJoin'));
-    if (batch.length === 0 || !this.#decisions.isReady()) return;
+    if (batch.length === 0 || !this.#decisions.mayLead()) return;
     const joiners = batch.flatMap((join) => this.#checked(join) ?? []);
     if (joiners.length < 2 || !this.#mayShareEntry(batch)) {
       for (const joiner of joiners) this.#propose(joiner);
@@ -419,7 +419,7 @@ export class Membership {
    * ended.
    */
   onLeave(from: NodeId, { node, boot }: MessageOf<'leave'>): void {
-    if (node !== from || !this.#decisions.isReady()) return;
+    if (node !== from || !this.#decisions.mayLead()) return;
     const member = this.#decisions.state.members.get(node);
     if (member?.membership !== 'alive' || member.boot !== boot || member.drain?.stopping === true) return;
     const deadlineMs = this.#context.settings.stopDrainMs;
