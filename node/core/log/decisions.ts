@@ -42,7 +42,7 @@ type OnResult = (result: Result) => void;
 type News = Extract<Applied, { ok: true }>;
 
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
-const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive']);
+const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive', 'siteMoveAdvanced']);
 /** Commands on which no decision depends. */
 const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress', 'usageReport', 'shareLend']);
 

@@ -119,6 +119,8 @@ interface PendingOperation {
   triesUnsent: number;
   /** The attempts before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
+  /** Whether it was repeated without a pause since the last decision about its agent. */
+  wasHurried?: boolean;
   /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
   retryAtMs?: number | undefined;
   /** This node sends the task to the agent's host, or waits until there is one; otherwise `sentTo` finds the host. */
@@ -625,14 +627,29 @@ export class Requests {
     const outcome = this.#inViewOfSite(pending, answer);
     if (!outcome.ok && outcome.error.code === 'backlogFull' && isMessage(pending.operation))
       this.#end(pending, noRoom(outcome.error, wasSentBefore(pending)));
-    // The tick sends the operation again.
-    else if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) pending.sentTo = undefined;
+    else if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) this.#retry(pending, outcome.error.code);
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
       this.#end(
         pending,
         refusal(outcomeUnknown({ operation: pending.operation, ttlMs: this.#ttlOf(pending.operation) })),
       );
     else this.#end(pending, outcome);
+  }
+
+  /**
+   * The tick sends the operation again. But a new leader is asked at once, and so is a host, which may be only one message
+   * behind this node's log.
+   */
+  #retry(pending: PendingOperation, code: ErrorCode): void {
+    const isEarly = code === 'agentNotReady' && pending.sentTo !== this.#context.self && pending.wasHurried !== true;
+    if (isEarly) pending.wasHurried = true;
+    if (isEarly || this.#wentToFormerLeader(pending)) this.#dispatch(pending);
+    else pending.sentTo = undefined;
+  }
+
+  #wentToFormerLeader({ operation, sentTo, site }: PendingOperation): boolean {
+    const { leader } = this.#decisions;
+    return leader !== '' && sentTo !== leader && site === undefined && needsLeader(operation);
   }
 
   /**
@@ -738,7 +755,11 @@ export class Requests {
     const held = this.#heldOperations;
     this.#heldOperations = [];
     for (const { operation, info, done } of held) this.#lead(operation, info, done);
-    for (const pending of this.#pendingOperations.values()) if (pending.sentTo === undefined) this.#dispatch(pending);
+    for (const pending of this.#pendingOperations.values()) {
+      // The former leader may never answer. It does answer a transfer of the leadership.
+      const isStranded = pending.operation.type !== 'lead' && this.#wentToFormerLeader(pending);
+      if (pending.sentTo === undefined || isStranded) this.#dispatch(pending);
+    }
   }
 
   /** Answers the user who asked this node to remove itself: the leader sends it nothing any more. */
@@ -753,6 +774,15 @@ export class Requests {
   onDecided(agent: string): void {
     for (const pending of this.#tasks.values())
       if ((pending.operation as TaskOperation).agent === agent) this.#followAgent(pending);
+    if (this.#decisions.state.agents.get(agent)?.active === undefined) return;
+    // These were refused, or found no host, because the agent was not ready.
+    for (const pending of this.#pendingOperations.values()) {
+      const { operation, sentTo, isToHost } = pending;
+      const isFor = 'agent' in operation && operation.agent === agent && !changesLog(operation);
+      if (!isFor || isToHost) continue;
+      pending.wasHurried = false;
+      if (sentTo === undefined) this.#dispatch(pending);
+    }
   }
 
   /** Does the same for all agents. The task of an agent that the snapshot lacks is left to its next retry. */

@@ -44,3 +44,31 @@ test('a transfer to an unsuitable node is refused with the reason, and the leade
   world.restart(silent);
   cluster.finish();
 });
+
+test('a request that the former leader refuses goes to the new one at once', () => {
+  const cluster = new Cluster(
+    'redirect',
+    { nodes: 3, network: { tailChance: 0.3 } },
+    { agents: 1, clients: 0 },
+  ).begin();
+  const { world } = cluster;
+  world.timeline.hardwareFactor = 0.001;
+  const timesMs = Array.from({ length: 20 }, () => {
+    world.runFor(1_000);
+    const [node = '', entryNode = ''] = world.nodes.filter((one) => one !== cluster.leader);
+    const startMs = world.nowMs;
+    expect(cluster.ask(entryNode, { type: 'lead', node }).ok).toBe(true);
+    expect(cluster.ask(entryNode, { type: 'kvPut', key: 'k', value: Uint8Array.of(1) }).ok).toBe(true);
+    return Math.round(world.nowMs - startMs);
+  });
+  expect(timesMs.filter((ms) => ms > 10)).toEqual([]);
+});
+
+test('a command that was sent to a leader without power goes to its successor at once', () => {
+  const cluster = new Cluster('successor', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  world.crash(leader, 'silent');
+  const asked = world.running.map((node) => world.request(node, { type: 'kvPut', key: node, value: Uint8Array.of(1) }));
+  world.runUntil(() => cluster.leader !== leader, 5_000);
+  expect(world.runUntil(() => asked.every(({ outcome }) => outcome?.ok), 5_000)).toBeLessThan(100);
+});

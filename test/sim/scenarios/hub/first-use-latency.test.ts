@@ -1,0 +1,35 @@
+import { buildSync } from 'esbuild';
+import { expect, test } from 'vitest';
+import { commandTaskId, inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
+import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
+import { Cluster } from '../../cluster.ts';
+
+const bundle = { bundle: true, write: false, format: 'iife', globalName: agentGlobalName } as const;
+const inboxSource =
+  buildSync({ entryPoints: ['node/runtime/hub/inbox-agent.ts'], ...bundle }).outputFiles[0]?.text ?? '';
+const ttlMs = 10_000;
+const payload = toBytes(JSON.stringify({ kind: 'answer', receipt: 1, content: { payload: 1 } }));
+
+test.each<[string, (agent: string) => Operation]>([
+  ['read', (agent) => ({ type: 'state', agent, ttlMs })],
+  ['command', (agent) => ({ type: 'task', agent, task: commandTaskId('first'), payload, ttlMs })],
+])('the first %s of an inbox is answered when the inbox is active, not with a tick', (_name, operationFor) => {
+  const programs = { [inboxType]: agentModule(inboxSource, 'inbox', { workMsMax: 0 }) };
+  const plan = { nodes: 4, disk: { stallChance: 0 }, settings: { inboxSource } };
+  const cluster = new Cluster('first use', plan, { agents: 1, clients: 0 }, programs).begin();
+  const { world } = cluster;
+  let tookMs = 0;
+  for (let at = 0; at < 20; at++) {
+    const [name, node] = [`c${at}`, world.nodes[at % 4] ?? ''];
+    const said = { name, url: `http://10.0.0.7/${name}`, capabilities: [], resources: {}, metadata: {} };
+    const registration = { ...said, leaseMs: 600_000, protocol: 'conclave', source: 'registered' } as const;
+    const registered = cluster.ask(node, { type: 'register', registration, owner: name }) as Outcome<'register'>;
+    const startMs = world.nowMs;
+    expect(registered.ok && cluster.ask(node, operationFor(inboxOf(registered.result.id))).ok).toBe(true);
+    tookMs += world.nowMs - startMs;
+  }
+  // The simulated code of an inbox starts in 5 to 60 ms.
+  expect(tookMs / 20).toBeLessThan(70);
+});
