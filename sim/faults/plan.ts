@@ -272,6 +272,8 @@ export interface Plan {
   noteBursts?: number;
   /** Number of agents of a new type that are deployed at the end, to see where they are placed; none when omitted. */
   spreadAgents?: number;
+  /** Whether ordinary operations are timed in the recovered cluster. */
+  timesOperations?: true;
   /** Whether a node of the recovered cluster is asked to stop. */
   stopsAtEnd?: true;
   /** Large requests on narrow lines at the end; none when omitted. */
@@ -446,7 +448,14 @@ function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   const picky = withPicky(random.fork('picky'), wishes, stops ? { ...plan, stopsAtEnd: true } : plan);
   const placed = withExtensions(random.fork('extensions'), wishes, picky);
   const whole = withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
-  return withShortSenderMemory(random.fork('senders'), wishes, whole);
+  return withShortSenderMemory(random.fork('senders'), wishes, withTiming(random.fork('timing'), wishes, whole));
+}
+
+/** Times operations in some of the ordinary runs whose nodes have room for further agents, types and keys. */
+function withTiming(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
+  const hasRoom = plan.agentsMax >= 100 && !plan.fillers?.types && !plan.fillers?.keys;
+  return isOrdinary && hasRoom && random.chance(0.5) ? { ...plan, timesOperations: true } : plan;
 }
 
 /**

@@ -103,6 +103,7 @@ const simpler: readonly Candidate[] = [
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ burst, ...plan }) => burst && plan,
+  ({ timesOperations, ...plan }) => timesOperations && plan,
   ({ disaster, ...plan }) => disaster && plan,
   (plan) => {
     if (plan.disaster?.findsLate === undefined) return undefined;

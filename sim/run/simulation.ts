@@ -20,6 +20,7 @@ import { Compacted } from '../checkers/eventually-compacted.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
 import { expectDrainDone } from '../checkers/eventually-drained.ts';
 import { expectFinished } from '../checkers/eventually-finished.ts';
+import { Immediate } from '../checkers/eventually-immediate.ts';
 import { Linearizable } from '../checkers/eventually-linearizable.ts';
 import { Notified } from '../checkers/eventually-notified.ts';
 import { expectMajorityProgress } from '../checkers/eventually-progress.ts';
@@ -811,6 +812,19 @@ export class Simulation {
     const node = world.random.fork('stopped at the end').pick(world.running);
     const slowness = slownessOf(plan) * this.#slowestFactor('election');
     expectStopped(world, { ledger, node, slowness, withinMs: patienceMs });
+    this.#settleAfterRestart();
+  }
+
+  #timeOperations(): void {
+    const { world, ledger, leaders, plan, patienceMs } = this;
+    // No other node may suit the agent, a short backlog lets placements wait, and few watchers notice a crash later.
+    const crashes = !plan.picky && !plan.settings?.consensusLimits && plan.settings?.fullMeshMax === undefined;
+    new Immediate(world, { ledger, leader: () => leaders.leader?.node, crashes, withinMs: patienceMs }).run();
+    this.#settleAfterRestart();
+  }
+
+  #settleAfterRestart(): void {
+    const { ledger } = this;
     this.healing.awaitRestarts();
     this.#settleAll(() => [...ledger.agents].flatMap(([agent, { type }]) => (type === spreadType ? [agent] : [])));
   }
@@ -860,6 +874,7 @@ export class Simulation {
     this.#restoreFlows();
     this.restoredWorld = undefined;
     this.prompt.end();
+    if (this.plan.timesOperations) this.#timeOperations();
     if (this.plan.stopsAtEnd) this.#stopOne();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();

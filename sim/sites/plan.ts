@@ -75,6 +75,7 @@ export const leftOutWithSites = [
   'inspector',
   'keyChanges',
   'spreadAgents',
+  'timesOperations',
   'stopsAtEnd',
   'burst',
   // The clusters would have to be given other addresses or keys before they could be linked again.

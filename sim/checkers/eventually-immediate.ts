@@ -1,0 +1,139 @@
+import type { Operation } from '../../node/core/interface/operation.ts';
+import { defaultSettings } from '../../node/core/model/settings.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import type { AgentOutputs } from '../../node/core/tasks/agent-outputs.ts';
+import type { NodeId } from '../../node/core/wire/message.ts';
+import { deploymentOf } from '../clients/deployment.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Random } from '../engine/random.ts';
+import type { Ledger } from '../oracle/ledger.ts';
+import type { World } from '../world/world.ts';
+
+const name = 'eventually-immediate';
+const type = 'timed';
+const [agent, partner] = ['timed-a', 'timed-b'];
+const hardwareFactor = 0.001;
+/** A quarter of a tick, ms. */
+const limitMs = defaultSettings.tickMs / 4;
+const timerMs = 30;
+/** A node's timers fire at most twice per tick, ms. */
+const timerLateMs = defaultSettings.tickMs / 2;
+/** Time in which the work ends that began on the usual hardware, ms. */
+const settleMs = 500;
+const rounds = 2;
+const nothing = toBytes('null');
+
+export interface Timing {
+  ledger: Ledger;
+  leader(): NodeId | undefined;
+  /** Whether the last round crashes a host. */
+  crashes: boolean;
+  withinMs: number;
+}
+
+/**
+ * Times ordinary operations in a healthy cluster whose hardware is a thousand times faster than usual. An operation that
+ * still takes long has waited for a tick or for a repetition. That loses nothing, so no other checker notices it.
+ */
+export class Immediate {
+  readonly #world: World;
+  readonly #timing: Timing;
+  readonly #random: Random;
+  /** Number of tasks without outputs that the agents have run. */
+  #arrivals = 0;
+  #requests = 0;
+
+  constructor(world: World, timing: Timing) {
+    this.#world = world;
+    this.#timing = timing;
+    this.#random = world.random.fork(name);
+    const handle = (payload: Uint8Array) => {
+      const hasOutputs = /^\{"(send|timers)"/.test(fromBytes(payload));
+      if (!hasOutputs) this.#arrivals += 1;
+      return { ok: true, value: nothing, state: nothing, outputs: hasOutputs ? payload : undefined };
+    };
+    world.install(type, { start: () => ({ state: nothing, handle }) });
+  }
+
+  run(): void {
+    const world = this.#world;
+    world.act('phase', 'world', 'ordinary operations are timed on hardware that takes almost no time');
+    world.timeline.hardwareFactor = hardwareFactor;
+    world.runFor(settleMs);
+    for (let round = 1; round <= rounds; round++) {
+      this.#timeOperations();
+      const hasCrashed = round === rounds && this.#timing.crashes && this.#timeFailover();
+      for (const each of [agent, partner])
+        this.#time('a deletion', [{ type: 'delete', agent: each }], 0, hasCrashed ? this.#timing.withinMs : limitMs);
+    }
+    world.timeline.hardwareFactor = 1;
+  }
+
+  #timeOperations(): void {
+    const random = this.#random;
+    const deployment = deploymentOf(type, 1, random.pick([1, 2, 3, 3, 5]));
+    for (const each of [agent, partner])
+      this.#time('a deployment', [{ ...deployment, name: each, request: this.#newId() }, this.#task(each)]);
+    this.#time('a task and a read', [this.#task(agent), { type: 'state', agent, ttlMs: this.#timing.withinMs }]);
+    const send = [partner, partner, { type }].map((to) => ({ to, task: null }));
+    this.#time('the delivery of messages', [this.#task(agent, { send })], send.length);
+    const timers = [{ name: type, afterMs: timerMs, task: null }];
+    this.#time('a timer', [this.#task(agent, { timers })], 1, timerMs + timerLateMs + limitMs);
+    const target = random.pick(this.#members());
+    this.#time('a move', [{ type: 'migrate', agent, target }, this.#task(agent)]);
+    this.#time('a reply', [this.#task(partner, { send: [{ to: agent, task: null, reply: 1 }] })], 2);
+    this.#time('a command after a transfer of the leadership', [
+      { type: 'lead', node: random.pick(this.#timing.ledger.voters) },
+      { type: 'kvPut', key: type, value: nothing },
+      { type: 'kvGet', key: type, consistency: 'linearizable' },
+      { type: 'kvDelete', key: type },
+    ]);
+  }
+
+  /** Crashes the agent's host, unless the agent or the log would have to wait for it. Returns whether it did. */
+  #timeFailover(): boolean {
+    const { ledger, leader } = this.#timing;
+    const { host, holders = [] } = ledger.agents.get(agent)?.active ?? {};
+    if (host === undefined || host === leader() || holders.length < 3 || ledger.voters.length < 3) return false;
+    this.#world.crash(host);
+    this.#time('a failover', [this.#task(agent)]);
+    return true;
+  }
+
+  /** Sends the operations one after the other, each to any node, and waits for the tasks that follow from them. */
+  #time(what: string, operations: readonly Operation[], arrivals = 0, msMax = limitMs): void {
+    const world = this.#world;
+    const { withinMs } = this.#timing;
+    const startMs = world.nowMs;
+    const wanted = this.#arrivals + arrivals;
+    for (const operation of operations) {
+      const asked = world.request(this.#random.pick(this.#members()), operation);
+      world.runUntil(() => asked.state !== 'waiting', withinMs, `an answer to ${operation.type}`, name);
+      // The drawn node may not suit, and the refusal has to come at once, too.
+      if (asked.outcome?.ok === false && operation.type !== 'migrate' && operation.type !== 'lead')
+        this.#fail(`${what} is refused: ${asked.outcome.error.message}`);
+    }
+    world.runUntil(() => this.#arrivals >= wanted, withinMs, what, name);
+    const tookMs = world.nowMs - startMs;
+    if (tookMs > msMax) this.#fail(`${what} took ${Math.round(tookMs)} ms from ${Math.round(startMs)} ms on`);
+    world.runFor(this.#random.between(0, limitMs));
+  }
+
+  #task(to: string, outputs?: Partial<AgentOutputs>): Operation {
+    const payload = outputs === undefined ? nothing : toBytes(JSON.stringify(outputs));
+    return { type: 'task', agent: to, task: this.#newId(), payload, ttlMs: this.#timing.withinMs };
+  }
+
+  #newId(): string {
+    this.#requests += 1;
+    return `${type}-${this.#requests}`;
+  }
+
+  #members(): NodeId[] {
+    return this.#world.running.filter((node) => this.#timing.ledger.members.has(node));
+  }
+
+  #fail(what: string): never {
+    throw this.#world.failure(what, new Violation(name, what));
+  }
+}

@@ -1,0 +1,45 @@
+import { expect, test } from 'vitest';
+import type { Event } from '../../../node/core/interface/event.ts';
+import { Immediate } from '../../../sim/checkers/eventually-immediate.ts';
+import { Cluster } from '../cluster.ts';
+
+/** Times the operations of a cluster in which the first message of this type is lost. */
+function time(lost?: string): Cluster {
+  const cluster = new Cluster('immediate', { nodes: 5 }, { agents: 1, clients: 0 });
+  const { world, simulation } = cluster;
+  let toLose: string | undefined;
+  const isKept = (event: Event): boolean => {
+    if (event.type !== 'message' || event.message.type !== toLose) return true;
+    toLose = undefined;
+    return false;
+  };
+  simulation.aroundNode = (init, create) => {
+    const node = create(init);
+    const handleAll = node.handleAll.bind(node);
+    node.handleAll = (events, at) => handleAll(events.filter(isKept), at);
+    return node;
+  };
+  cluster.begin();
+  toLose = lost;
+  new Immediate(world, {
+    ledger: simulation.ledger,
+    leader: () => cluster.leader,
+    crashes: true,
+    withinMs: 10_000,
+  }).run();
+  return cluster;
+}
+
+test('no operation of a healthy cluster waits, and the agents are gone afterwards', () => {
+  const { world, simulation, agents } = time();
+  expect([...simulation.ledger.agents.keys()]).toEqual(agents);
+  expect(world.running).toHaveLength(4);
+  expect(world.timeline.hardwareFactor).toBe(1);
+});
+
+test.each([
+  ['activate', /a deployment took \d{3} ms/],
+  ['prepared', /a move took \d{3} ms/],
+])('an operation that waits for the repetition of %s is a violation', (lost, violation) => {
+  expect(() => time(lost)).toThrow(violation);
+});
