@@ -76,7 +76,10 @@ export class Removals {
     if (earlier !== undefined && formerIdentities(this.#decisions.state, node).length === 0) return done(earlier);
     if (this.#asked.size >= askedMax) return done(refusal(errors.backlogFull({ what: 'removals', max: askedMax })));
     const order = { node, removedBy, force };
-    const asked = { order, by, done, deadlineMs: this.#context.nowMs + demotedWithinMs, isProposed: false };
+    // A repetition with a later deadline could begin the removal after the first attempt was refused.
+    const first = this.#asked.values().find((one) => one.by.session === by.session && one.by.serial === by.serial);
+    const deadlineMs = first?.deadlineMs ?? this.#context.nowMs + demotedWithinMs;
+    const asked = { order, by, done, deadlineMs, isProposed: false };
     if (earlier !== undefined) return this.#beginFormers(asked, earlier);
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);

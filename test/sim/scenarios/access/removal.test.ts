@@ -82,6 +82,25 @@ describe('the removal of a node', () => {
     if (trouble !== undefined) expect(ledger.voters).toEqual(voters);
   });
 
+  test('a refused removal does not depose the leader when the silent holder answers afterwards', () => {
+    const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
+    const { world, leader, agents, term } = cluster;
+    const [agent = ''] = agents;
+    cluster.ask(leader, { type: 'migrate', agent, target: leader });
+    world.runFor(3_000);
+    const holders = cluster.simulation.ledger.agents.get(agent)?.active?.holders ?? [];
+    const silent = holders.find((holder) => holder !== leader) ?? '';
+    world.setDiskTrouble(silent, 'hung');
+    cluster.ask(leader, { type: 'kvPut', key: 'k', value: new Uint8Array() });
+    world.runFor(8_000);
+    // This node repeats the request while the leader waits for the holder.
+    const entryNode = world.nodes.find((node) => !holders.includes(node)) ?? '';
+    expect(cluster.ask(entryNode, remove(leader))).toMatchObject({ error: { code: 'removalLosesState' } });
+    world.setDiskTrouble(silent, undefined);
+    world.runFor(2_000);
+    expect(cluster.term).toBe(term);
+  });
+
   test('a new leader refuses a removal that would leave it with a founder that never joined', () => {
     const cluster = new Cluster('absent founder', { nodes: 3 }, idle);
     const { world, simulation } = cluster;
