@@ -645,7 +645,12 @@ export class Manager {
     return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
   }
 
-  /** Whether a member has not answered this leader for long, or not at all. */
+  /** Whether a member has long not answered this leader. */
+  isSilent(node: NodeId): boolean {
+    return this.#deadMembers.isSilent(node);
+  }
+
+  /** The same, or the member has not answered this leader yet. */
   mayBeSilent(node: NodeId): boolean {
     return this.#deadMembers.mayBeSilent(node);
   }

@@ -33,7 +33,7 @@ interface Formers {
 }
 
 /** Time for holders to answer, and again for the node to lose its vote, ms. A late answer causes no refusal. */
-const demotedWithinMs = 3_000;
+const stepWithinMs = 3_000;
 const askedMax = 64;
 
 /**
@@ -78,12 +78,14 @@ export class Removals {
     const order = { node, removedBy, force };
     // A repetition with a later deadline could begin the removal after the first attempt was refused.
     const first = this.#asked.values().find((one) => one.by.session === by.session && one.by.serial === by.serial);
-    const deadlineMs = first?.deadlineMs ?? this.#context.nowMs + demotedWithinMs;
+    const deadlineMs = first?.deadlineMs ?? this.#context.nowMs + stepWithinMs;
     const asked = { order, by, done, deadlineMs, isProposed: false };
     if (earlier !== undefined) return this.#beginFormers(asked, earlier);
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
-    const error = reason === undefined ? whyNotRemove(this.#decisions.state, order) : errors.commandInvalid({ reason });
+    const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);
+    const error =
+      reason === undefined ? whyNotRemove(this.#decisions.state, order, isSilent) : errors.commandInvalid({ reason });
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
     this.#advance(asked);
@@ -111,7 +113,7 @@ export class Removals {
     const error = whyNotRemove(this.#decisions.state, asked.order, (node) => this.#manager.mayBeSilent(node));
     if (error !== undefined) return () => error;
     asked.isBegun = true;
-    asked.deadlineMs = this.#context.nowMs + demotedWithinMs;
+    asked.deadlineMs = this.#context.nowMs + stepWithinMs;
     this.#onChanged();
     return undefined;
   }
@@ -152,7 +154,7 @@ export class Removals {
     if (nodes.length === 0) return this.#end(asked, outcome);
     asked.formers = { nodes, outcome };
     asked.isProposed = false;
-    asked.deadlineMs = this.#context.nowMs + demotedWithinMs;
+    asked.deadlineMs = this.#context.nowMs + stepWithinMs;
     this.#asked.add(asked);
     this.#onChanged();
   }

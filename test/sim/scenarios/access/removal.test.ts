@@ -82,20 +82,25 @@ describe('the removal of a node', () => {
     if (trouble !== undefined) expect(ledger.voters).toEqual(voters);
   });
 
-  test('a refused removal does not depose the leader when the silent holder answers afterwards', () => {
+  test('a refused removal does not depose a new leader when the silent holder answers afterwards', () => {
     const cluster = new Cluster('silent holder', { nodes: 6 }, idle).begin();
-    const { world, leader, agents, term } = cluster;
+    const { world, leader, agents } = cluster;
+    const { ledger } = cluster.simulation;
     const [agent = ''] = agents;
-    cluster.ask(leader, { type: 'migrate', agent, target: leader });
+    const next = ledger.voters.find((voter) => voter !== leader) ?? '';
+    cluster.ask(leader, { type: 'migrate', agent, target: next });
     world.runFor(3_000);
-    const holders = cluster.simulation.ledger.agents.get(agent)?.active?.holders ?? [];
-    const silent = holders.find((holder) => holder !== leader) ?? '';
+    const holders = ledger.agents.get(agent)?.active?.holders ?? [];
+    const silent = holders.find((holder) => holder !== leader && holder !== next) ?? '';
     world.setDiskTrouble(silent, 'hung');
     cluster.ask(leader, { type: 'kvPut', key: 'k', value: new Uint8Array() });
     world.runFor(8_000);
+    cluster.ask(leader, { type: 'lead', node: next });
+    world.runUntil(() => cluster.leader === next, 2_000, 'the next leader');
+    const { term } = cluster;
     // This node repeats the request while the leader waits for the holder.
     const entryNode = world.nodes.find((node) => !holders.includes(node)) ?? '';
-    expect(cluster.ask(entryNode, remove(leader))).toMatchObject({ error: { code: 'removalLosesState' } });
+    expect(cluster.ask(entryNode, remove(next))).toMatchObject({ error: { code: 'removalLosesState' } });
     world.setDiskTrouble(silent, undefined);
     world.runFor(2_000);
     expect(cluster.term).toBe(term);
