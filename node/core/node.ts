@@ -422,7 +422,8 @@ export class Node {
     for (const event of events) (this.#onEvent[event.type] as (event: Event) => void)(event);
     this.#decisions.tick();
     if (isTickDue) this.#tick();
-    else if (at.nowMs >= this.#holder.laterMs) this.#holder.runLater();
+    // A pass over a large state does not share its turn with other events.
+    else if (at.nowMs >= this.#holder.laterMs && events.every(({ type }) => type === 'wake')) this.#holder.runLater();
     this.#mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();

@@ -57,6 +57,8 @@ export class HolderCopies {
   readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number; epoch: number }>();
   /** Parts that such work has processed since the last tick. */
   #partsDone = 0;
+  /** When the last copy was completed, which is a pass over its parts, too. */
+  #copiedMs: number | undefined;
 
   /** Total size of the states that are stored here. */
   readonly #heldBytes: () => number;
@@ -228,6 +230,7 @@ export class HolderCopies {
     if (writes.length > 0) writes.push(...this.#sweep.tick());
     else {
       this.#incomingCopies.delete(offer.agent);
+      this.#copiedMs = this.#context.nowMs;
       done(incoming.whole.state, incoming.ahead);
       return;
     }
@@ -321,7 +324,7 @@ export class HolderCopies {
   tick(): void {
     const { nowMs, settings } = this.#context;
     this.#partsDone = 0;
-    this.runLater();
+    if (this.#copiedMs !== nowMs) this.runLater();
     for (const incoming of [...this.#incomingCopies.values()]) {
       // A copy that is being written waits for the disk, and is not idle. A timeout here would end every retry, too.
       if (incoming.isWriting) continue;
