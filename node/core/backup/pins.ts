@@ -83,7 +83,7 @@ export class Pins {
   }
 
   #lost(): Outcome<never> {
-    const reason = `${this.#init.context.profile.name} has restarted, or has waited too long for the backup`;
+    const reason = `${this.#init.context.profile.name} has restarted, has waited too long for the backup, or saw a node die`;
     return refusal(errors.backupFailed({ reason }));
   }
 

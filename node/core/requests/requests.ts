@@ -120,7 +120,7 @@ interface PendingOperation {
   /** The attempts before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
   /** Whether it was repeated without a pause since the last decision about its agent. */
-  wasHurried?: boolean;
+  wasRetriedAtOnce?: boolean;
   /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
   retryAtMs?: number | undefined;
   /** This node sends the task to the agent's host, or waits until there is one; otherwise `sentTo` finds the host. */
@@ -641,9 +641,10 @@ export class Requests {
    * behind this node's log.
    */
   #retry(pending: PendingOperation, code: ErrorCode): void {
-    const isEarly = code === 'agentNotReady' && pending.sentTo !== this.#context.self && pending.wasHurried !== true;
-    if (isEarly) pending.wasHurried = true;
-    if (isEarly || this.#wentToFormerLeader(pending)) this.#dispatch(pending);
+    const retriesAtOnce =
+      code === 'agentNotReady' && pending.sentTo !== this.#context.self && pending.wasRetriedAtOnce !== true;
+    if (retriesAtOnce) pending.wasRetriedAtOnce = true;
+    if (retriesAtOnce || this.#wentToFormerLeader(pending)) this.#dispatch(pending);
     else pending.sentTo = undefined;
   }
 
@@ -780,7 +781,7 @@ export class Requests {
       const { operation, sentTo, isToHost } = pending;
       const isFor = 'agent' in operation && operation.agent === agent && !changesLog(operation);
       if (!isFor || isToHost) continue;
-      pending.wasHurried = false;
+      pending.wasRetriedAtOnce = false;
       if (sentTo === undefined) this.#dispatch(pending);
     }
   }
