@@ -1,7 +1,8 @@
 import type { Operation } from '../../node/core/interface/operation.ts';
+import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import type { AgentOutputs } from '../../node/core/tasks/agent-outputs.ts';
+import { type AgentOutputs, noOutputs } from '../../node/core/tasks/agent-outputs.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { Violation } from '../engine/checker.ts';
@@ -21,6 +22,8 @@ const timerLateMs = defaultSettings.tickMs / 2;
 /** Time in which the work ends that began on the usual hardware, ms. */
 const settleMs = 500;
 const rounds = 2;
+/** The drawn node may have a taint, and some simulated preparations fail. Such a refusal has to come at once, too. */
+const excused = new Set<ErrorCode>(['nodeNotEligible', 'migrationFailed']);
 const nothing = toBytes('null');
 
 export interface Timing {
@@ -48,7 +51,7 @@ export class Immediate {
     this.#timing = timing;
     this.#random = world.random.fork(name);
     const handle = (payload: Uint8Array) => {
-      const hasOutputs = /^\{"(send|timers)"/.test(fromBytes(payload));
+      const hasOutputs = fromBytes(payload).startsWith('{"send"');
       if (!hasOutputs) this.#arrivals += 1;
       return { ok: true, value: nothing, state: nothing, outputs: hasOutputs ? payload : undefined };
     };
@@ -109,8 +112,7 @@ export class Immediate {
     for (const operation of operations) {
       const asked = world.request(this.#random.pick(this.#members()), operation);
       world.runUntil(() => asked.state !== 'waiting', withinMs, `an answer to ${operation.type}`, name);
-      // The drawn node may not suit, and the refusal has to come at once, too.
-      if (asked.outcome?.ok === false && operation.type !== 'migrate' && operation.type !== 'lead')
+      if (asked.outcome?.ok === false && !excused.has(asked.outcome.error.code))
         this.#fail(`${what} is refused: ${asked.outcome.error.message}`);
     }
     world.runUntil(() => this.#arrivals >= wanted, withinMs, what, name);
@@ -120,7 +122,7 @@ export class Immediate {
   }
 
   #task(to: string, outputs?: Partial<AgentOutputs>): Operation {
-    const payload = outputs === undefined ? nothing : toBytes(JSON.stringify(outputs));
+    const payload = outputs === undefined ? nothing : toBytes(JSON.stringify({ ...noOutputs, ...outputs }));
     return { type: 'task', agent: to, task: this.#newId(), payload, ttlMs: this.#timing.withinMs };
   }
 
