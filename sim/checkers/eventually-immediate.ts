@@ -12,7 +12,6 @@ import type { World } from '../world/world.ts';
 
 const name = 'eventually-immediate';
 const type = 'timed';
-const [agent, partner] = ['timed-a', 'timed-b'];
 const hardwareFactor = 0.001;
 /** A quarter of a tick, ms. */
 const limitMs = defaultSettings.tickMs / 4;
@@ -64,15 +63,17 @@ export class Immediate {
     world.timeline.hardwareFactor = hardwareFactor;
     world.runFor(settleMs);
     for (let round = 1; round <= rounds; round++) {
-      this.#timeOperations();
-      const hasCrashed = round === rounds && this.#timing.crashes && this.#timeFailover();
+      // A node that lags behind a deletion could not tell which agent of a reused name has done a task.
+      const [agent, partner] = [`${type}-a${round}`, `${type}-b${round}`];
+      this.#timeOperations(agent, partner);
+      const hasCrashed = round === rounds && this.#timing.crashes && this.#timeFailover(agent);
       for (const each of [agent, partner])
         this.#time('a deletion', [{ type: 'delete', agent: each }], 0, hasCrashed ? this.#timing.withinMs : limitMs);
     }
     world.timeline.hardwareFactor = 1;
   }
 
-  #timeOperations(): void {
+  #timeOperations(agent: string, partner: string): void {
     const random = this.#random;
     const deployment = deploymentOf(type, 1, random.pick([1, 2, 3, 3, 5]));
     for (const each of [agent, partner])
@@ -94,7 +95,7 @@ export class Immediate {
   }
 
   /** Crashes the agent's host, unless the agent or the log would have to wait for it. Returns whether it did. */
-  #timeFailover(): boolean {
+  #timeFailover(agent: string): boolean {
     const { ledger, leader } = this.#timing;
     const { host, holders = [] } = ledger.agents.get(agent)?.active ?? {};
     if (host === undefined || host === leader() || holders.length < 3 || ledger.voters.length < 3) return false;
