@@ -104,6 +104,8 @@ test('a drain moves on from a target that fills up, without waiting for timeouts
   for (const node of [tight, roomy]) ask(world, { type: 'undrain', node });
   // The node that all agents prefer has room for one more state.
   deploy('ballast', 3);
+  // A drained leader would hand over, and its successor knows of no refusal.
+  ask(world, { type: 'lead', node: roomy });
   world.runFor(5_000);
   ask(world, { type: 'drain', node: drained });
   world.runUntil(() => world.instances().every(({ node }) => node !== drained), 10_000, 'that the agents have left');
