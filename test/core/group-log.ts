@@ -53,6 +53,7 @@ export class GroupLog {
     const decisions = {
       state: this.state,
       isReady: () => true,
+      mayLead: () => true,
       ...proposals((draft, done: (result: { ok: boolean }) => void) => {
         this.proposed.push(draft);
         this.#dones.push(done);

@@ -29,7 +29,7 @@ test('a branch that waits for others to be deleted is reported without filling t
   const { created = 0 } = state.agents.get('a') ?? {};
   const decisions = {
     state,
-    isReady: () => true,
+    mayLead: () => true,
     ...proposals((draft, done: (result: unknown) => void) => {
       proposed.push(draft.kind);
       done(commit(draft));

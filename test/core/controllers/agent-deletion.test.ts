@@ -23,6 +23,7 @@ class Scene {
     const decisions = {
       state: { deletedAgents: new Map<string, DeletedAgent>([['x', { index, holders }]]) },
       isReady: () => true,
+      mayLead: () => true,
       ...proposals((draft) => void this.proposed.push(draft)),
     };
     const isOut = (node: NodeId): boolean => out.includes(node);

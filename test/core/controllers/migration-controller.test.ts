@@ -37,7 +37,7 @@ class Scene {
     const agent = { id: 'a', holdersWanted: 1, placement, migration: moveSince(7) } as unknown as AgentRecord;
     this.#agent = agent;
     const decisions = {
-      isReady: () => true,
+      mayLead: () => true,
       state: {
         agents: new AgentTable().set('a', agent),
         members: new Map([['n2', member]]),
