@@ -74,7 +74,10 @@ describe('changed requirements of a group', () => {
     expect(copy.agents.get('web-1')?.constraints).toBeUndefined();
   });
 
-  test('a move that the log refused is not retried at once', () => {
+  test.each<[string, (log: GroupLog) => unknown, number]>([
+    ['is not retried at once', (log) => Object.assign(log.proposed[0] ?? {}, { target: 'gone' }), 0],
+    ['for its needs is retried with the new ones', (log) => log.set({ replicas: 1, constraints: ssd, holders: 2 }), 1],
+  ])('a move that the log refused %s', (_name, spoil, retries) => {
     const log = new GroupLog();
     log.set({ replicas: 1 });
     log.correct();
@@ -82,11 +85,11 @@ describe('changed requirements of a group', () => {
     log.set({ replicas: 1, constraints: ssd });
     log.groups.tick();
     expect(log.proposed).toMatchObject([{ kind: 'migrationBegin', agent: 'web-1', target: 'n2' }]);
-    log.set({ replicas: 1, constraints: ssd, holders: 2 });
+    spoil(log);
     log.take();
-    expect(log.moving, 'it was for other needs').toEqual([]);
+    expect(log.moving).toEqual([]);
     log.groups.tick();
-    expect(log.proposed).toEqual([]);
+    expect(log.proposed).toHaveLength(retries);
     log.correct();
     expect(log.moving).toEqual(['web-1 to n2']);
   });
