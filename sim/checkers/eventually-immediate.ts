@@ -28,6 +28,8 @@ const nothing = toBytes('null');
 export interface Timing {
   ledger: Ledger;
   leader(): NodeId | undefined;
+  /** Whether the leadership is transferred. */
+  transfers: boolean;
   /** Whether the last round crashes a host. */
   crashes: boolean;
   withinMs: number;
@@ -86,8 +88,9 @@ export class Immediate {
     const target = random.pick(this.#members());
     this.#time('a move', [{ type: 'migrate', agent, target }, this.#task(agent)]);
     this.#time('a reply', [this.#task(partner, { send: [{ to: agent, task: null, reply: 1 }] })], 2);
-    this.#time('a command after a transfer of the leadership', [
-      { type: 'lead', node: random.pick(this.#timing.ledger.voters) },
+    const transfer: Operation = { type: 'lead', node: random.pick(this.#timing.ledger.voters) };
+    this.#time('a series of commands', [
+      ...(this.#timing.transfers ? [transfer] : []),
       { type: 'kvPut', key: type, value: nothing },
       { type: 'kvGet', key: type, consistency: 'linearizable' },
       { type: 'kvDelete', key: type },

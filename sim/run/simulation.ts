@@ -817,9 +817,13 @@ export class Simulation {
 
   #timeOperations(): void {
     const { world, ledger, leaders, plan, patienceMs } = this;
-    // No other node may suit the agent, a short backlog lets placements wait, and few watchers notice a crash later.
-    const crashes = !plan.picky && !plan.settings?.consensusLimits && plan.settings?.fullMeshMax === undefined;
-    new Immediate(world, { ledger, leader: () => leaders.leader?.node, crashes, withinMs: patienceMs }).run();
+    const { fullMeshMax, consensusLimits, startsPerNodeMax } = plan.settings ?? {};
+    // In an overlay, nodes without a connection learn of a new leader or a crash only with a heartbeat or a probe.
+    const transfers = fullMeshMax === undefined;
+    // No other node may suit the agent, and small limits let its placement wait for others.
+    const crashes = transfers && !plan.picky && !consensusLimits && !startsPerNodeMax;
+    const leader = (): NodeId | undefined => leaders.leader?.node;
+    new Immediate(world, { ledger, leader, transfers, crashes, withinMs: patienceMs }).run();
     this.#settleAfterRestart();
   }
 

@@ -24,6 +24,7 @@ function time(lost?: string): Cluster {
   new Immediate(world, {
     ledger: simulation.ledger,
     leader: () => cluster.leader,
+    transfers: true,
     crashes: true,
     withinMs: 10_000,
   }).run();
