@@ -640,8 +640,10 @@ export class Manager {
     const counts = state.agents.countsByHolder;
     const silent = new Set(this.#deadMembers.silent());
     const open = state.alive().filter(({ node, drain }) => !drain && !silent.has(node) && !unfit.has(node));
+    const healthy = open.filter(({ node }) => !this.health.isAvoided(node) && !this.#detector.isSuspect(node));
+    const best = healthy.length > 0 ? healthy : open;
     // Placements do not count these states yet, so the first holder is drawn by lot.
-    const first = open[Math.floor(this.#context.random() * open.length)]?.node ?? this.#context.self;
+    const first = best[Math.floor(this.#context.random() * best.length)]?.node ?? this.#context.self;
     return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
   }
 
