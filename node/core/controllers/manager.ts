@@ -652,7 +652,7 @@ export class Manager {
     return this.#deadMembers.isSilent(node);
   }
 
-  /** The same, or the member has not answered this leader yet. */
+  /** Whether a member is silent, or has not answered this leader yet. */
   mayBeSilent(node: NodeId): boolean {
     return this.#deadMembers.mayBeSilent(node);
   }

@@ -148,7 +148,7 @@ export function checksumOf(parts: readonly Pick<StatePart, 'hash' | 'power'>[]):
 
 /**
  * Hashes the bytes of a part. The array is kept and not copied. The hashes are signed, so that V8 stores them in the
- * object and not in boxes: under Node 24.21 a part was seen to have the boxed hashes of the next one.
+ * object and not in boxes: under Node 24.21 a part once had the hashes of the next one, presumably by a shared box.
  */
 export function partOf(bytes: Uint8Array): StatePart {
   let hash = 0;

@@ -758,8 +758,8 @@ export class Requests {
     for (const { operation, info, done } of held) this.#lead(operation, info, done);
     for (const pending of this.#pendingOperations.values()) {
       // The former leader may never answer. It does answer a transfer of the leadership.
-      const isStranded = pending.operation.type !== 'lead' && this.#wentToFormerLeader(pending);
-      if (pending.sentTo === undefined || isStranded) this.#dispatch(pending);
+      const isMisdirected = pending.operation.type !== 'lead' && this.#wentToFormerLeader(pending);
+      if (pending.sentTo === undefined || isMisdirected) this.#dispatch(pending);
     }
   }
 

@@ -10,7 +10,7 @@ const rounds = 5;
 
 /** Deploys an agent whose tasks replace its whole state, on hardware so fast that only timers take time. */
 function begin() {
-  const stateOf = (letter: number): Uint8Array => toBytes(`"${String.fromCharCode(97 + letter).repeat(bytes)}"`);
+  const stateOf = (step: number): Uint8Array => toBytes(`"${String.fromCharCode(97 + step).repeat(bytes)}"`);
   const large: Program = {
     start: (_context, state = stateOf(0)) => ({
       state,
