@@ -110,24 +110,29 @@ export class StateRecovery {
 
   tick(): void {
     if (this.#currentFetch === undefined) return this.seal();
-    const { copy } = this.#currentFetch;
+    const { best, copy } = this.#currentFetch;
     copy.tick();
-    if (copy.isStalled && !this.#isOver) this.#goOnWithout(copy);
+    if (copy.isStalled && !this.#isOver) this.#goOnWithout(copy, best);
   }
 
   /**
-   * Gives up a step whose holders have fallen silent, once enough others are sealed. None of those has the step, so it
-   * was never acknowledged.
+   * Gives up a copy whose sources have fallen silent. The step is fetched from a holder that has it in other parts. If
+   * there is none, the step is given up once enough others are sealed: none of those has it, so it was never
+   * acknowledged.
    */
-  #goOnWithout(copy: StateCopy): void {
-    if (this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
+  #goOnWithout(copy: StateCopy, best: Checkpoint): void {
+    const isOtherCut = (step: Checkpoint | undefined): boolean =>
+      step?.parts !== undefined && isSameStep(step, best) && !hasSameParts(step, best);
+    const otherCut = this.#sealedCheckpoints.values().find(isOtherCut);
+    if (otherCut === undefined && this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
     copy.end();
     this.#currentFetch = undefined;
     for (const node of copy.sources) {
       this.#sealedCheckpoints.delete(node);
       this.#keptSteps.delete(node);
     }
-    this.#choose();
+    if (otherCut === undefined) this.#choose();
+    else this.#fetch(otherCut);
   }
 
   get #quorum(): number {
@@ -189,7 +194,7 @@ export class StateRecovery {
     this.#keptSteps.set(from, step);
     if (this.#currentFetch !== undefined) {
       const { best, copy } = this.#currentFetch;
-      if (checkpoint !== undefined && isSameStep(checkpoint, best)) copy.addSource(from);
+      if (hasSameParts(checkpoint, best)) copy.addSource(from);
       return;
     }
     if (this.#sealedCheckpoints.size >= this.#quorum) this.#choose();
@@ -235,8 +240,8 @@ export class StateRecovery {
   }
 
   /**
-   * Fetches a state that is too large for one message from all holders that have it, except for the parts that are
-   * here.
+   * Fetches a state that is too large for one message from all holders that have it in the same parts, except for
+   * the parts that are here.
    */
   #fetch(best: Checkpoint): void {
     const { context, holder, agent, onFound } = this.#init;
@@ -247,7 +252,7 @@ export class StateRecovery {
       // The manifest is damaged. An empty state has no mailbox at its end, which the code that reads it reports.
       return onFound({ epoch, sequence, state: noBytes, results: [] }, false);
     }
-    const sources = [...this.#sealedCheckpoints].filter(([, step]) => step !== undefined && isSameStep(step, best));
+    const sources = [...this.#sealedCheckpoints].filter(([, step]) => hasSameParts(step, best));
     const copy = new StateCopy({
       context,
       window: holder.window,
@@ -300,6 +305,16 @@ const ageMsMax = 0xffffffff;
 
 const isSameStep = (a: Checkpoint, b: Checkpoint): boolean =>
   a.epoch === b.epoch && a.sequence === b.sequence && a.checksum === b.checksum;
+
+/**
+ * Parts are requested by their index. A holder that was once sent the whole state has cut it anew, so holders of one
+ * step may have different parts.
+ */
+const hasSameParts = (a: Checkpoint | undefined, b: Checkpoint): boolean =>
+  a?.parts !== undefined &&
+  isSameStep(a, b) &&
+  a.parts.byteLength === b.parts?.byteLength &&
+  a.parts.every((byte, at) => byte === b.parts?.[at]);
 
 /**
  * The newest step. Of two equal steps the last is taken: a sealed holder's answer counts more than what this node had.

@@ -4,6 +4,7 @@ import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
+import { piecesFor } from '../../../node/core/replication/state-copy.ts';
 import { encodeManifest } from '../../../node/core/replication/state-manifest.ts';
 import { type RecoveredState, StateRecovery } from '../../../node/core/replication/state-recovery.ts';
 import { nodeContext } from '../node-context.ts';
@@ -78,16 +79,17 @@ describe('an agent is recovered', () => {
 function recoveryFrom(previousHolders: string[]) {
   const context = nodeContext({ self: 'n9' });
   const found: (number | undefined)[] = [];
+  const holder = new Holder(context, restore(new Map()), () => false);
   const recovery = new StateRecovery({
     context,
-    holder: new Holder(context, restore(new Map()), () => false),
+    holder,
     agent: 'a',
     epoch: 6,
     previousHolders,
     onFound: (best) => void found.push(best?.sequence),
     onDeposed: () => {},
   });
-  return { context, found, recovery };
+  return { context, holder, found, recovery };
 }
 
 test('a step whose only holder falls silent is given up once a majority of the others is sealed', () => {
@@ -134,4 +136,59 @@ test('a seal is repeated as a probe, whose answer does not count but shows that 
   expect(asked()).toEqual(['state']);
   recovery.onSealed('n1', { ...sealed, checkpoint: { ...kept, state: toBytes('state'), results: [] } });
   expect(found).toEqual([7]);
+});
+
+describe('holders that have cut the same state into different parts', () => {
+  const bytes = toBytes('the state of step 8');
+  const cuts: Record<string, StateBytes> = { n1: StateBytes.of(bytes, 4), n2: StateBytes.of(bytes, 7) };
+
+  function sealedByBoth() {
+    const { context, holder, found, recovery } = recoveryFrom(['n1', 'n2', 'n3']);
+    const sealed = (node: string): void => {
+      const state = cuts[node] as StateBytes;
+      const kept = { epoch: 4, sequence: 8, checksum: state.checksum };
+      const checkpoint = { ...kept, state: new Uint8Array(), parts: encodeManifest(state), results: [] };
+      recovery.onSealed(node, { agent: 'a', epoch: 6, granted: true, sealedEpoch: 6, kept, checkpoint });
+    };
+    /** These nodes answer the open requests for parts; the other requests are lost. */
+    const answer = (...nodes: string[]): void => {
+      for (const effect of context.out.take()) {
+        if (effect.type !== 'send' || effect.message.type !== 'stateFetch' || !nodes.includes(effect.to)) continue;
+        recovery.onPieces(effect.to, piecesFor(effect.message.body, cuts[effect.to], 100));
+      }
+      context.nowMs += 1;
+      holder.runLater();
+    };
+    const timeOuts = (count: number, ...answering: string[]): void => {
+      for (let round = 0; round < count; round++) {
+        context.nowMs += context.settings.holderRetryMs;
+        recovery.tick();
+        answer(...answering);
+      }
+    };
+    sealed('n1');
+    sealed('n2');
+    return { found, sealed, answer, timeOuts };
+  }
+
+  test('cost no timeout', () => {
+    const { found, answer } = sealedByBoth();
+    answer('n1', 'n2');
+    expect(found).toEqual([8]);
+  });
+
+  test.each(['n1', 'n2'])('do not keep the recovery from the state of %s when the other falls silent', (alive) => {
+    const { found, timeOuts } = sealedByBoth();
+    timeOuts(2, alive);
+    expect(found).toEqual([8]);
+  });
+
+  test.each(['n1', 'n2'])('leave the recovery able to use %s when it is the only one that comes back', (back) => {
+    const { found, sealed, timeOuts } = sealedByBoth();
+    timeOuts(6);
+    expect(found).toEqual([]);
+    sealed(back);
+    timeOuts(3, back);
+    expect(found).toEqual([8]);
+  });
 });
