@@ -32,6 +32,7 @@ import { DeletionSealed } from './anytime/holders/deletion-sealed.ts';
 import type { DurableRead } from './anytime/holders/durable-read.ts';
 import { EpochLineage } from './anytime/holders/epoch-lineage.ts';
 import { KeptUntilSettled } from './anytime/holders/kept-until-settled.ts';
+import { MatchingParts } from './anytime/holders/matching-parts.ts';
 import { SameResults } from './anytime/holders/same-results.ts';
 import { SameState } from './anytime/holders/same-state.ts';
 import { SealedHolder } from './anytime/holders/sealed-holder.ts';
@@ -168,6 +169,7 @@ const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: Node
   reads,
   new SameState(),
   new WholeState(),
+  new MatchingParts(),
   new KeptUntilSettled(ledger),
 ];
 

@@ -133,6 +133,10 @@ export const eventCodes = {
   agentDeleted: cluster('info', 'an agent was deleted'),
   agentGone: cluster('info', 'nothing of a deleted agent is left; its name is free'),
   holderFull: reported('error', "a node has no room for an agent's state: add nodes, or delete agents"),
+  stateMismatch: node(
+    'error',
+    "another node keeps sending a part of an agent's state that does not match its hash: restart that node",
+  ),
   stateNearLimit: reported('warn', 'the state of an agent has reached 75 % of its limit: keep less in it'),
   // Tasks and messages between agents.
   taskSetAside: reported(

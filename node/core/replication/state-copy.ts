@@ -1,4 +1,4 @@
-import type { Context } from '../interface/context.ts';
+import { type Context, reportLocally } from '../interface/context.ts';
 import type { MessageOf, NodeId, TaskResult } from '../wire/message.ts';
 import { SilentSources } from './silent-sources.ts';
 import { partOf, StateBytes, type StatePart } from './state-bytes.ts';
@@ -96,6 +96,9 @@ export class FetchWindow {
   }
 }
 
+/** A copy is reported after this many wrong answers. A single one may be late, or from a host that has just stopped. */
+const mismatchesReported = 3;
+
 export interface StateCopyInit {
   context: Context;
   window: FetchWindow;
@@ -128,6 +131,8 @@ export class StateCopy {
   #heardMs: number;
   /** Indexes of the parts whose request has timed out. A slow source still sends them. */
   readonly #overdueParts = new Set<number>();
+  /** Answers of a source that had a part which does not match the manifest. */
+  #mismatches = 0;
   #isOver = false;
 
   constructor({ context, window, version, manifest, known, sources }: StateCopyInit) {
@@ -240,16 +245,20 @@ export class StateCopy {
     const { nowMs } = this.#context;
     const taken: StatePart[] = [];
     const askedMs = this.#requestedParts.get(places[0] ?? -1);
+    let wrongPlace: number | undefined;
     for (const [i, place] of places.entries()) {
       const name = this.#manifest[place];
       const piece = pieces[i];
       if (name === undefined || piece === undefined || this.#parts[place] !== undefined) continue;
       // Only requested parts are hashed, so that no other node can cause this work.
       const isWanted = this.#requestedParts.has(place) || this.#overdueParts.has(place);
-      if (!isWanted || piece.byteLength !== name.length) continue;
+      if (!isWanted) continue;
       // The part needs its own copy, since the piece is a view of the whole network frame.
-      const part = partOf(piece.slice());
-      if (!isNamed(name, part)) continue;
+      const part = piece.byteLength === name.length ? partOf(piece.slice()) : undefined;
+      if (part === undefined || !isNamed(name, part)) {
+        wrongPlace ??= place;
+        continue;
+      }
       if (!this.#requestedParts.delete(place)) {
         this.#unrequestedParts.splice(this.#unrequestedParts.indexOf(place), 1);
         this.#window.charge(name.length);
@@ -265,7 +274,17 @@ export class StateCopy {
       this.#window.silent.heard(from);
       if (askedMs !== undefined) this.#window.answered(nowMs - askedMs);
     }
+    if (wrongPlace !== undefined && this.#sources.includes(from)) this.#noteMismatch(from, wrongPlace);
     return taken;
+  }
+
+  /** The network has checksums of its own, so the part or its hash is wrong in the memory of the source. */
+  #noteMismatch(node: NodeId, place: number): void {
+    this.#mismatches += 1;
+    if (this.#mismatches !== mismatchesReported) return;
+    const { agent, epoch, sequence } = this.version;
+    const text = `Part ${place} of the state of ${agent} from node ${node} does not match its hash, and was not stored. Restart that node, and check its memory.`;
+    reportLocally(this.#context, 'stateMismatch', text, { agent, node, epoch, sequence });
   }
 
   /** The accepted parts are stored where they belong, which makes room for others. */

@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
+import type { Effect, Report } from '../../../node/core/interface/effect.ts';
 import type { Event } from '../../../node/core/interface/event.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
+import { MatchingParts } from '../../../sim/checkers/anytime/holders/matching-parts.ts';
 import { WholeState } from '../../../sim/checkers/anytime/holders/whole-state.ts';
 import { awaitSettled } from '../../../sim/checkers/eventually-settled.ts';
 import type { Answer, Program } from '../../../sim/engine/program.ts';
@@ -93,7 +94,7 @@ function listsIn(events: readonly Event[], effects: readonly Effect[], isNew: bo
 }
 
 /** Four nodes and one agent, with the most bytes of its state that any node processed in one turn. */
-function begin() {
+function begin(onEffect: (effect: Effect) => void = () => {}) {
   const most = { bytes: 0, what: '', lists: [] as string[], starts: 0, writes: 0, kept: 0 };
   const listed = new Set<string>();
   const world: World = new World({
@@ -106,6 +107,7 @@ function begin() {
       let isAhead = false;
       const handleAll: SimNode['handleAll'] = (events, at) => {
         const effects = node.handleAll(events, at);
+        for (const effect of effects) onEffect(effect);
         const bytes = bytesIn(events, effects);
         isAhead ||= events.some(({ type }) => type === 'stateChunk');
         const isNew = isAhead && events.some(({ type }) => type === 'agentStarted');
@@ -155,7 +157,7 @@ function begin() {
   });
   world.runUntil(() => task('first', 5)?.ok === true, 60_000, 'the first task');
   const host = () => world.instances().find(({ agent }) => agent === 'a')?.node ?? '';
-  return { world, ask, task, fill, host, most, listed };
+  return { world, ask, operation, task, fill, host, most, listed };
 }
 
 describe('a large state', () => {
@@ -204,4 +206,31 @@ describe('a large state', () => {
     expect([...listed].sort()).toEqual(['begun', 'copied', 'copy', 'offer', 'own copy', 'start']);
     expect(most.lists.length, most.lists.join(', ')).toBe(1);
   });
+});
+
+test("a part that is altered in its host's memory is reported and not stored, and a restart of the host helps", () => {
+  let isDue = false;
+  const { world, operation, host } = begin((effect) => {
+    if (!isDue || effect.type !== 'send' || effect.message.type !== 'statePieces') return;
+    // A piece is the part itself, not a copy of it.
+    const [piece] = effect.message.body.pieces;
+    piece?.fill(7, 0, 1);
+    isDue = piece === undefined;
+  });
+  world.runFor(1_000);
+  const damaged = host();
+  const reports: Report[] = [];
+  world.watch({ reported: (_node, report) => void (report.kind === 'stateMismatch' && reports.push(report)) });
+  isDue = true;
+  const asked = world.request('n4', operation('altered', 'all'));
+  world.runFor(5_000);
+  expect(asked.state).toBe('waiting');
+  expect(reports).toHaveLength(2);
+  for (const { details } of reports) expect(details).toMatchObject({ agent: 'a', node: damaged });
+  expect(() => new MatchingParts().reported('n1', reports[0] as Report)).toThrow('anytime-matching-parts');
+
+  world.crash(damaged);
+  world.restart(damaged);
+  world.runUntil(() => asked.state !== 'waiting', 30_000, 'the answer');
+  expect(asked.outcome).toMatchObject({ ok: true });
 });
