@@ -30,6 +30,14 @@ const leftLearnerMs = 2_000;
 /** So many new learners at once are a mass join. Their handshakes will keep a machine busy that they share. */
 const massJoinNodes = 4;
 
+/** Since when a node has been alive and unsuspected, ms, and with which boot number. */
+interface Stability {
+  boot: number;
+  sinceMs: number;
+  /** The one member that has suspected the node since then. */
+  accuser?: NodeId | undefined;
+}
+
 /**
  * Keeps the Raft configuration up to date while this node leads. New members become learners, and as many of them as
  * needed become voters, one change at a time. The reason for a change of voters goes into the log right before it.
@@ -40,8 +48,7 @@ export class VoterChanges {
   readonly #detector: Detector;
   /** For how long this leader has known that a node is not alive, ms; 0 for one that is. */
   readonly #deadForMs: (node: NodeId) => number;
-  /** Since when each node has been alive and unsuspected, ms, and with which boot number. */
-  readonly #stable = new Map<NodeId, { boot: number; sinceMs: number }>();
+  readonly #stable = new Map<NodeId, Stability>();
   /** Nodes that were suspected at the last pass. */
   #suspected: readonly NodeId[] = [];
   readonly #changes: Changes;
@@ -110,8 +117,11 @@ export class VoterChanges {
     this.#suspected = this.#detector.suspected();
     for (const node of [...this.#changes.take(this.#stable), ...before, ...this.#suspected]) {
       const { boot = 0, membership } = state.members.get(node) ?? {};
+      const known = this.#stable.get(node);
+      const stability: Stability = known?.boot === boot ? known : { boot, sinceMs: nowMs };
+      stability.accuser ??= this.#detector.accusers(node)[0];
       if (membership !== 'alive' || this.#isSuspect(node)) this.#stable.delete(node);
-      else if (this.#stable.get(node)?.boot !== boot) this.#stable.set(node, { boot, sinceMs: nowMs });
+      else this.#stable.set(node, stability);
     }
     const { voters } = raft.configuration();
     const isSame =
@@ -211,6 +221,7 @@ export class VoterChanges {
       membership: 'dead',
       since: 0,
       suspect: true,
+      wasAccused: false,
       mayVote: this.#mayVote(node),
       draining: false,
       answers: this.#answers(node, answeringMs),
@@ -237,6 +248,7 @@ export class VoterChanges {
       membership,
       since,
       suspect: this.#isSuspect(node),
+      wasAccused: stable?.accuser !== undefined,
       mayVote: this.#mayVote(node),
       draining: drain !== undefined,
       answers: this.#answers(node, answersWithinMs),
@@ -264,7 +276,13 @@ export class VoterChanges {
     return this.#decisions.state.admissions.mayVote(node) && !this.beingRemoved.has(node);
   }
 
+  /**
+   * The suspicion of a single other member does not count. The link between the two may be broken for good, and a voter
+   * with one broken link is better than a dead one. A node refutes each suspicion, so the first accuser is remembered.
+   */
   #isSuspect(node: NodeId): boolean {
-    return this.#detector.isSuspect(node) || this.#detector.accusers(node).length > 0;
+    const accusers = this.#detector.accusers(node);
+    const first = this.#stable.get(node)?.accuser ?? accusers[0];
+    return this.#detector.isSuspect(node) || accusers.some((accuser) => accuser !== first);
   }
 }

@@ -13,6 +13,8 @@ export interface VoterCandidate {
    */
   since: number;
   suspect: boolean;
+  /** Whether a single other member has suspected it, so that their link may be broken. */
+  wasAccused: boolean;
   /** False for a member whose invitation gave it no vote, and for one that is being removed. */
   mayVote: boolean;
   /** Whether the member is being drained, and so is to give its vote to another one. */
@@ -192,13 +194,16 @@ function learnersIn({ voters, members, eligible }: VoterPicture): VoterCandidate
     .filter(({ node, membership, mayVote }) => !voters.includes(node) && membership === 'alive' && mayVote);
 }
 
+const byStability = (a: VoterCandidate, b: VoterCandidate): number =>
+  Number(a.wasAccused) - Number(b.wasAccused) || a.since - b.since;
+
 /** The learner of the site with the fewest living voters, then the most stable one, then the one with the lowest id. */
 function bestLearner(picture: VoterPicture, rules: VoterRules): VoterCandidate | undefined {
   const held = votersBySite(picture);
   const of = ({ site }: VoterCandidate): number => held.get(site) ?? 0;
   return learnersIn(picture)
     .filter((member) => whyUnfit(member, rules) === undefined)
-    .sort((a, b) => of(a) - of(b) || a.since - b.since || (a.node < b.node ? -1 : 1))[0];
+    .sort((a, b) => of(a) - of(b) || byStability(a, b) || (a.node < b.node ? -1 : 1))[0];
 }
 
 /**

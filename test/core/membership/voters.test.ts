@@ -25,6 +25,7 @@ function member(number: number, changes: Partial<VoterCandidate> = {}): VoterCan
     membership: 'alive',
     since: number,
     suspect: false,
+    wasAccused: false,
     draining: false,
     answers: true,
     behind: 0,
