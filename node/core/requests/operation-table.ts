@@ -58,6 +58,7 @@ import type { Operator } from './operator.ts';
 import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
 import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
 import * as site from './sites/site-requests.ts';
+import { routeToSite } from './sites/site-route.ts';
 import { callWithEntryNodes } from './sites/waiting-at-home.ts';
 import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
@@ -186,10 +187,20 @@ function command<T extends OperationType>(
   };
 }
 
-/** The host of an agent; the leader if this node does not know the agent. */
+/** The host of an agent; the leader if this node does not know the agent, or cannot reach its host. */
 function hostOf({ agent: id }: { agent: string }, at: Parts): NodeId | undefined {
+  const { self } = at.context;
   const agent = at.decisions.state.agents.get(id);
-  return at.autonomy.hostOf(id) ?? (agent === undefined ? leaderOf(at) : agent.placement?.host);
+  const host = agent?.placement?.host;
+  const isApart = host !== undefined && host !== self && !at.peers.canReach(host) && leaderOf(at) !== self;
+  return at.autonomy.hostOf(id) ?? (agent === undefined || isApart ? leaderOf(at) : host);
+}
+
+/** Whether this node leads, and can pass an operation of another node on to the host that has to carry it out. */
+export function isForOtherHost(operation: Operation, at: Parts, from: NodeId): boolean {
+  if (kindOf(operation).target !== hostOf || !at.decisions.mayLead()) return false;
+  const host = routeToSite(at.decisions.state, operation) ? undefined : targetOf(operation, at, 0);
+  return host !== undefined && host !== at.context.self && host !== from && at.peers.canReach(host);
 }
 
 /** Whether the agent exists according to the log, or a branch of it answers. */

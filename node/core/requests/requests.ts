@@ -31,6 +31,7 @@ import {
   changesLog,
   checkOperation,
   handle,
+  isForOtherHost,
   isKnown,
   isThere,
   isUrgent,
@@ -78,7 +79,7 @@ interface Asker {
   progress?: OnProgress | undefined;
   deadlineMs: number;
   ttlMs: number;
-  /** Another node passed the task on to this one, because it does not know the agent or cannot reach its host. */
+  /** Another node passed the request on to this one, because it does not know the agent or cannot reach its host. */
   isRelayed: boolean;
   trace: TraceContext | undefined;
   requester?: RequesterLine | undefined;
@@ -136,6 +137,10 @@ const askersMax = 16;
 
 /** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
 const requestOf = ({ id, site }: PendingOperation): string => (site === undefined ? id : `${id}@${site}`);
+
+/** Whether the operation is one attempt of another node. A task that is passed on is repeated here, too. */
+const isPassedOn = ({ id, operation, askers }: PendingOperation): boolean =>
+  operation.type !== 'task' && askers.get(id)?.isRelayed === true;
 
 /** Whether an attempt before the latest one may have arrived. */
 const wasSentBefore = ({ tries, triesUnsent }: PendingOperation): boolean => tries - triesUnsent > 1;
@@ -241,6 +246,18 @@ export class Requests {
     this.#enterTask(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace });
   }
 
+  /**
+   * Makes one attempt for a node that cannot reach the agent's host. That node repeats the request: further attempts from
+   * here could take effect after it has had its answer from another host.
+   */
+  #passOn(operation: Operation, { request, trace, requester }: RequestInfo, done: Done): void {
+    const earlier = this.#pendingOperations.get(request);
+    if (earlier !== undefined) this.#remove(earlier);
+    const ttlMs = this.#ttlOf(operation);
+    const deadlineMs = this.#context.nowMs + ttlMs;
+    this.#enter(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace, requester });
+  }
+
   /** The time limit of an operation, ms. */
   #ttlOf(operation: Operation): number {
     return 'ttlMs' in operation ? operation.ttlMs : this.#context.settings.operationTimeoutMs;
@@ -308,7 +325,7 @@ export class Requests {
     this.#room.enter(operation);
     const sentBeforeMs = operation.type === 'task' ? operation.sentBeforeMs : undefined;
     const pending: PendingOperation = {
-      id: asker.isRelayed ? this.#newId() : request,
+      id: asker.isRelayed && operation.type === 'task' ? this.#newId() : request,
       number: ++this.#lastNumber,
       operation,
       trace: asker.trace,
@@ -339,6 +356,10 @@ export class Requests {
     const { operation } = pending;
     const { state } = this.#decisions;
     if (operation.type === 'nodeCall' && pending.tries > 0) return this.#endIfLost(pending);
+    if (pending.tries > 0 && isPassedOn(pending)) {
+      if (pending.sentTo === undefined) this.#remove(pending);
+      return;
+    }
     pending.sentTo = undefined;
     // The tick ends a request whose time is up: it may have waited behind others of its key for all of that time.
     if (nowMs >= pending.deadlineMs || this.#isBehind(pending)) return;
@@ -622,6 +643,7 @@ export class Requests {
 
   #onOutcome(pending: PendingOperation, answer: Outcome): void {
     if (this.#pendingOperations.get(pending.id) !== pending) return;
+    if (isPassedOn(pending)) return this.#end(pending, answer);
     const notice = noticeIn(answer);
     if (notice !== undefined) return this.#onNotice(pending, notice);
     const outcome = this.#inViewOfSite(pending, answer);
@@ -680,8 +702,10 @@ export class Requests {
       else out.send(from, answer);
     };
     const by = serial > 0 ? { session, serial, lowest } : undefined;
+    const info = { request: `${from}/${request}`, by, trace, requester };
     if (!checked.ok) reply(refusal(errors.bodyMalformed({ reason: checked.reason })));
-    else this.#perform(checked.operation, { request: `${from}/${request}`, by, trace, requester }, reply);
+    else if (isForOtherHost(checked.operation, this.#parts, from)) this.#passOn(checked.operation, info, reply);
+    else this.#perform(checked.operation, info, reply);
   }
 
   onAnswer(from: NodeId, { request, body }: MessageOf<'answer'>): void {
