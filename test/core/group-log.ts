@@ -70,7 +70,7 @@ export class GroupLog {
     this.migrations = new MigrationController(context, decisions, placer, view);
     const health = { isAvoided: isDegraded, isLastResort: isDegraded } as unknown as Health;
     const lastResort = new LastResort(context, this.state, health, placer, () => false);
-    const parts = { placer, lastResort, migrations: this.migrations, withoutRoom: () => this.full };
+    const parts = { placer, lastResort, migrations: this.migrations, barredFor: () => this.full };
     this.groups = new GroupController(context, decisions, parts);
   }
 

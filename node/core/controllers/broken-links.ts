@@ -6,23 +6,64 @@ import type { NodeId } from '../wire/message.ts';
 const brokenMs = 45_000;
 const linksMax = 1_024;
 
+/** A suspicion has ended when this many of its repetitions are missing. */
+const missedRepeats = 3;
+
+/** A member that suspects another one, and that other one. */
+export type Suspicion = readonly [accuser: NodeId, subject: NodeId];
+
 /**
- * Pairs of nodes that did not reach each other in a recovery, although this leader reaches both. Without this list, the
- * leader would choose the same nodes again.
+ * Pairs of nodes that do not reach each other, although this leader reaches both: one keeps suspecting the other, or did
+ * not hear it in a recovery. Without this list, the leader would choose the same nodes again and again.
  */
 export class BrokenLinks {
-  readonly #context: Pick<Context, 'nowMs'>;
+  readonly #context: Pick<Context, 'nowMs' | 'settings'>;
   readonly #state: Pick<ClusterState, 'members'>;
   /** By each end: the other ends, each with the time until which the link counts as broken, ms. */
   readonly #links = new Map<NodeId, Map<NodeId, number>>();
+  /** When the suspicions between two nodes were first and last seen, ms. The subject refutes each of them. */
+  readonly #suspicions = new Map<string, { ends: Suspicion; sinceMs: number; seenMs: number }>();
+  /** By each end: the other ends of the suspicions that last. */
+  #suspected = new Map<NodeId, Set<NodeId>>();
 
-  constructor(context: Pick<Context, 'nowMs'>, state: Pick<ClusterState, 'members'>) {
+  constructor(context: Pick<Context, 'nowMs' | 'settings'>, state: Pick<ClusterState, 'members'>) {
     this.#context = context;
     this.#state = state;
   }
 
   reset(): void {
     this.#links.clear();
+    this.#suspicions.clear();
+    this.#suspected.clear();
+  }
+
+  /** Takes the present suspicions. Returns whether one of them has now lasted for `lastingMs`. */
+  observe(suspicions: Iterable<Suspicion>, lastingMs: number): boolean {
+    const { nowMs, settings } = this.#context;
+    for (const ends of suspicions) {
+      const key = ends.toSorted().join();
+      const known = this.#suspicions.get(key);
+      if (known !== undefined) known.seenMs = nowMs;
+      else if (this.#suspicions.size < linksMax) this.#suspicions.set(key, { ends, sinceMs: nowMs, seenMs: nowMs });
+    }
+    const before = this.#suspected;
+    this.#suspected = new Map();
+    let isNew = false;
+    for (const [key, { ends, sinceMs, seenMs }] of this.#suspicions) {
+      const [one, other] = ends;
+      if (nowMs - seenMs > missedRepeats * settings.rumorRepeatMs) this.#suspicions.delete(key);
+      else if (seenMs - sinceMs >= lastingMs) {
+        isNew ||= before.get(one)?.has(other) !== true;
+        this.#suspected.set(one, (this.#suspected.get(one) ?? new Set()).add(other));
+        this.#suspected.set(other, (this.#suspected.get(other) ?? new Set()).add(one));
+      }
+    }
+    return isNew;
+  }
+
+  /** The nodes that a node does not reach now. A recovery tells only that a link was broken at that time. */
+  suspectedOf(node: NodeId): ReadonlySet<NodeId> {
+    return this.#suspected.get(node) ?? none;
   }
 
   /** Records the holders that the host of a placement did not hear until the placement timed out. */
@@ -51,10 +92,10 @@ export class BrokenLinks {
   /** The nodes that a node did not reach lately. */
   of(node: NodeId): ReadonlySet<NodeId> {
     const ends = this.#links.get(node);
-    if (ends === undefined) return none;
+    if (ends === undefined) return this.suspectedOf(node);
     for (const [other, untilMs] of ends) if (untilMs <= this.#context.nowMs) ends.delete(other);
     if (ends.size === 0) this.#links.delete(node);
-    return new Set(ends.keys());
+    return new Set([...ends.keys(), ...this.suspectedOf(node)]);
   }
 }
 

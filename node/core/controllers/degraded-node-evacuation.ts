@@ -9,7 +9,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import { byPriority } from '../state-machine/priority.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import type { NodeId } from '../wire/message.ts';
-import type { WithoutRoom } from './drain-progress.ts';
+import type { BarredFor } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
 
 /** Agents for which one tick looks for another node. */
@@ -47,7 +47,7 @@ export class DegradedNodeEvacuation {
    * Begins the next move. The leader calls this after it has placed the agents without a node. `isBusy`: another
    * decision about the agent is under way. `isHeldUp`: the agent's move waits for something that may take minutes.
    */
-  tick(isBusy: (agent: string) => boolean, isHeldUp: (agent: AgentRecord) => boolean, withoutRoom: WithoutRoom): void {
+  tick(isBusy: (agent: string) => boolean, isHeldUp: (agent: AgentRecord) => boolean, barredFor: BarredFor): void {
     const { nowMs, settings } = this.#context;
     if (nowMs < this.#nextMs) return;
     const emptied = [...this.#health.avoided].filter((node) => this.#health.isEmptied(node));
@@ -64,7 +64,7 @@ export class DegradedNodeEvacuation {
     );
     for (const agent of byPriority(ready).slice(0, triesMax)) {
       const host = agent.active?.host ?? '';
-      const decision = this.#decide(agent, host, withoutRoom(agent));
+      const decision = this.#decide(agent, host, barredFor(agent));
       if (decision?.node === undefined) {
         this.#stay.fail(agent.id, nowMs);
         continue;
@@ -76,11 +76,11 @@ export class DegradedNodeEvacuation {
 
   /**
    * Chooses a better node. When load is the only problem, a node on the same machine is no better: the machine is
-   * overloaded. `full`: the nodes without room for the agent's state.
+   * overloaded.
    */
-  #decide(agent: AgentRecord, host: NodeId, full: ReadonlySet<NodeId>): Decision | undefined {
-    const decision = this.#placer.withRoom(agent, this.#placer.decide(agent), full);
-    const isBetter = (node: NodeId): boolean => !full.has(node) && !areOnOneMachine(this.#state, [host, node]);
+  #decide(agent: AgentRecord, host: NodeId, barred: ReadonlySet<NodeId>): Decision | undefined {
+    const decision = this.#placer.unlessBarred(agent, this.#placer.decide(agent), barred);
+    const isBetter = (node: NodeId): boolean => !barred.has(node) && !areOnOneMachine(this.#state, [host, node]);
     if (decision?.node === undefined || !this.#health.isStarved(host) || isBetter(decision.node)) return decision;
     const other = this.#placer.decide(agent, { isWhole: true }).ranked.find(({ node }) => isBetter(node));
     return other && instead(decision, other.node, 'the others are on the overloaded machine');

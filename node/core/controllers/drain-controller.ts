@@ -6,7 +6,7 @@ import type { DrainView } from '../model/drain.ts';
 import type { Placer } from '../placement/placer.ts';
 import type { AgentRecord, Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
-import { drainsProgress, type Lacking, type Preview, type WithoutRoom } from './drain-progress.ts';
+import { type BarredFor, drainsProgress, type Lacking, type Preview } from './drain-progress.ts';
 import type { HolderBoard } from './holder-board.ts';
 
 type Silences = Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
@@ -26,6 +26,7 @@ export class DrainController {
   readonly #drainStarts = new Map<NodeId, { since: number; atMs: number; stoppingBoot: number | undefined }>();
   readonly #branches: Pick<AutonomyBoard, 'branchesAt'>;
   readonly #deadMembers: Silences;
+  readonly #barredFor: BarredFor;
 
   constructor(
     context: Context,
@@ -34,7 +35,9 @@ export class DrainController {
     holders: HolderBoard,
     branches: Pick<AutonomyBoard, 'branchesAt'>,
     deadMembers: Silences,
+    barredFor: BarredFor,
   ) {
+    this.#barredFor = barredFor;
     this.#deadMembers = deadMembers;
     this.#branches = branches;
     this.#context = context;
@@ -70,8 +73,8 @@ export class DrainController {
     // Hosts report the holders of their agents only to the leader.
     const lacking: Lacking = (agent) => (leader === this.#context.self ? this.#holders.lacking(agent) : []);
     const preview: Preview = (agent) => this.#placer.preview(agent);
-    const withoutRoom: WithoutRoom = (agent) => this.#holders.withoutRoom(agent);
-    return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, withoutRoom, isSilent });
+    const barredFor = this.#barredFor;
+    return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, barredFor, isSilent });
   }
 
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */

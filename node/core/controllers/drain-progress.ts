@@ -28,15 +28,15 @@ export type TaskBefore = (agent: AgentRecord) => string | undefined;
 /** Returns the holders that lack some of an active agent's state, by the last report of its host. */
 export type Lacking = (agent: AgentRecord) => readonly LackingHolder[];
 
-/** Returns the nodes without room for an agent's state, which matters for large states. */
-export type WithoutRoom = (agent: AgentRecord) => ReadonlySet<NodeId>;
+/** Returns the nodes to which an agent cannot move: they have no room for its state, or no connection to its host. */
+export type BarredFor = (agent: AgentRecord) => ReadonlySet<NodeId>;
 
 /** What nodes have reported, and the log does not contain. */
 export interface Heard {
   taskBefore: TaskBefore;
   branchesAt: BranchesAt;
   lacking: Lacking;
-  withoutRoom: WithoutRoom;
+  barredFor: BarredFor;
   /** Whether a living member has long not answered the leader. */
   isSilent(node: NodeId): boolean;
 }
@@ -45,7 +45,7 @@ const nothingHeard: Heard = {
   taskBefore: () => undefined,
   branchesAt: () => [],
   lacking: () => [],
-  withoutRoom: () => new Set(),
+  barredFor: () => new Set(),
   isSilent: () => false,
 };
 
@@ -238,7 +238,7 @@ function comingText(state: ClusterState, { lacking }: DrainFacts, agents: readon
   return `the state of ${namesOf(agents)}: not all of it is known to be on ${[...new Set(names)].join(', ')}`;
 }
 
-function whyStill(state: ClusterState, { preview, taskBefore, withoutRoom }: DrainFacts, agent: AgentRecord): string {
+function whyStill(state: ClusterState, { preview, taskBefore, barredFor }: DrainFacts, agent: AgentRecord): string {
   const isActive = agent.active?.epoch === agent.placement?.epoch;
   const hasLostContainer = agent.placement?.lost !== undefined && agent.remote !== undefined;
   if (!isActive && !isHeldUp(agent) && !hasLostContainer) return 'it is being placed right now';
@@ -248,9 +248,9 @@ function whyStill(state: ClusterState, { preview, taskBefore, withoutRoom }: Dra
   if (target !== undefined) return `${nameOf(state, target)} is being prepared for it`;
   const decision = preview(agent);
   if (decision.node === undefined) return whyNoOther(decision, agent.placement?.host);
-  const full = withoutRoom(agent);
-  const isFull = decision.ranked.every(({ node }) => full.has(node));
-  return isFull ? 'no other node has room for its state. Add a node' : 'it moves next';
+  const barred = barredFor(agent);
+  if (decision.ranked.some(({ node }) => !barred.has(node))) return 'it moves next';
+  return 'no other node has room for its state and a connection to this one. Add a node';
 }
 
 /**

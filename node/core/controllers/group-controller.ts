@@ -11,7 +11,7 @@ import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
-import type { WithoutRoom } from './drain-progress.ts';
+import type { BarredFor } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
 
 /** Decisions about agents of a group that may be on their way to the log at the same time. */
@@ -26,7 +26,7 @@ interface GroupsInit {
   placer: Placer;
   lastResort: Pick<LastResort, 'find'>;
   migrations: MigrationController;
-  withoutRoom: WithoutRoom;
+  barredFor: BarredFor;
 }
 
 /**
@@ -40,17 +40,17 @@ export class GroupController {
   readonly #placer: Placer;
   readonly #lastResort: GroupsInit['lastResort'];
   readonly #migrations: MigrationController;
-  readonly #withoutRoom: WithoutRoom;
+  readonly #barredFor: BarredFor;
   /** Retry delays of groups and agents whose proposal was refused, or that found no node. */
   readonly #pauses = new Backoff({ msMin: 1_000, msMax: 30_000, calmMs: 60_000 });
 
-  constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, withoutRoom }: GroupsInit) {
+  constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, barredFor }: GroupsInit) {
     this.#context = context;
     this.#decisions = decisions;
     this.#placer = placer;
     this.#lastResort = lastResort;
     this.#migrations = migrations;
-    this.#withoutRoom = withoutRoom;
+    this.#barredFor = barredFor;
   }
 
   reset(): void {
@@ -165,7 +165,7 @@ export class GroupController {
     const wanted = { ...agent, ...needsFor(state, agent, group) };
     this.#placer.look();
     const best = this.#placer.decide(agent, { wanted });
-    const decision = this.#placer.withRoom(agent, best, this.#withoutRoom(agent), wanted);
+    const decision = this.#placer.unlessBarred(agent, best, this.#barredFor(agent), wanted);
     const refused = (): void => this.#pauses.fail(searchName(group, agent.id), this.#context.nowMs);
     const { host, registrant } = agent.placement ?? {};
     if (decision?.node === undefined || (decision.node === host && decision.containers?.node === registrant)) {

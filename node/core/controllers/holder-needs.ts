@@ -86,8 +86,9 @@ export class HolderNeeds {
   isContent(agent: AgentRecord): boolean {
     const { state } = this.#decisions;
     const holders = agent.placement?.holders ?? [];
+    const apart = this.#events.links.suspectedOf(agent.placement?.host ?? '');
     const isWell = (node: NodeId): boolean =>
-      state.isAlive(node) && !state.isDraining(node) && !this.steps.silentNodes.has(node);
+      state.isAlive(node) && !state.isDraining(node) && !this.steps.silentNodes.has(node) && !apart.has(node);
     if (holders.length !== Math.min(agent.holdersWanted, this.#openCount) || !holders.every(isWell)) return false;
     return !couldBeFurtherApart(new Places(state, holders).spread, this.#mostSpread, holders.length);
   }
@@ -136,9 +137,11 @@ export class HolderNeeds {
     if (this.#isHeldUpBySilence(agent, host, holders, stateCounts)) return 'too few of its holders answer';
     const apart = this.#furtherApart(agent, host, stateCounts);
     if (apart !== undefined) return `its holders can be on more ${apart} now`;
-    if (turnedAwayBy.length > 0 && agent.migration === undefined && !state.isDraining(host)) {
+    const cutOff = holders.filter((node) => this.#events.links.suspectedOf(host).has(node));
+    if (turnedAwayBy.length + cutOff.length > 0 && agent.migration === undefined && !state.isDraining(host)) {
       const others = this.steps.last(agent, host, stateCounts);
       if (turnedAwayBy.some((node) => !others.includes(node))) return 'a holder has no room for its state';
+      if (cutOff.some((node) => !others.includes(node))) return 'a holder has no connection to its host';
     }
     const draining = holders.filter((node) => node !== host && state.isDraining(node));
     // This happens when the agent's group was declared again with fewer holders.

@@ -36,6 +36,7 @@ import type { Result } from '../state-machine/applied.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
+import { nameOf } from '../state-machine/member-name.ts';
 import { byPriority } from '../state-machine/priority.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
@@ -46,6 +47,7 @@ import { BrokenLinks } from './broken-links.ts';
 import { CrashLoopController } from './crash-loop-controller.ts';
 import { DegradedNodeEvacuation } from './degraded-node-evacuation.ts';
 import { DrainController } from './drain-controller.ts';
+import type { BarredFor } from './drain-progress.ts';
 import { GroupController } from './group-controller.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
@@ -95,6 +97,7 @@ interface Observers {
   health: Health;
   /** What the holders of agents have, by the reports of hosts. */
   holders: HolderBoard;
+  links: BrokenLinks;
   isSilent(node: NodeId): boolean;
   /** The living members of which `isSilent` is true. */
   silent(): NodeId[];
@@ -106,8 +109,7 @@ interface Observers {
   isStuck(agent: AgentRecord): boolean;
   /** Whether an agent's move waits for something that may take minutes. */
   isHeldUp(agent: AgentRecord): boolean;
-  /** The nodes without room for an agent's state. */
-  withoutRoom(agent: AgentRecord): ReadonlySet<NodeId>;
+  barredFor: BarredFor;
 }
 
 /** `onDeath` is called when the log has decided about the death of a member. */
@@ -121,10 +123,12 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     hasStopped: (node) => decisions.mayLead() && deadMembers.hasStopped(node),
     keptBytes: (node) => loads.of(node)?.keptBytes ?? 0,
   });
+  const links = new BrokenLinks(context, state);
   return {
     deadMembers,
     health,
     holders,
+    links,
     isSilent: (node) => detector.isSuspect(node) || deadMembers.isSilent(node),
     silent: () => [
       ...detector.suspected().filter((node) => detector.isSuspect(node) && state.isAlive(node)),
@@ -134,7 +138,10 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     isLastResort: (node) => health.isLastResort(node),
     isStuck: (agent) => holders.stuck(agent) !== undefined,
     isHeldUp: (agent) => holders.isHeldUp(agent),
-    withoutRoom: (agent) => holders.withoutRoom(agent),
+    barredFor(agent) {
+      const [full, apart] = [holders.withoutRoom(agent), links.suspectedOf(agent.placement?.host ?? '')];
+      return apart.size === 0 ? full : new Set([...full, ...apart]);
+    },
   };
 }
 
@@ -174,6 +181,7 @@ export class Manager {
   /** What the holders of agents have, by the reports of hosts. */
   readonly holders: HolderBoard;
   readonly #links: BrokenLinks;
+  readonly #barredFor: BarredFor;
   /** Epochs that their host gave up, and why. */
   readonly #relinquishedEpochs = new Map<string, { epoch: number; reason: string }>();
   /** Logged decisions without a node, whose agents went on where they were. The next wait of such an agent is news. */
@@ -192,7 +200,7 @@ export class Manager {
     const { context, decisions, detector, loads } = init;
     const { state } = decisions;
     const observers = createObservers(init, () => this.touch());
-    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck, withoutRoom } = observers;
+    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck, barredFor } = observers;
     const deadForMs = (node: NodeId): number => deadMembers.deadForMs(node);
     this.#context = context;
     this.#decisions = decisions;
@@ -201,7 +209,8 @@ export class Manager {
     this.#deadMembers = deadMembers;
     this.health = health;
     this.holders = holders;
-    this.#links = new BrokenLinks(context, state);
+    this.#links = observers.links;
+    this.#barredFor = barredFor;
     this.#queue = new WorkQueue(state, deadMembers, loads);
     this.leases = new LeaseController(context, decisions);
 
@@ -247,16 +256,16 @@ export class Manager {
       queuedAgents: () => this.#queue.agents(),
     });
     this.migrations = migrations;
-    this.drains = new DrainController(context, decisions, placer, holders, init.branches, deadMembers);
+    this.drains = new DrainController(context, decisions, placer, holders, init.branches, deadMembers, barredFor);
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.#whyGivenUp(agent) };
     this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, (node) =>
       this.voters.beingRemoved.has(node),
     );
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
-    this.#groups = new GroupController(context, decisions, { placer, lastResort, migrations, withoutRoom });
-    const planParts = { loads, holders, migrations, placer, isSilent, isAvoided, isLastResort: observers.isLastResort };
-    this.plans = new PlanController(context, decisions, { ...planParts, moveCosts: () => this.rebalancer.moveCosts() });
+    this.#groups = new GroupController(context, decisions, { placer, lastResort, migrations, barredFor });
+    const planParts = { loads, migrations, placer, moveCosts: () => this.rebalancer.moveCosts() };
+    this.plans = new PlanController(context, decisions, { ...observers, ...planParts });
   }
 
   /** Forgets everything that is not in the log: a new leadership begins with the replicated state. */
@@ -305,6 +314,7 @@ export class Manager {
     this.#index = decidedIndex;
     this.#nextMs = nowMs + passEveryMs;
     this.#deadMembers.tick();
+    if (this.#links.observe(this.#deadMembers.wrongSuspicions(), this.#deadMembers.silentAfterMs)) this.#queue.reset();
     this.voters.tick();
     this.logUpgrade.tick();
     this.leases.tick();
@@ -320,7 +330,7 @@ export class Manager {
     this.#evacuation.tick(
       (agent) => this.#isProposed(agent),
       (agent) => this.holders.isHeldUp(agent),
-      (agent) => this.holders.withoutRoom(agent),
+      this.#barredFor,
     );
     this.plans.tick();
     this.drains.tick();
@@ -487,7 +497,9 @@ export class Manager {
     const placed = this.rollouts.placedAs(agent);
     if (this.#starts.isLater(placed, reserved)) return;
     const found = this.#findNode(placed, pass);
-    if (step.isLate) found.decision = this.#whereStateIs(agent, found.decision);
+    const unheard = step.isLate ? this.holders.unheard(agent) : [];
+    if (found.preempted === undefined || step.isLate)
+      found.decision = this.#whereStateIs(agent, found.decision, unheard);
     const { node } = found.decision;
     if (node !== undefined && leavesMachine && areOnOneMachine(state, [node, agent.placement?.host ?? ''])) return;
     if (node !== undefined) return this.#start(agent, reason, found, pass, reserved);
@@ -500,12 +512,12 @@ export class Manager {
   }
 
   /**
-   * After a recovery that did not hear enough holders: the same decision, but for a node that may hear them. That is a
-   * holder itself, if one is enough, or a node without a broken link to them.
+   * The same decision, but for a node that may hear enough holders. That is a node without a broken link to them or, if
+   * one is enough, a holder itself that the last recovery did not hear.
    */
-  #whereStateIs(agent: AgentRecord, decision: Decision): Decision {
-    const unheard = this.holders.unheard(agent);
-    if (decision.node === undefined || unheard.length === 0) return decision;
+  #whereStateIs(agent: AgentRecord, decision: Decision, unheard: readonly NodeId[]): Decision {
+    if (decision.node === undefined) return decision;
+    if (unheard.length === 0 && this.#links.suspectedOf(decision.node).size === 0) return decision;
     const { state } = this.#decisions;
     const mayRecover = (host: NodeId): boolean => {
       const apart = this.#links.of(host);
@@ -514,7 +526,9 @@ export class Manager {
     const ranked = decision.ranked.filter(({ node }) => mayRecover(node));
     const holder = ranked.find(({ node }) => unheard.includes(node) && agent.active?.holders.includes(node));
     const next = holder ?? ranked.find(({ node }) => node === decision.node) ?? ranked[0];
-    return next === undefined ? decision : instead(decision, next.node, 'the last host did not reach the state');
+    const reason =
+      unheard.length > 0 ? 'the last host did not reach the state' : 'a better node does not reach the state';
+    return next === undefined ? decision : instead(decision, next.node, reason);
   }
 
   /** Begins to move an agent, which keeps running on its host until its target is prepared. */
@@ -530,7 +544,7 @@ export class Manager {
     }
     // A target cannot be prepared where other agents have to be preempted first.
     if (found.preempted !== undefined) return this.#start(agent, reason, found, pass);
-    const decision = this.#placer.withRoom(placed, found.decision, this.holders.withoutRoom(agent));
+    const decision = this.#placer.unlessBarred(placed, found.decision, this.#barredFor(agent));
     if (decision?.node === undefined) return;
     pass.turn += 1;
     pass.moves += 1;
@@ -551,7 +565,7 @@ export class Manager {
     if (updated?.group === undefined) return false;
     const wanted = this.rollouts.placedAs(updated);
     const best = this.#placer.decide(agent, { turn: pass.turn, wanted });
-    const decision = this.#placer.withRoom(agent, best, this.holders.withoutRoom(agent), wanted);
+    const decision = this.#placer.unlessBarred(agent, best, this.#barredFor(agent), wanted);
     if (decision?.node === undefined) return false;
     pass.turn += 1;
     pass.moves += 1;
@@ -696,6 +710,10 @@ export class Manager {
   /** Moves an agent to where the operator wants it, or returns why not. */
   migrate(agent: AgentRecord, order: MoveOrder, by: Serial, done: (result: Result) => void): ConclaveError | undefined {
     if (this.#isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
+    if (typeof order.to === 'string' && this.#links.suspectedOf(agent.placement?.host ?? '').has(order.to)) {
+      const node = nameOf(this.#decisions.state, order.to);
+      return errors.nodeNotEligible({ node, reason: "has no connection to the agent's host" });
+    }
     return this.migrations.order(agent, order, { by, done });
   }
 }

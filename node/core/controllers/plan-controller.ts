@@ -9,6 +9,7 @@ import { makePlan, type PlanGrounds } from '../placement/plan-maker.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
+import type { BarredFor } from './drain-progress.ts';
 import type { HolderBoard } from './holder-board.ts';
 import type { MigrationController } from './migration-controller.ts';
 
@@ -21,6 +22,7 @@ interface PlansInit {
   /** Whether the node gets no new agents although it is reachable, because it is degraded. */
   isAvoided(node: NodeId): boolean;
   isLastResort: PlanGrounds['isLastResort'];
+  barredFor: BarredFor;
   moveCosts: PlanGrounds['moveCosts'];
 }
 
@@ -65,7 +67,7 @@ export class PlanController {
   tick(): void {
     const { plannedMoves, agents } = this.#decisions.state;
     if (plannedMoves.size === 0) return;
-    const { migrations, holders, isAvoided } = this.#init;
+    const { migrations, holders, isAvoided, barredFor } = this.#init;
     let moving = migrations.moving().filter((agent) => holders.movesAfter(agent) === undefined).length;
     for (const [id, { to, drains }] of plannedMoves) {
       if (moving >= this.#context.settings.drainMovesMax) return;
@@ -73,7 +75,7 @@ export class PlanController {
       const isSettled = agent?.active !== undefined && agent.active.epoch === agent.placement?.epoch;
       if (!isSettled || agent.migration !== undefined || !migrations.mayBegin(id)) continue;
       moving += 1;
-      if (isAvoided(to) || holders.withoutRoom(agent).has(to)) this.#drop(agent);
+      if (isAvoided(to) || barredFor(agent).has(to)) this.#drop(agent);
       else if (drains) this.#drain(agent, to);
       else migrations.begin(agent, to, 'as planned', {});
     }

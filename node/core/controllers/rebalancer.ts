@@ -13,7 +13,7 @@ import { nameOf } from '../state-machine/member-name.ts';
 import { candidateOf } from '../state-machine/reservations.ts';
 import type { NodeId } from '../wire/message.ts';
 import { ClusterStability, type LeaderObservations } from './cluster-stability.ts';
-import type { WithoutRoom } from './drain-progress.ts';
+import type { BarredFor } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
 import { betweenNodes, moveCostsOf, withBarred } from './move-costs.ts';
 
@@ -30,7 +30,7 @@ const openMax = 4 * atOnceMax;
 const againShare = 0.1;
 
 interface Observations extends LeaderObservations {
-  withoutRoom: WithoutRoom;
+  barredFor: BarredFor;
   /** Whether starts have failed on the node, so that it gets one agent at a time. */
   isOnTrial(node: NodeId): boolean;
   /** Whether the agent's move waits for something that may take minutes. */
@@ -208,7 +208,7 @@ export class Rebalancer {
   /** Returns a function that says what it costs to move an agent to another node now, or why it stays. */
   moveCosts(): (agent: string) => MoveCost {
     const { state } = this.#decisions;
-    return withBarred(state, betweenNodes(state, this.#costs()), this.#observations.withoutRoom);
+    return withBarred(state, betweenNodes(state, this.#costs()), this.#observations.barredFor);
   }
 
   #costs(): (agent: string) => MoveCost {
@@ -292,9 +292,9 @@ export class Rebalancer {
   }
 
   #mayTake(place: string, agent: AgentRecord): boolean {
-    const { registrants, isAvoided, withoutRoom } = this.#observations;
+    const { registrants, isAvoided, barredFor } = this.#observations;
     if (agent.remote !== undefined) return registrants.isHealthy(place) && !registrants.avoidedBy(agent).has(place);
-    return !isAvoided(place) && !withoutRoom(agent).has(place);
+    return !isAvoided(place) && !barredFor(agent).has(place);
   }
 
   /** The nodes by their reservations in the log. */

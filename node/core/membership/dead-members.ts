@@ -107,21 +107,34 @@ export class DeadMembers {
    * majority and acknowledges nothing, so its agents go on elsewhere.
    */
   isSilent(node: NodeId): boolean {
-    return this.silentForMs(node) >= this.#silentAfterMs;
+    return this.silentForMs(node) >= this.silentAfterMs;
   }
 
   /** Whether a member is silent, or has not answered this leader at all: it may have been silent under the last one. */
   mayBeSilent(node: NodeId): boolean {
     const ledMs = this.#context.nowMs - (this.#ledSinceMs ?? this.#context.nowMs);
-    return node !== this.#context.self && this.silentForMs(node) >= Math.min(ledMs, this.#silentAfterMs);
+    return node !== this.#context.self && this.silentForMs(node) >= Math.min(ledMs, this.silentAfterMs);
   }
 
-  get #silentAfterMs(): number {
+  /** The recent suspicions between two other members that both answer this leader, each as accuser and subject. */
+  *wrongSuspicions(): Generator<[NodeId, NodeId]> {
+    const { self, nowMs, settings } = this.#context;
+    const answers = (node: NodeId): boolean =>
+      node !== self &&
+      this.#decisions.state.isAlive(node) &&
+      !this.#detector.isSuspect(node) &&
+      this.silentForMs(node) < settings.rumorRepeatMs;
+    for (const node of this.#detector.suspected().filter(answers))
+      for (const accuser of this.#detector.accusers(node, nowMs - settings.rumorRepeatMs))
+        if (answers(accuser)) yield [accuser, node];
+  }
+
+  get silentAfterMs(): number {
     return this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
   }
 
   /** The living members that have not answered this leader for a time, ms; by default, those that are silent. */
-  silent(forMs = this.#silentAfterMs): NodeId[] {
+  silent(forMs = this.silentAfterMs): NodeId[] {
     const { state, raft } = this.#decisions;
     const inDoubt = raft.followersInDoubt(forMs, this.#context.nowMs);
     return inDoubt.filter((node) => state.isAlive(node) && this.silentForMs(node) >= forMs);

@@ -74,7 +74,7 @@ export class Placer {
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
   /** Needs that no node has room for, since the last `look`; in the second map, not even a degraded node. */
-  readonly #needsWithoutRoom = new Map<Need, Decision>();
+  readonly #needsBarredFor = new Map<Need, Decision>();
   readonly #needsWithoutAnyNode = new Map<Need, Decision>();
   /** Agents whose host or target was decided and is not applied yet. */
   readonly #expectedAgents = new Set<string>();
@@ -108,7 +108,7 @@ export class Placer {
 
   /** Takes in what has changed in the log and in the loads since the last call. */
   look(): void {
-    this.#needsWithoutRoom.clear();
+    this.#needsBarredFor.clear();
     this.#needsWithoutAnyNode.clear();
     const nodes = [...this.#memberChanges.take(this.#plannedNodes), ...this.#loadChanges.take(this.#plannedNodes)];
     for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#doubts.nodes()])) this.#showNode(node);
@@ -211,7 +211,7 @@ export class Placer {
    * none, until the next `look`.
    */
   decideInTurn(agent: AgentRecord, turn: number, wanted = agent): Decision {
-    return this.#once(this.#needsWithoutRoom, wanted, () => this.decide(agent, { turn, wanted }));
+    return this.#once(this.#needsBarredFor, wanted, () => this.decide(agent, { turn, wanted }));
   }
 
   #once(stranded: Map<Need, Decision>, agent: AgentRecord, decide: () => Decision): Decision {
@@ -249,13 +249,20 @@ export class Placer {
   }
 
   /**
-   * The same decision, or one for another node if the chosen node has no room for the agent's state: a target there
-   * would never be prepared. Undefined when no node has room.
+   * The same decision, or one for another node if the chosen node is barred: a target there would never be prepared.
+   * Undefined when all nodes are barred.
    */
-  withRoom(agent: AgentRecord, decision: Decision, full: ReadonlySet<NodeId>, wanted = agent): Decision | undefined {
-    if (decision.node === undefined || !full.has(decision.node)) return decision;
-    const other = this.decide(agent, { isWhole: true, wanted }).ranked.find(({ node }) => !full.has(node));
-    return other && instead(decision, other.node, 'the others have no room for its state');
+  unlessBarred(
+    agent: AgentRecord,
+    decision: Decision,
+    barred: ReadonlySet<NodeId>,
+    wanted = agent,
+  ): Decision | undefined {
+    if (decision.node === undefined || !barred.has(decision.node)) return decision;
+    const other = this.decide(agent, { isWhole: true, wanted }).ranked.find(({ node }) => !barred.has(node));
+    return (
+      other && instead(decision, other.node, 'the others have no room for its state, or no connection to its host')
+    );
   }
 
   #brief(ask: Ask): Decision | undefined {

@@ -2,9 +2,10 @@ import { expect, test } from 'vitest';
 import { BrokenLinks } from '../../../node/core/controllers/broken-links.ts';
 import { ClusterState, type Member } from '../../../node/core/state-machine/cluster-state.ts';
 import { MemberTable } from '../../../node/core/state-machine/member-table.ts';
+import { nodeContext } from '../node-context.ts';
 
 test('a broken link is known at both ends, and forgotten soon after the last recovery that missed it', () => {
-  const context = { nowMs: 0 };
+  const context = nodeContext();
   const links = new BrokenLinks(context, new ClusterState());
   links.add({ host: 'a', epoch: 5 }, ['b', 'c']);
   expect([...links.of('a')]).toEqual(['b', 'c']);
@@ -19,14 +20,29 @@ test('a broken link is known at both ends, and forgotten soon after the last rec
 
 test('the link to a holder that came back during the recovery does not count as broken', () => {
   const members = new MemberTable().set('stayed', { since: 4 } as Member).set('returned', { since: 6 } as Member);
-  const links = new BrokenLinks({ nowMs: 0 }, { members });
+  const links = new BrokenLinks(nodeContext(), { members });
   links.add({ host: 'a', epoch: 5 }, ['stayed', 'returned']);
   expect([...links.of('a')]).toEqual(['stayed']);
 });
 
 test('the links of a node are forgotten at both ends, and other links stay', () => {
-  const links = new BrokenLinks({ nowMs: 0 }, new ClusterState());
+  const links = new BrokenLinks(nodeContext(), new ClusterState());
   links.add({ host: 'a', epoch: 5 }, ['b', 'c']);
   links.forget('b');
   expect(['a', 'b', 'c'].map((node) => [...links.of(node)])).toEqual([['c'], [], ['a']]);
+});
+
+test('a suspicion counts as a broken link only while it lasts', () => {
+  const context = nodeContext();
+  const links = new BrokenLinks(context, new ClusterState());
+  const observeAt = (nowMs: number, ...suspicions: [string, string][]): boolean => {
+    context.nowMs = nowMs;
+    return links.observe(suspicions, 5_000);
+  };
+  const news = [0, 2_000, 4_000, 5_000, 6_000].map((atMs) => observeAt(atMs, atMs === 2_000 ? ['b', 'a'] : ['a', 'b']));
+  expect(news).toEqual([false, false, false, true, false]);
+  expect([...links.suspectedOf('a'), ...links.of('b')]).toEqual(['b', 'a']);
+  observeAt(9_001);
+  expect(links.of('a').size).toBe(0);
+  expect(observeAt(10_000, ['a', 'b'])).toBe(false);
 });

@@ -17,7 +17,7 @@ test.each([
   const raft = { configuration: () => ({ voters: ['n1'] }) };
   const proposing = proposals((draft, done: () => void) => void pending.push({ draft, done }));
   const decisions = { state: log.state, raft, leader: 'n1', ...proposing } as unknown as Decisions;
-  const holders = { lacking: () => [], withoutRoom: () => new Set() } as unknown as HolderBoard;
+  const holders = { lacking: () => [] } as unknown as HolderBoard;
   const drains = new DrainController(
     nodeContext(),
     decisions,
@@ -25,6 +25,7 @@ test.each([
     holders,
     { branchesAt: () => [] },
     { isSilent: () => false, mayBeSilent: () => false },
+    () => new Set(),
   );
   const kindsAfterTick = (): string[] => {
     drains.tick();

@@ -79,7 +79,7 @@ class Stage {
         isOnTrial: (node) => this.onTrial.has(node),
         isStuck: () => false,
         isHeldUp: ({ id, migration }) => migration !== undefined && this.busy.has(id),
-        withoutRoom: ({ id }) => (this.small.has(id) ? new Set() : this.full),
+        barredFor: ({ id }) => (this.small.has(id) ? new Set() : this.full),
         registrants: this.registrants,
         queuedAgents: () => this.state.agents.values(),
       },

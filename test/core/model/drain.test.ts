@@ -68,7 +68,7 @@ class Log {
       taskBefore: () => undefined,
       branchesAt: () => [],
       lacking: () => lacking,
-      withoutRoom: () => full,
+      barredFor: () => full,
       isSilent: () => false,
     };
     return drainsProgress(this.state, previewOf(this.state), { leader: 'n1', voters }, [node], heard).get(node);
@@ -201,7 +201,7 @@ describe('a drain and an agent that does not run', () => {
       isSilent: () => false,
       branchesAt: () => [],
       lacking: () => [],
-      withoutRoom: () => new Set(),
+      barredFor: () => new Set(),
     });
     expect(progress.get('n2')?.waitsFor).toEqual(['agent a: it waits for task "long-1" to end']);
   });
@@ -212,7 +212,9 @@ describe('a drain and an agent that does not run', () => {
     log.drain('n2');
     const waitsFor = (full: string[]) => log.progress('n2', ['n1'], [], new Set(full))?.waitsFor;
     expect(waitsFor(['n1'])).toContain('agent a: it moves next');
-    expect(waitsFor(['n1', 'n3'])).toContain('agent a: no other node has room for its state. Add a node');
+    expect(waitsFor(['n1', 'n3'])).toContain(
+      'agent a: no other node has room for its state and a connection to this one. Add a node',
+    );
   });
 });
 

@@ -1,12 +1,13 @@
 import { describe, expect, test } from 'vitest';
-import { Cluster } from '../../cluster.ts';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { Cluster, deployment } from '../../cluster.ts';
 
 /** Breaks the link between two nodes for good. Their connection is closed, so each suspects the other from then on. */
 function breakLink({ world }: Cluster, one: string, other: string): void {
   world.cut(one, other);
   world.cut(other, one);
   world.network.reset(one, other);
-  world.runFor(4_000);
+  world.runFor(8_000);
 }
 
 function withSpares(nodes: number) {
@@ -50,5 +51,87 @@ describe('a learner with a broken link', () => {
     cluster.world.crash(leaving);
     cluster.world.runFor(15_000);
     expect(voters()).not.toContain(spares[0]);
+  });
+});
+
+/** Five nodes without load, of which `one` and `other` do not lead. */
+function withFollowers() {
+  const cluster = new Cluster('broken link', {}, { agents: 1 }).begin();
+  const { world, leader, simulation } = cluster;
+  world.runFor(3_000);
+  cluster.workload.stop();
+  const [one = '', other = '', third = ''] = world.nodes.filter((node) => node !== leader);
+  const activeOf = (agent: string) => simulation.ledger.agents.get(agent)?.active;
+  /** Fails unless the operation succeeds before any timeout could have passed. */
+  const expectSoon = (node: string, operation: Operation): void => {
+    const asked = world.request(node, operation);
+    world.runUntil(() => asked.state !== 'waiting', 450, `the answer to ${operation.type}`);
+    expect(asked.outcome).toMatchObject({ ok: true });
+  };
+  const read = (agent: string, node = leader): void => expectSoon(node, { type: 'state', agent, ttlMs: 30_000 });
+  /** Some simulated preparations fail, so a move may take several attempts. */
+  const move = (agent: string, target: string): void => {
+    for (let attempt = 0; attempt < 5 && activeOf(agent)?.host !== target; attempt++)
+      cluster.ask(leader, { type: 'migrate', agent, target });
+    expect(activeOf(agent)?.host).toBe(target);
+  };
+  const deployOn = (host: string, agents: string[]): void => {
+    for (const agent of agents) {
+      cluster.ask(leader, deployment(agent));
+      read(agent);
+      move(agent, host);
+    }
+    world.runFor(500);
+  };
+  return { cluster, world, leader, one, other, third, activeOf, expectSoon, read, move, deployOn };
+}
+
+describe('a broken link between two followers', () => {
+  const agents = ['a', 'b', 'c', 'd', 'e', 'f'];
+
+  test.each(['state', 'history', 'output', 'mailbox', 'tasks'] as const)('is bypassed by a request for %s', (type) => {
+    const { cluster, one, other, expectSoon, deployOn } = withFollowers();
+    deployOn(other, ['a']);
+    breakLink(cluster, one, other);
+    expectSoon(one, { type, agent: 'a', ttlMs: 30_000 });
+  });
+
+  test('is no way for a drain', () => {
+    const { cluster, world, leader, one, other, activeOf, deployOn } = withFollowers();
+    deployOn(one, agents);
+    breakLink(cluster, one, other);
+    cluster.ask(leader, { type: 'drain', node: one });
+    world.runUntil(() => agents.every((agent) => activeOf(agent)?.host !== one), 20_000, 'the moves');
+  });
+
+  test("makes an operator's move fail at once, and no longer than it is broken", () => {
+    const { cluster, world, leader, one, other, move, deployOn } = withFollowers();
+    deployOn(one, ['a']);
+    breakLink(cluster, one, other);
+    expect(cluster.ask(leader, { type: 'migrate', agent: 'a', target: other })).toMatchObject({
+      error: { code: 'nodeNotEligible', message: expect.stringContaining('no connection') },
+    });
+    world.heal();
+    world.runUntil(() => world.network.isConnected(one, other), 30_000, 'a new connection');
+    world.runFor(5_000);
+    move('a', other);
+  });
+
+  test('does not stay between a host and its holder', () => {
+    const { cluster, world, leader, one, activeOf, deployOn } = withFollowers();
+    deployOn(one, ['a']);
+    const holder = activeOf('a')?.holders.find((node) => node !== one && node !== leader) ?? '';
+    breakLink(cluster, one, holder);
+    world.runFor(1_000);
+    expect(activeOf('a')).toMatchObject({ host: one, holders: { length: 3 } });
+    expect(activeOf('a')?.holders).not.toContain(holder);
+  });
+
+  test('delays no failover', () => {
+    const { cluster, world, one, other, third, read, deployOn } = withFollowers();
+    deployOn(third, agents);
+    breakLink(cluster, one, other);
+    world.crash(third);
+    for (const agent of agents) read(agent);
   });
 });
