@@ -64,6 +64,7 @@ export class GroupLog {
     const view = {
       isSilent: () => false,
       taskBefore: () => undefined,
+      apartFrom: () => new Set(),
       onTargetFull: () => {},
       holdersOn: (_: unknown, host: string) => [host],
     };

@@ -36,7 +36,6 @@ import type { Result } from '../state-machine/applied.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
-import { nameOf } from '../state-machine/member-name.ts';
 import { byPriority } from '../state-machine/priority.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
@@ -98,6 +97,7 @@ interface Observers {
   /** What the holders of agents have, by the reports of hosts. */
   holders: HolderBoard;
   links: BrokenLinks;
+  deadForMs(node: NodeId): number;
   isSilent(node: NodeId): boolean;
   /** The living members of which `isSilent` is true. */
   silent(): NodeId[];
@@ -129,6 +129,7 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     health,
     holders,
     links,
+    deadForMs: (node) => deadMembers.deadForMs(node),
     isSilent: (node) => detector.isSuspect(node) || deadMembers.isSilent(node),
     silent: () => [
       ...detector.suspected().filter((node) => detector.isSuspect(node) && state.isAlive(node)),
@@ -200,8 +201,7 @@ export class Manager {
     const { context, decisions, detector, loads } = init;
     const { state } = decisions;
     const observers = createObservers(init, () => this.touch());
-    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck, barredFor } = observers;
-    const deadForMs = (node: NodeId): number => deadMembers.deadForMs(node);
+    const { deadMembers, health, holders, isSilent, silent, isAvoided, isStuck, barredFor, deadForMs } = observers;
     this.#context = context;
     this.#decisions = decisions;
     this.#loads = loads;
@@ -233,8 +233,7 @@ export class Manager {
     const doubts = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
     const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard), context.settings.ratedMax);
     this.#placer = placer;
-    const lastResort = new LastResort(context, state, health, placer, isSilent);
-    this.#lastResort = lastResort;
+    this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
     this.#together = new Together(context, decisions, loads, observers);
     const patience = (): number => decisions.raft.sharedPatience;
@@ -244,6 +243,7 @@ export class Manager {
     // Why agents that run move, or run another version.
     const migrations = new MigrationController(context, decisions, placer, {
       isSilent: (node) => deadMembers.isSilent(node),
+      apartFrom: (node) => this.#links.suspectedOf(node),
       taskBefore: (agent) => holders.movesAfter(agent),
       holdersOn: (agent, host) => this.#holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
       onTargetFull: (target, stateBytes) => holders.onTargetFull(target, stateBytes),
@@ -263,9 +263,9 @@ export class Manager {
       this.voters.beingRemoved.has(node),
     );
     this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
-    this.#groups = new GroupController(context, decisions, { placer, lastResort, migrations, barredFor });
-    const planParts = { loads, migrations, placer, moveCosts: () => this.rebalancer.moveCosts() };
-    this.plans = new PlanController(context, decisions, { ...observers, ...planParts });
+    const movers = { ...observers, loads, migrations, placer, moveCosts: () => this.rebalancer.moveCosts() };
+    this.#groups = new GroupController(context, decisions, { ...movers, lastResort: this.#lastResort });
+    this.plans = new PlanController(context, decisions, movers);
   }
 
   /** Forgets everything that is not in the log: a new leadership begins with the replicated state. */
@@ -710,10 +710,6 @@ export class Manager {
   /** Moves an agent to where the operator wants it, or returns why not. */
   migrate(agent: AgentRecord, order: MoveOrder, by: Serial, done: (result: Result) => void): ConclaveError | undefined {
     if (this.#isProposed(agent.id)) return errors.agentBusyMoving({ agent: agent.id });
-    if (typeof order.to === 'string' && this.#links.suspectedOf(agent.placement?.host ?? '').has(order.to)) {
-      const node = nameOf(this.#decisions.state, order.to);
-      return errors.nodeNotEligible({ node, reason: "has no connection to the agent's host" });
-    }
     return this.migrations.order(agent, order, { by, done });
   }
 }

@@ -46,6 +46,8 @@ export interface MoveOrder {
 interface MoveView {
   /** Whether a node is dead, or does not answer this leader. */
   isSilent(node: NodeId): boolean;
+  /** The nodes to which a node has no connection. */
+  apartFrom(node: NodeId): ReadonlySet<NodeId>;
   /** The task that has to end before an agent can be switched over to its prepared target. */
   taskBefore: TaskBefore;
   /** The holders that the agent is to have on its target. */
@@ -174,6 +176,8 @@ export class MigrationController {
       const node = nameOf(state, target);
       return errors.nodeNotEligible({ node, reason: refused ? rejectedText(refused) : 'is not alive' });
     }
+    if (this.#view.apartFrom(target).has(agent.placement?.host ?? ''))
+      return errors.nodeNotEligible({ node: nameOf(state, target), reason: "has no connection to the agent's host" });
     this.begin(agent, target, reason, {
       asked,
       decision: { ...decision, node: target, ordered: true },
@@ -262,7 +266,7 @@ export class MigrationController {
       const isLate = this.#spentMs(agent, migration) >= delayAfter(timeouts + 1, timeout);
       if (this.isProposed(id)) continue;
       if (isLate) this.#timeouts.set(id, timeouts + 1);
-      const reason = this.#whyLost(migration) ?? (isLate ? tooLate : undefined);
+      const reason = this.#whyLost(agent, migration) ?? (isLate ? tooLate : undefined);
       if (reason !== undefined) this.#fail(id, migration, reason);
     }
   }
@@ -280,7 +284,7 @@ export class MigrationController {
     return seen.spentMs;
   }
 
-  #whyLost({ target, boot, version, registrant }: Migration): string | undefined {
+  #whyLost({ placement }: AgentRecord, { target, boot, version, registrant }: Migration): string | undefined {
     const { state } = this.#decisions;
     if (registrant !== undefined && state.registrants.get(registrant)?.state !== 'active')
       return `container ${registrantName(state, registrant)} is no longer active`;
@@ -289,6 +293,7 @@ export class MigrationController {
     if (member?.membership !== 'alive') return `${name} died`;
     if (member.boot !== boot) return `${name} started again`;
     if (member.drain !== undefined && version === undefined) return `${name} is to be drained`;
+    if (this.#view.apartFrom(target).has(placement?.host ?? '')) return `${name} has no connection to its host`;
     return this.#view.isSilent(target) ? `${name} does not answer` : undefined;
   }
 }
