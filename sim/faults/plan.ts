@@ -274,6 +274,8 @@ export interface Plan {
   spreadAgents?: number;
   /** Whether ordinary operations are timed in the recovered cluster. */
   timesOperations?: true;
+  /** Whether a link between two followers of the recovered cluster is broken. */
+  breaksLink?: true;
   /** Whether a node of the recovered cluster is asked to stop. */
   stopsAtEnd?: true;
   /** Large requests on narrow lines at the end; none when omitted. */
@@ -448,7 +450,15 @@ function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   const picky = withPicky(random.fork('picky'), wishes, stops ? { ...plan, stopsAtEnd: true } : plan);
   const placed = withExtensions(random.fork('extensions'), wishes, picky);
   const whole = withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
-  return withShortSenderMemory(random.fork('senders'), wishes, withTiming(random.fork('timing'), wishes, whole));
+  const timed = withTiming(random.fork('timing'), wishes, withBrokenLink(random.fork('broken link'), wishes, whole));
+  return withShortSenderMemory(random.fork('senders'), wishes, timed);
+}
+
+/** Breaks a link in some of the ordinary runs in which all nodes are connected and have room for every state. */
+function withBrokenLink(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
+  const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
+  const isFit = plan.settings?.fullMeshMax === undefined && !plan.fillers?.states;
+  return isOrdinary && isFit && random.chance(0.3) ? { ...plan, breaksLink: true } : plan;
 }
 
 /** Times operations in some of the ordinary runs whose nodes have room for further agents, types and keys. */

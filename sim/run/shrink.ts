@@ -104,6 +104,7 @@ const simpler: readonly Candidate[] = [
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
   ({ burst, ...plan }) => burst && plan,
   ({ timesOperations, ...plan }) => timesOperations && plan,
+  ({ breaksLink, ...plan }) => breaksLink && plan,
   ({ disaster, ...plan }) => disaster && plan,
   (plan) => {
     if (plan.disaster?.findsLate === undefined) return undefined;

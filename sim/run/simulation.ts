@@ -16,6 +16,7 @@ import { DurableRead } from '../checkers/anytime/holders/durable-read.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { checkersOf } from '../checkers/checkers-of.ts';
 import { expectAutonomy } from '../checkers/eventually-autonomous.ts';
+import { expectBypassed } from '../checkers/eventually-bypassed.ts';
 import { Compacted } from '../checkers/eventually-compacted.ts';
 import { Connected } from '../checkers/eventually-connected.ts';
 import { expectDrainDone } from '../checkers/eventually-drained.ts';
@@ -827,6 +828,19 @@ export class Simulation {
     this.#settleAfterRestart();
   }
 
+  #breakLink(): void {
+    const { world, ledger, leaders, workload, patienceMs } = this;
+    expectBypassed(world, {
+      ledger,
+      leader: () => leaders.leader?.node,
+      agents: workload.agents.filter((agent) => !this.#isLost(agent) && !ledger.waits(agent)),
+      isEligible: (agent, nodes) => this.isEligible(agent, nodes),
+      withinMs: patienceMs,
+    });
+    this.#undoDrains();
+    this.#settleAfterRestart();
+  }
+
   #settleAfterRestart(): void {
     const { ledger } = this;
     this.healing.awaitRestarts();
@@ -879,6 +893,7 @@ export class Simulation {
     this.restoredWorld = undefined;
     this.prompt.end();
     if (this.plan.timesOperations) this.#timeOperations();
+    if (this.plan.breaksLink) this.#breakLink();
     if (this.plan.stopsAtEnd) this.#stopOne();
     if (this.plan.fillers?.members) fillMembers(world, this.ledger, this.limits.quotas, this.patienceMs);
     if (this.plan.fillers?.states) new StateFiller(world, this.ledger, this.limits.quotas, this.patienceMs).run();

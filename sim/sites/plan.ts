@@ -76,6 +76,7 @@ export const leftOutWithSites = [
   'keyChanges',
   'spreadAgents',
   'timesOperations',
+  'breaksLink',
   'stopsAtEnd',
   'burst',
   // The clusters would have to be given other addresses or keys before they could be linked again.

@@ -1,0 +1,61 @@
+import type { NodeId } from '../../node/core/wire/message.ts';
+import { type Demand, demandOf, noneWaits, requestsTo } from '../clients/demand.ts';
+import { Violation } from '../engine/checker.ts';
+import type { Ledger } from '../oracle/ledger.ts';
+import type { World } from '../world/world.ts';
+
+const name = 'eventually-bypassed';
+const lookEveryMs = 100;
+const readMs = 5_000;
+
+export interface Bypass {
+  ledger: Ledger;
+  leader(): NodeId | undefined;
+  /** Agents that run and need nothing special of a node. */
+  agents: readonly string[];
+  /** Whether one of these nodes could take an agent. */
+  isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean;
+  withinMs: number;
+}
+
+/**
+ * Breaks the link between two followers of a healthy cluster, and drains one of them. No node is dead or silent, so only
+ * the suspicions of the two ends tell the leader why an operation makes no progress.
+ */
+export function expectBypassed(world: World, { ledger, leader, agents, isEligible, withinMs }: Bypass): void {
+  const random = world.random.fork(name);
+  const members = world.running.filter((node) => ledger.members.has(node));
+  const followers = members.filter((node) => node !== leader());
+  const placementOf = (agent: string) => ledger.agents.get(agent)?.placement;
+  const hosts = followers.filter((node) => agents.some((agent) => placementOf(agent)?.host === node));
+  if (followers.length < 2 || hosts.length === 0) return;
+  const host = random.pick(hosts);
+  const other = random.pick(followers.filter((node) => node !== host));
+  const ends = [host, other];
+  const meet = (...demands: Demand[]): void => {
+    // A leader at one end sees the other end as silent, which other checkers judge.
+    const unmet = () => (ends.includes(leader() ?? '') ? [] : demands.filter((demand) => !demand.isMet()));
+    for (const untilMs = world.nowMs + withinMs; unmet().length > 0; world.runFor(lookEveryMs)) {
+      if (world.nowMs < untilMs) continue;
+      const text = `with a broken link between ${host} and ${other}, this did not hold within ${withinMs} ms: ${unmet()[0]?.what}`;
+      throw world.failure(text, new Violation(name, text));
+    }
+  };
+  const whichOf = (waits: (agent: string) => boolean, what: string): Demand =>
+    noneWaits(() => agents.filter(waits).map((agent) => `${agent} ${what}`)[0]);
+  const { ask } = requestsTo(world, random, { nodes: [other], canRun: () => true });
+
+  world.act('phase', 'world', `the link between ${host} and ${other} is broken`);
+  const cuts = [world.cut(host, other), world.cut(other, host)];
+  world.network.reset(host, other);
+  meet(...agents.map((agent) => demandOf(`${other} reads ${agent}`, ask({ type: 'state', agent, ttlMs: readMs }))));
+  const holdsAcross = (agent: string): boolean => {
+    const { host: at = '', holders = [] } = placementOf(agent) ?? {};
+    return ends.includes(at) && ends.every((end) => holders.includes(end)) && holders.length < members.length;
+  };
+  meet(whichOf(holdsAcross, 'has only holders that its host reaches'));
+  const reached = new Set(members.filter((node) => !ends.includes(node)));
+  meet(demandOf(`the drain of ${host} begins`, ask({ type: 'drain', node: host })));
+  meet(whichOf((agent) => placementOf(agent)?.host === host && isEligible(agent, reached), `leaves ${host}`));
+  for (const cut of cuts) world.mend(cut);
+}
