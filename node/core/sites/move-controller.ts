@@ -41,6 +41,8 @@ interface Work {
   next: number;
   furthest: number;
   isStored: boolean;
+  /** The number of the site's last event when the site was asked for the landing. A later event ends the pause. */
+  askedAtEvent?: number | undefined;
   /** What has become of the phase's intent; the site's history may drop it. */
   intent?: IntentView | undefined;
 }
@@ -137,7 +139,9 @@ export class MoveController {
     const site = siteOfMove(this.#state, move);
     const reason = isUndecided(move) ? this.#whyGivenUp(work, site) : undefined;
     if (reason !== undefined) return this.#abort(work, reason);
-    if (work.isBusy || this.#context.nowMs < work.notBeforeMs) return;
+    const hasNews = work.askedAtEvent !== undefined && work.askedAtEvent !== site?.eventsSettled;
+    if (work.isBusy || (this.#context.nowMs < work.notBeforeMs && !hasNews)) return;
+    work.askedAtEvent = undefined;
     if (site === undefined || !isUndecided(move)) return this.#end(work, site);
     if (move.phase === 'asking') this.#askSite(work);
     else if (move.source === undefined) this.#seal(work, site);
@@ -202,6 +206,7 @@ export class MoveController {
       if (answer.hasLanded === true) this.#propose(work, { kind: 'siteMoveCommit', move });
       else this.#pause(work);
     });
+    work.askedAtEvent = site.eventsSettled;
     work.ends.call({ kind: 'hasLanded' }, isObject, onAnswer);
   }
 

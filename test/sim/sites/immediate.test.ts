@@ -1,0 +1,48 @@
+import { describe, expect, test } from 'vitest';
+import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { Roaming, roamer, task } from './roaming.ts';
+
+/** What takes longer on such hardware has waited for a tick or a repetition, ms. */
+const limitMs = defaultSettings.tickMs / 2;
+
+/** Home and a site whose hardware and line take almost no time. */
+class Fast extends Roaming {
+  #serial = 0;
+
+  constructor(seed: string, gatherMsMax = 0) {
+    super(seed, { plan: { disk: { stallChance: 0 }, gatherMsMax } });
+    this.home.world.timeline.hardwareFactor = 0.001;
+    this.sites.line().latencyMs = () => 0.002;
+  }
+
+  /** Runs so many rounds with pauses between them, and returns the times of those that were slow, ms. */
+  slowRounds(rounds: number, round: (at: number) => void, msMax = limitMs): number[] {
+    const { world } = this.home;
+    const times = Array.from({ length: rounds }, (_, at) => {
+      world.runFor(530);
+      const startMs = world.nowMs;
+      round(at);
+      return Math.round(world.nowMs - startMs);
+    });
+    return times.filter((ms) => ms > msMax);
+  }
+
+  /** Has a task done. The nodes of home take turns as its entry node. */
+  ask(): void {
+    const { running } = this.home.world;
+    this.#serial += 1;
+    this.home.result(task(roamer, this.#serial), running[this.#serial % running.length]);
+  }
+
+  /** Moves the agent to the site in even rounds, and home in odd ones. */
+  moveInTurn(at: number): void {
+    this.home.result({ type: 'siteMove', agent: roamer, site: at % 2 === 0 ? 'eu-1' : undefined });
+  }
+}
+
+describe('linked sites on fast hardware', () => {
+  test('home commits a move as soon as the copy has landed at the site', () => {
+    const fast = new Fast('landing');
+    expect(fast.slowRounds(6, (at) => fast.moveInTurn(at))).toEqual([]);
+  });
+});
