@@ -736,6 +736,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.replication.end();
     this.runner.stop();
     this.#epoch.reads.end();
+    this.seal.endWait();
     this.#mail.clear();
     this.states.end();
     return this.#endTasks();

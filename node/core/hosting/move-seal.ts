@@ -31,6 +31,7 @@ export class MoveSeal {
   #move: number | undefined;
   #drainedMs = 0;
   #isSealed = false;
+  #onDrained: (() => void) | undefined;
   /** The encoded checkpoint, while it is being read. */
   #encoded: { epoch: number; bytes: Uint8Array } | undefined;
 
@@ -67,6 +68,23 @@ export class MoveSeal {
     this.#drainedMs = this.#context.nowMs + drainMs;
     if (move === undefined) this.#lift();
     else if (!hasCode) this.#seal();
+    this.endWait();
+  }
+
+  /**
+   * Calls `then` when the drain for this move has ended in any way. Returns false if there is no such drain. Only
+   * home's leader asks, so the latest request replaces the earlier one.
+   */
+  awaitDrain(move: number, then: () => void): boolean {
+    if (move !== this.#move || this.#isSealed) return false;
+    this.#onDrained = then;
+    return true;
+  }
+
+  endWait(): void {
+    const then = this.#onDrained;
+    this.#onDrained = undefined;
+    then?.();
   }
 
   /** Seals an active instance that is drained. */
@@ -88,6 +106,7 @@ export class MoveSeal {
   #seal(): void {
     this.#isSealed = true;
     this.#instance.suspend();
+    this.endWait();
   }
 
   #lift(): void {

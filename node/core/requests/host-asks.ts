@@ -88,9 +88,11 @@ export class HostAsks {
   }
 
   readSealedStep(asked: OperationOf<'sealedStep'>, done: Done<'sealedStep'>): void {
-    this.#readSealed<'sealedStep'>(asked, done, ({ epoch, sequence }, { mailbox }) => {
-      return { epoch, sequence, receivers: [...new Set(mailbox.letters.map(({ to }) => to))] };
-    });
+    const read = (): void =>
+      this.#readSealed<'sealedStep'>(asked, done, ({ epoch, sequence }, { mailbox }) => {
+        return { epoch, sequence, receivers: [...new Set(mailbox.letters.map(({ to }) => to))] };
+      });
+    if (this.#hosting.get(asked.agent)?.seal.awaitDrain(asked.move, read) !== true) read();
   }
 
   readSealedPiece(asked: OperationOf<'sealedPiece'>, done: Done<'sealedPiece'>): void {

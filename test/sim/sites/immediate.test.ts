@@ -45,4 +45,13 @@ describe('linked sites on fast hardware', () => {
     const fast = new Fast('landing');
     expect(fast.slowRounds(6, (at) => fast.moveInTurn(at))).toEqual([]);
   });
+
+  test('home reads the last step of a busy agent as soon as that is drained', () => {
+    const fast = new Fast('draining');
+    const slow = fast.slowRounds(6, (at) => {
+      for (let serial = 0; serial < 50; serial++) fast.send(task(roamer, 100 * (at + 1) + serial));
+      fast.moveInTurn(at);
+    });
+    expect(slow).toEqual([]);
+  });
 });
