@@ -42,7 +42,14 @@ type OnResult = (result: Result) => void;
 type News = Extract<Applied, { ok: true }>;
 
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
-const awaited: ReadonlySet<string> = new Set(['agentPlaced', 'agentActive', 'siteMoveAdvanced']);
+const awaited: ReadonlySet<string> = new Set([
+  'agentPlaced',
+  'agentActive',
+  'agentUnsealed',
+  'siteMoveAdvanced',
+  'siteMoveCommitted',
+  'siteMoveAborted',
+]);
 /** Commands on which no decision depends. */
 const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress', 'usageReport', 'shareLend']);
 

@@ -753,6 +753,9 @@ export class Requests {
       this.#end(pending, refusal(mayBeDone ? unknownTask({ agent, task }) : errors.agentUnknown({ agent })));
     } else if (code === 'taskUnknown') {
       this.#end(pending, refusal(errors.taskUnknown({ agent, task })));
+    } else if (this.#decisions.state.sites.size > 0 || this.#decisions.state.home.record !== undefined) {
+      // The task may have overtaken the news that the agent's seal is lifted.
+      this.#retry(pending, 'agentNotReady');
     } else {
       // The agent is not there, or not ready yet: the task is sent again by the tick, or after the next decision about
       // the agent.
@@ -804,9 +807,9 @@ export class Requests {
     for (const pending of this.#pendingOperations.values()) {
       const { operation, sentTo, isToHost } = pending;
       const isFor = 'agent' in operation && operation.agent === agent && !changesLog(operation);
-      if (!isFor || isToHost) continue;
+      if (!isFor) continue;
       pending.wasRetriedAtOnce = false;
-      if (sentTo === undefined) this.#dispatch(pending);
+      if (sentTo === undefined && !isToHost) this.#dispatch(pending);
     }
   }
 

@@ -33,6 +33,7 @@ class EntryNode {
       leader: 'leader',
       state: {
         sites: this.sites,
+        home: {},
         members: new Map(),
         agents: this.agents,
         sessionOf: () => undefined,

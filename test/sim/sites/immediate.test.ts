@@ -54,4 +54,13 @@ describe('linked sites on fast hardware', () => {
     });
     expect(slow).toEqual([]);
   });
+
+  test('a task that has waited for a move runs as soon as the seal is lifted', () => {
+    const fast = new Fast('unsealing');
+    const slow = fast.slowRounds(12, (at) => {
+      const move = fast.send({ type: 'siteMove', agent: roamer, site: at % 2 === 0 ? 'eu-1' : undefined });
+      while (move.state === 'waiting') fast.ask();
+    });
+    expect(slow).toEqual([]);
+  });
 });
