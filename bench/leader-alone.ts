@@ -83,6 +83,7 @@ export class LeaderAlone {
       snapshotInstalled: () => {},
       leadershipChanged: () => {},
       leaderReady: () => {},
+      siteLinked: () => {},
     });
     // As learners, the other members would have to answer heartbeats. So only the control loops get to know of them.
     decisions.changeConfiguration = (configuration) => {

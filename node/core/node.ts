@@ -711,6 +711,7 @@ export class Node {
     snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
     leaderReady: () => this.#hosting.onLeaderReady(),
+    siteLinked: (siteId) => this.#requests.onSiteLinked(siteId),
   };
 
   readonly #detectorEvents: DetectorEvents = {

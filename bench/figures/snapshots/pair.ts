@@ -17,7 +17,13 @@ const cluster = 'cluster';
 const [leaderId, followerId] = [idOf(0), 'follower'];
 const entriesAtOnce = 1_000;
 const roundsMax = 1_000_000;
-const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {}, leaderReady: () => {} };
+const ignored = {
+  applied: () => {},
+  snapshotInstalled: () => {},
+  leadershipChanged: () => {},
+  leaderReady: () => {},
+  siteLinked: () => {},
+};
 
 /** A whole node that has met the cluster, with the records of its store. */
 export function startFollower(records: Map<string, Uint8Array>): Node {

@@ -36,6 +36,8 @@ export interface DecisionEvents {
   leadershipChanged(): void;
   /** A leader's first entry is committed, so it decides from now on. */
   leaderReady(): void;
+  /** A site has a new link. That has no event if the link replaces another one. */
+  siteLinked(siteId: string): void;
 }
 
 type OnResult = (result: Result) => void;
@@ -408,6 +410,10 @@ export class Decisions {
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
       this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#addToTrail(index, entry.reason, command.atMs, changeForAudit(command, news));
+    if (command.kind === 'siteLink' && result.ok) {
+      this.raft.hurryCommitIndex();
+      this.#events.siteLinked(command.siteId);
+    }
     if (news !== undefined) {
       if (command.kind === 'eventReported') this.#reportSeen(index, command, news);
       else this.#report(index, command.atMs, news.kind, news.text, news.details);

@@ -120,7 +120,7 @@ interface PendingOperation {
   triesUnsent: number;
   /** The attempts before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
-  /** Whether it was repeated without a pause since the last decision about its agent. */
+  /** Whether it was repeated without a pause since the last decision about its agent or its site's link. */
   wasRetriedAtOnce?: boolean;
   /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
   retryAtMs?: number | undefined;
@@ -402,11 +402,11 @@ export class Requests {
    */
   #onNotice(pending: PendingOperation, notice: LinkNotice): void {
     if (notice.is === 'invited') return this.#dispatch(pending);
-    if (notice.is === 'unlinked') pending.sentTo = undefined;
     if (notice.attempt === pending.triesUnsent + 1) pending.triesUnsent += 1;
     const isOwn =
       !('sentBeforeMs' in pending.operation) && pending.askers.values().every(({ isRelayed }) => !isRelayed);
     if (isOwn && pending.triesUnsent === pending.tries) pending.firstSentMs = undefined;
+    if (notice.is === 'unlinked') this.#retry(pending, 'agentNotReady');
   }
 
   #send(pending: PendingOperation, target: NodeId, now: Operation, by: Serial | undefined): void {
@@ -659,12 +659,12 @@ export class Requests {
   }
 
   /**
-   * The tick sends the operation again. But a new leader is asked at once, and so is a host, which may be only one message
-   * behind this node's log.
+   * The tick sends the operation again. But a new leader is asked at once, and so is a host or the node with a site's
+   * link, which may be only one message behind this node's log.
    */
   #retry(pending: PendingOperation, code: ErrorCode): void {
-    const retriesAtOnce =
-      code === 'agentNotReady' && pending.sentTo !== this.#context.self && pending.wasRetriedAtOnce !== true;
+    const mayLag = code === 'agentNotReady' || pending.operation.type === 'siteCall';
+    const retriesAtOnce = mayLag && pending.sentTo !== this.#context.self && pending.wasRetriedAtOnce !== true;
     if (retriesAtOnce) pending.wasRetriedAtOnce = true;
     if (retriesAtOnce || this.#wentToFormerLeader(pending)) this.#dispatch(pending);
     else pending.sentTo = undefined;
@@ -787,6 +787,17 @@ export class Requests {
       // The former leader may never answer. It does answer a transfer of the leadership.
       const isMisdirected = pending.operation.type !== 'lead' && this.#wentToFormerLeader(pending);
       if (pending.sentTo === undefined || isMisdirected) this.#dispatch(pending);
+    }
+  }
+
+  /** Sends the requests that have waited for a site's new link, or went to the node that held the last one. */
+  onSiteLinked(siteId: string): void {
+    const site = this.#decisions.state.sites.withId(siteId);
+    for (const pending of this.#pendingOperations.values()) {
+      const { operation, sentTo } = pending;
+      if (site === undefined || site.name !== (operation.type === 'siteCall' ? operation.site : pending.site)) continue;
+      pending.wasRetriedAtOnce = false;
+      if (sentTo !== site.link?.node) this.#dispatch(pending);
     }
   }
 

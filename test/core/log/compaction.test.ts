@@ -15,7 +15,13 @@ const settings = {
   snapshotStepAgents: 5,
   snapshotPartBytes: 512,
 };
-const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {}, leaderReady: () => {} };
+const ignored = {
+  applied: () => {},
+  snapshotInstalled: () => {},
+  leadershipChanged: () => {},
+  leaderReady: () => {},
+  siteLinked: () => {},
+};
 
 /** The only voter of a cluster, on a disk in memory. */
 class Voter {

@@ -14,7 +14,13 @@ const nothingStored = {
   committed: undefined,
   snapshotKeys: [],
 };
-const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {}, leaderReady: () => {} };
+const ignored = {
+  applied: () => {},
+  snapshotInstalled: () => {},
+  leadershipChanged: () => {},
+  leaderReady: () => {},
+  siteLinked: () => {},
+};
 
 /** The only voter of a cluster, with a disk that writes when `write` is called. */
 class Leader {

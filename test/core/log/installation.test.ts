@@ -18,7 +18,13 @@ const settings = {
   snapshotStepAgents: 5,
   snapshotPartBytes: 1_024,
 };
-const ignored = { applied: () => {}, snapshotInstalled: () => {}, leadershipChanged: () => {}, leaderReady: () => {} };
+const ignored = {
+  applied: () => {},
+  snapshotInstalled: () => {},
+  leadershipChanged: () => {},
+  leaderReady: () => {},
+  siteLinked: () => {},
+};
 const roundsMax = 20_000;
 
 /** The log of one node, on a disk in memory. */

@@ -63,4 +63,15 @@ describe('linked sites on fast hardware', () => {
     });
     expect(slow).toEqual([]);
   });
+
+  test("a task crosses the line as soon as the site's next leader has its link", () => {
+    const fast = new Fast('next link');
+    const { site } = fast;
+    fast.move('eu-1');
+    const slow = fast.slowRounds(6, () => {
+      site.result({ type: 'lead', node: site.world.nodes.find((node) => node !== site.leader) ?? '' });
+      fast.ask();
+    });
+    expect(slow).toEqual([]);
+  });
 });
