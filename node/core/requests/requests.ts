@@ -120,8 +120,8 @@ interface PendingOperation {
   triesUnsent: number;
   /** The attempts before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
-  /** Whether it was repeated without a pause since the last decision about its agent or its site's link. */
-  wasRetriedAtOnce?: boolean;
+  /** How often it was repeated without a pause since the last decision about its agent or its site's link. */
+  retriesAtOnce: number;
   /** When the host that had no room for the last attempt is asked again, unless the usual pause ends earlier. */
   retryAtMs?: number | undefined;
   /** This node sends the task to the agent's host, or waits until there is one; otherwise `sentTo` finds the host. */
@@ -134,6 +134,9 @@ interface PendingOperation {
 
 /** Maximum number of requests that wait for the same task. */
 const askersMax = 16;
+
+/** The first repetition may arrive in one batch with the commit that it needs, which is applied after the batch. */
+const retriesAtOnceMax = 2;
 
 /** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
 const requestOf = ({ id, site }: PendingOperation): string => (site === undefined ? id : `${id}@${site}`);
@@ -341,6 +344,7 @@ export class Requests {
       tries: 0,
       triesUnsent: 0,
       triesBefore: 0,
+      retriesAtOnce: 0,
       isToHost: false,
     };
     this.#pendingOperations.set(pending.id, pending);
@@ -664,9 +668,9 @@ export class Requests {
    */
   #retry(pending: PendingOperation, code: ErrorCode): void {
     const mayLag = code === 'agentNotReady' || pending.operation.type === 'siteCall';
-    const retriesAtOnce = mayLag && pending.sentTo !== this.#context.self && pending.wasRetriedAtOnce !== true;
-    if (retriesAtOnce) pending.wasRetriedAtOnce = true;
-    if (retriesAtOnce || this.#wentToFormerLeader(pending)) this.#dispatch(pending);
+    const isAtOnce = mayLag && pending.sentTo !== this.#context.self && pending.retriesAtOnce < retriesAtOnceMax;
+    if (isAtOnce) pending.retriesAtOnce += 1;
+    if (isAtOnce || this.#wentToFormerLeader(pending)) this.#dispatch(pending);
     else pending.sentTo = undefined;
   }
 
@@ -796,7 +800,7 @@ export class Requests {
     for (const pending of this.#pendingOperations.values()) {
       const { operation, sentTo } = pending;
       if (site === undefined || site.name !== (operation.type === 'siteCall' ? operation.site : pending.site)) continue;
-      pending.wasRetriedAtOnce = false;
+      pending.retriesAtOnce = 0;
       if (sentTo !== site.link?.node) this.#dispatch(pending);
     }
   }
@@ -819,7 +823,7 @@ export class Requests {
       const { operation, sentTo, isToHost } = pending;
       const isFor = 'agent' in operation && operation.agent === agent && !changesLog(operation);
       if (!isFor) continue;
-      pending.wasRetriedAtOnce = false;
+      pending.retriesAtOnce = 0;
       if (sentTo === undefined && !isToHost) this.#dispatch(pending);
     }
   }

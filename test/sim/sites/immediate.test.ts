@@ -74,4 +74,9 @@ describe('linked sites on fast hardware', () => {
     });
     expect(slow).toEqual([]);
   });
+
+  test('a move waits for no tick when a repeated request arrives in one batch with the commit that it needs', () => {
+    const fast = new Fast('batches', 2);
+    expect(fast.slowRounds(40, (at) => fast.moveInTurn(at))).toEqual([]);
+  });
 });
