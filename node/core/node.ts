@@ -527,7 +527,8 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
-    const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), this.#decisions.deadlineMs(), this.#holder.laterMs);
+    const dueMs = Math.min(this.#decisions.deadlineMs(), this.#holder.laterMs, this.#sites.home.deadlineMs);
+    const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), dueMs);
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
     this.#context.out.push({ type: 'wakeAt', atMs });

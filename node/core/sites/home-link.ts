@@ -103,6 +103,11 @@ export class HomeLink {
     else if (session && nowMs - session.dialledMs >= siteLimits.dialMsMax) this.#close('home did not answer the dial');
   }
 
+  /** When the pause before the next dial ends, ms; infinite without one. */
+  get deadlineMs(): number {
+    return this.#heardMs === undefined || this.#session !== undefined ? Number.POSITIVE_INFINITY : this.#dialAtMs;
+  }
+
   #stop(): void {
     this.#close(undefined);
     this.#heardMs = undefined;

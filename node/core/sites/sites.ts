@@ -4,7 +4,7 @@ import { MoveController } from './move-controller.ts';
 import { SiteAccounts } from './site-accounts.ts';
 import { SiteLinks } from './site-links.ts';
 
-/** The parts of a node that deal with remote sites. A cluster may be a home and a site at once. None sets a timer. */
+/** The parts of a node that deal with remote sites. A cluster may be a home and a site at once. */
 export class Sites {
   readonly home: HomeLink;
   readonly links: SiteLinks;

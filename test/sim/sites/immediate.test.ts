@@ -79,4 +79,14 @@ describe('linked sites on fast hardware', () => {
     const fast = new Fast('batches', 2);
     expect(fast.slowRounds(40, (at) => fast.moveInTurn(at))).toEqual([]);
   });
+
+  test('a site dials when its pause of at most 200 ms has ended', () => {
+    const fast = new Fast('redial');
+    const line = fast.sites.line();
+    const redial = (): void => {
+      line.reset();
+      fast.sites.runUntil(() => line.homeNode !== undefined);
+    };
+    expect(fast.slowRounds(10, redial, 201)).toEqual([]);
+  });
 });
