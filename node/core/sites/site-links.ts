@@ -22,7 +22,7 @@ interface Accepted {
   replaces: string;
   /** The account that has no receipt yet; `isPassedOn` once it is on its way to the leader. */
   account?: { body: Account; isPassedOn: boolean } | undefined;
-  /** Id of the latest intent that the site was poked for. */
+  /** Id of the latest intent that the site was poked for, or that of the site once it is removed. */
   pokedFor?: string | undefined;
   /** The wait for the next account, from a receipt on. */
   late?: LateAccount | undefined;
@@ -142,7 +142,9 @@ export class SiteLinks {
   }
 
   #pokeIfNew(accepted: Accepted): void {
-    const latest = this.#state.sites.withId(accepted.siteId)?.pending.at(-1)?.id;
+    const { sites } = this.#state;
+    // A site learns of its removal from the answer to an account, too.
+    const latest = sites.removedWithId(accepted.siteId)?.id ?? sites.withId(accepted.siteId)?.pending.at(-1)?.id;
     if (latest === undefined || latest === accepted.pokedFor) return;
     accepted.pokedFor = latest;
     accepted.line.send({ type: 'poke' });

@@ -89,4 +89,13 @@ describe('linked sites on fast hardware', () => {
     };
     expect(fast.slowRounds(10, redial, 201)).toEqual([]);
   });
+
+  test('a connected site learns of its removal at once', () => {
+    const fast = new Fast('removal');
+    const slow = fast.slowRounds(1, () => {
+      fast.home.result({ type: 'siteRemove', site: 'eu-1' });
+      while (fast.site.ask({ type: 'home' }).ok) fast.sites.runFor(5);
+    });
+    expect(slow).toEqual([]);
+  });
 });
