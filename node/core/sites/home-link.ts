@@ -44,7 +44,7 @@ interface Session {
   /** Undefined until the dial has succeeded, and a majority has confirmed this leader since. */
   line?: Line<SiteFrame>;
   /** The last account: its serial number, its time, and what it said. */
-  told: { serial: number; atMs: number; cursor: number; index: number; status: string };
+  told: { serial: number; atMs: number; cursor: number; index: number; status: string; allow?: Home['allow'] };
   isAnswered: boolean;
   /** When home was last told that the receipt is late, ms. */
   remindedMs?: number;
@@ -178,8 +178,8 @@ export class HomeLink {
     line.send({ type: 'waiting' });
   }
 
-  #hasNews({ cursor }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {
-    if (isPoked || answers.needsReceipt) return true;
+  #hasNews({ cursor, allow }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {
+    if (isPoked || answers.needsReceipt || allow !== told.allow) return true;
     if (cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
     return this.#decisions.state.home.lastEvent > (receipt?.eventsSettled ?? 0);
   }
@@ -188,12 +188,12 @@ export class HomeLink {
     const { nowMs, out, settings } = this.#context;
     const { state } = this.#decisions;
     const { told, receipt } = session;
-    const { cursor } = home;
+    const { cursor, allow } = home;
     const outcomesFrom = Math.max((receipt?.settled ?? 0) + 1, home.outcomes[0]?.number ?? 1);
     const outcomes = home.outcomes.filter(({ number }) => number >= outcomesFrom);
     const events = state.home.eventsAfter(receipt?.eventsSettled ?? 0);
     const status = this.#changedStatus(home, told);
-    Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor });
+    Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor, allow });
     session.isAnswered = false;
     session.isPoked = false;
     session.answers.onAccountSent();

@@ -98,4 +98,15 @@ describe('linked sites on fast hardware', () => {
     });
     expect(slow).toEqual([]);
   });
+
+  test('home learns at once what the owner allows', () => {
+    const fast = new Fast('allowance');
+    const slow = fast.slowRounds(3, (at) => {
+      const agentsMax = 5 + at;
+      fast.site.result({ type: 'homeAllow', allow: { agentsMax } });
+      while (fast.home.result({ type: 'site', site: 'eu-1' }).status?.allow.agentsMax !== agentsMax)
+        fast.sites.runFor(5);
+    });
+    expect(slow).toEqual([]);
+  });
 });
