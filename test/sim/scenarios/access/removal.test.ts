@@ -106,6 +106,30 @@ describe('the removal of a node', () => {
     expect(cluster.term).toBe(term);
   });
 
+  test('a repetition of a refused removal does not depose the leader', () => {
+    const cluster = new Cluster('late refusal', { nodes: 6 }, idle).begin();
+    const { world, leader, agents, term } = cluster;
+    const [agent = ''] = agents;
+    cluster.ask(leader, { type: 'migrate', agent, target: leader });
+    world.runFor(3_000);
+    const holders = cluster.simulation.ledger.agents.get(agent)?.active?.holders ?? [];
+    const silent = holders.find((holder) => holder !== leader) ?? '';
+    world.setDiskTrouble(silent, 'hung');
+    cluster.ask(leader, { type: 'kvPut', key: 'k', value: new Uint8Array() });
+    world.runFor(8_000);
+    // The refusal does not arrive before the entry node repeats the request, and the holder answers meanwhile.
+    const entryNode = world.nodes.find((node) => !holders.includes(node)) ?? '';
+    const cut = world.cut(leader, entryNode);
+    const asked = world.request(entryNode, remove(leader));
+    world.runFor(200);
+    world.setDiskTrouble(silent, undefined);
+    world.runFor(1_300);
+    world.mend(cut);
+    world.runFor(3_000);
+    expect(asked.outcome).toMatchObject({ error: { code: 'removalLosesState' } });
+    expect(cluster.term).toBe(term);
+  });
+
   test('a new leader refuses a removal that would leave it with a founder that never joined', () => {
     const cluster = new Cluster('absent founder', { nodes: 3 }, idle);
     const { world, simulation } = cluster;
