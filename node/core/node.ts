@@ -816,6 +816,7 @@ export class Node {
       if (applied.kind === 'agentGone') this.#holder.onGone(agent, Number(applied.details.index));
       if (applied.kind === 'agentGone') this.#operator.onGone(agent);
       this.#hosting.onDecided(agent);
+      this.#queries.onDecided(agent);
       this.#requests.onDecided(agent);
     }
   }

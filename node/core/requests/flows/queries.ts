@@ -61,14 +61,23 @@ export class Queries {
     if (!isRead) refuse();
   }
 
+  /** A long poll at code that the decision has stopped is refused at once, so that its entry node asks the next instance. */
+  onDecided(agent: string): void {
+    for (const [request, open] of this.#open)
+      if (open.instance.name === agent && !this.#isStanding(open)) this.#refuse(request, open);
+  }
+
   tick(): void {
     for (const [request, open] of this.#open) {
-      const isStanding = this.#isStanding(open);
-      if (isStanding && this.#context.nowMs < open.untilMs) continue;
-      this.#open.delete(request);
+      if (!this.#isStanding(open)) this.#refuse(request, open);
       // The entry node itself ends a request whose time is up.
-      if (!isStanding) open.done(refusal(errors.agentNotReady({ agent: open.instance.name })));
+      else if (this.#context.nowMs >= open.untilMs) this.#open.delete(request);
     }
+  }
+
+  #refuse(request: string, { instance, done }: OpenQuery): void {
+    this.#open.delete(request);
+    done(refusal(errors.agentNotReady({ agent: instance.name })));
   }
 
   #isReady(instance: Instance): boolean {
