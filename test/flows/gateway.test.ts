@@ -72,6 +72,20 @@ test('the cost of streams that end after their steps counts against the budget o
   expect((await cluster.detail(run)).usage.tokens).toBe(120);
 });
 
+test('a request whose step is never reported waits until its run ends, and is then refused', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('work', [flow('work', (run) => run.step('model', never))]);
+  const run = await cluster.start('work');
+  await cluster.pass(100);
+  const code = cluster.agents.get(run.agent)?.code;
+  const calls: unknown[] = [];
+  for (const header of ['1/1/1', '1/2/1', '2/1/1'])
+    code?.whenStepKnown(header, () => calls.push(code.beginModelCall(header, 'question')));
+  expect(calls).toMatchObject([{ run: run.run }, 'over']);
+  await cluster.settle(cluster.service.cancel(run, 'test'));
+  expect(calls.slice(2)).toEqual(['over']);
+});
+
 test('a request that a failed try sends during the next one is refused, unless its header has no number of a try', async () => {
   const cluster = new SmallCluster();
   const answers: string[] = [];

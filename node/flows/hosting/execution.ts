@@ -45,6 +45,8 @@ export class Execution {
   readonly #requested = new Set<Operation>();
   /** Those of them that `advance` has not looked at. The others can begin only after a waking. */
   #newlyRequested: Operation[] = [];
+  /** By key: the callbacks that wait for the report of a new operation. */
+  readonly #awaitingOpen = new Map<string, (() => void)[]>();
   #wakings = 0;
   /** How many of the run's outcomes are on their way to the executor, and how many orders in all. */
   #outcomeCount = 0;
@@ -109,7 +111,10 @@ export class Execution {
     if (this.isOver) return;
     this.#isIdle = report.type === 'idle' && report.seen === this.#orderCount;
     if (report.type === 'idle') return;
-    if (report.type === 'open') return this.#onOpen(report);
+    if (report.type === 'open') {
+      this.#onOpen(report);
+      return this.#endWaitFor(report.key);
+    }
     if (report.type === 'end') {
       const { error, value = '', cause, isUnhandled, handled } = report;
       const why = cause && { cause, ...(isUnhandled && { isUnhandled }), ...(handled && { handled }) };
@@ -139,8 +144,20 @@ export class Execution {
     journal.changed.add(run);
   }
 
+  /** Calls `done` once the run has the operation, or this execution is dropped. */
+  whenOpened(key: string, done: () => void): void {
+    if (this.run.operations.has(key)) done();
+    else this.#awaitingOpen.set(key, [...(this.#awaitingOpen.get(key) ?? []), done]);
+  }
+
+  #endWaitFor(key: string): void {
+    for (const done of this.#awaitingOpen.get(key) ?? []) done();
+    this.#awaitingOpen.delete(key);
+  }
+
   drop(reason: string): void {
     this.#isDropped = true;
+    for (const key of this.#awaitingOpen.keys()) this.#endWaitFor(key);
     if (this.#hasBegun) this.executor.send({ type: 'drop', execution: this.number, reason });
   }
 

@@ -282,6 +282,17 @@ export class FlowAgent implements NodeAgent {
 
   // ---- calls of models ----
 
+  /**
+   * Calls `done` when `beginModelCall` can judge a request with this header. An executor begins a new step at once, so the
+   * step's request may overtake the report of the step, above all while an earlier report waits for its blob.
+   */
+  whenStepKnown(header: string | undefined, done: () => void): void {
+    const [number, key = ''] = header?.split('/') ?? [];
+    const execution = this.#executions.get(Number(number));
+    if (execution === undefined) done();
+    else execution.whenOpened(key, done);
+  }
+
   /** See `BeginModelCall`. A request without the header belongs to a step only if no other one works. */
   beginModelCall(header: string | undefined, request: string): ModelCall | 'over' | undefined {
     if (header === undefined) {

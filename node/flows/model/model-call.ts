@@ -32,4 +32,4 @@ export type BeginModelCall = (
   agent: string,
   step: string | undefined,
   request: string,
-) => ModelCall | 'over' | undefined;
+) => Promise<ModelCall | 'over' | undefined>;

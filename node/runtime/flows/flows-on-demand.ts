@@ -22,7 +22,7 @@ export class FlowsOnDemand {
     return (await this.#load()).createAgent(instance, print);
   }
 
-  readonly beginModelCall: BeginModelCall = (...request) => this.#flows?.beginModelCall(...request);
+  readonly beginModelCall: BeginModelCall = async (...request) => this.#flows?.beginModelCall(...request);
 
   metrics(): Metric[] {
     return this.#flows?.metrics() ?? [];

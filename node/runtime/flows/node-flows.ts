@@ -78,8 +78,11 @@ export class NodeFlows {
     };
   }
 
-  readonly beginModelCall: BeginModelCall = (agent, step, request) =>
-    this.#agents.get(agent)?.beginModelCall(step, request) ?? (step === undefined ? undefined : 'over');
+  readonly beginModelCall: BeginModelCall = async (agent, step, request) => {
+    const code = this.#agents.get(agent);
+    if (code !== undefined) await new Promise<void>((resolve) => code.whenStepKnown(step, resolve));
+    return code?.beginModelCall(step, request) ?? (step === undefined ? undefined : 'over');
+  };
 
   /** Gets ready for the agents that a failure may bring here: fetches their code, and keeps a process. */
   follow(): void {

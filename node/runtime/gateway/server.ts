@@ -111,13 +111,15 @@ export class GatewayServer {
     const request = readRequest(path, await readBody(incoming));
     if (response.closed) return;
     const step = headers[stepHeader] as string | undefined;
-    const call = this.#init.beginModelCall(caller.agent, step, hashOf(path, request.body).slice(0, 22));
+    const call = await this.#init.beginModelCall(caller.agent, step, hashOf(path, request.body).slice(0, 22));
     if (call === 'over')
       throw new Refusal(
         400,
         'step_over',
         'The try of the step that sent this request has ended. No provider was asked. Await the call inside the step, and do not send it from a queue or task that an earlier try created.',
       );
+    // The client may have given up while its step was not known yet.
+    if (response.closed) return call?.abandon();
     try {
       await this.#answer({ caller, request, call, incoming, response });
     } catch (error) {

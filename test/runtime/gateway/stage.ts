@@ -73,7 +73,8 @@ export async function openStage(options: MockOptions = {}, changes: Partial<Node
       return { ok: true, result: {} } as Outcome;
     },
     runsHere: ({ agent }) => running.has(agent),
-    beginModelCall: (_agent, header, request) => (header === 'over' ? 'over' : header ? step.call(request) : undefined),
+    beginModelCall: async (_agent, header, request) =>
+      header === 'over' ? 'over' : header ? step.call(request) : undefined,
     blobs: new MemoryBlobs(),
     fileVariables: {},
     proxyVariables: {},
