@@ -15,9 +15,9 @@ const type = 'timed';
 const hardwareFactor = 0.001;
 /** A quarter of a tick, ms. */
 const limitMs = defaultSettings.tickMs / 4;
-const timerMs = 30;
-/** A node's timers fire at most twice per tick, ms. */
-const timerLateMs = defaultSettings.tickMs / 2;
+export const timerMs = 30;
+/** The limit for an operation with such a timer. A node's timers fire at most twice per tick, ms. */
+export const timerLimitMs = timerMs + defaultSettings.tickMs / 2 + limitMs;
 /** Time in which the work ends that began on the usual hardware, ms. */
 const settleMs = 500;
 const rounds = 2;
@@ -36,21 +36,91 @@ export interface Timing {
 }
 
 /**
- * Times ordinary operations in a healthy cluster whose hardware is a thousand times faster than usual. An operation that
- * still takes long has waited for a tick or for a repetition. That loses nothing, so no other checker notices it.
+ * Times operations in a healthy cluster whose hardware is a thousand times faster than usual. An operation that still takes
+ * long has waited for a tick or for a repetition. That loses nothing, so no other checker notices it.
  */
-export class Immediate {
-  readonly #world: World;
-  readonly #timing: Timing;
-  readonly #random: Random;
-  /** Number of tasks without outputs that the agents have run. */
-  #arrivals = 0;
+export class Stopwatch {
+  readonly world: World;
+  readonly timing: Timing;
+  readonly random: Random;
   #requests = 0;
 
   constructor(world: World, timing: Timing) {
-    this.#world = world;
-    this.#timing = timing;
-    this.#random = world.random.fork(name);
+    this.world = world;
+    this.timing = timing;
+    this.random = world.random.fork(name);
+  }
+
+  onFastHardware(work: () => void): void {
+    const { world } = this;
+    world.act('phase', 'world', 'ordinary operations are timed on hardware that takes almost no time');
+    world.timeline.hardwareFactor = hardwareFactor;
+    world.runFor(settleMs);
+    work();
+    world.timeline.hardwareFactor = 1;
+  }
+
+  /** A pause follows, so that the operations begin at different moments between two ticks. */
+  time(what: string, work: () => void, msMax = limitMs): void {
+    const { world } = this;
+    const startMs = world.nowMs;
+    work();
+    const tookMs = world.nowMs - startMs;
+    if (tookMs > msMax) this.fail(`${what} took ${Math.round(tookMs)} ms from ${Math.round(startMs)} ms on`);
+    world.runFor(this.random.between(0, limitMs));
+  }
+
+  /** Sends an operation to a node. The returned function waits for its result, which an excused refusal does not have. */
+  send(operation: Operation, node = this.anyMember()): () => unknown {
+    const asked = this.world.request(node, operation);
+    return () => {
+      this.await(() => asked.state !== 'waiting', `an answer to ${operation.type}`);
+      const { outcome } = asked;
+      if (outcome?.ok !== false) return outcome?.result;
+      if (!excused.has(outcome.error.code)) this.fail(`a ${operation.type} is refused: ${outcome.error.message}`);
+      return undefined;
+    };
+  }
+
+  ask(operation: Operation): unknown {
+    return this.send(operation)();
+  }
+
+  await(isDone: () => boolean, what: string): void {
+    this.world.runUntil(isDone, this.timing.withinMs, what, name);
+  }
+
+  /** The agent's host, unless the agent or the log would have to wait for that node after its crash. */
+  hostToCrash(agent: string): NodeId | undefined {
+    const { ledger, leader, crashes } = this.timing;
+    const { host, holders = [] } = ledger.agents.get(agent)?.active ?? {};
+    return crashes && host !== leader() && holders.length >= 3 && ledger.voters.length >= 3 ? host : undefined;
+  }
+
+  anyMember(except?: NodeId): NodeId {
+    return this.random.pick(
+      this.world.running.filter((node) => node !== except && this.timing.ledger.members.has(node)),
+    );
+  }
+
+  newId(): string {
+    this.#requests += 1;
+    return `${type}-${this.#requests}`;
+  }
+
+  fail(what: string): never {
+    throw this.world.failure(what, new Violation(name, what));
+  }
+}
+
+/** Times what users do with plain agents and with the log. */
+export class Immediate {
+  readonly #watch: Stopwatch;
+  /** Number of tasks without outputs that the agents have run. */
+  #arrivals = 0;
+
+  constructor(world: World, timing: Timing) {
+    this.#watch = new Stopwatch(world, timing);
     const handle = (payload: Uint8Array) => {
       const hasOutputs = fromBytes(payload).startsWith('{"send"');
       if (!hasOutputs) this.#arrivals += 1;
@@ -60,86 +130,64 @@ export class Immediate {
   }
 
   run(): void {
-    const world = this.#world;
-    world.act('phase', 'world', 'ordinary operations are timed on hardware that takes almost no time');
-    world.timeline.hardwareFactor = hardwareFactor;
-    world.runFor(settleMs);
-    for (let round = 1; round <= rounds; round++) {
-      // A node that lags behind a deletion could not tell which agent of a reused name has done a task.
-      const [agent, partner] = [`${type}-a${round}`, `${type}-b${round}`];
-      this.#timeOperations(agent, partner);
-      const hasCrashed = round === rounds && this.#timing.crashes && this.#timeFailover(agent);
-      for (const each of [agent, partner])
-        this.#time('a deletion', [{ type: 'delete', agent: each }], 0, hasCrashed ? this.#timing.withinMs : limitMs);
-    }
-    world.timeline.hardwareFactor = 1;
+    const watch = this.#watch;
+    watch.onFastHardware(() => {
+      for (let round = 1; round <= rounds; round++) {
+        // A node that lags behind a deletion could not tell which agent of a reused name has done a task.
+        const [agent, partner] = [`${type}-a${round}`, `${type}-b${round}`];
+        this.#timeOperations(agent, partner);
+        const hasCrashed = round === rounds && this.#timeFailover(agent);
+        for (const each of [agent, partner])
+          this.#time('a deletion', [{ type: 'delete', agent: each }], 0, hasCrashed ? watch.timing.withinMs : limitMs);
+      }
+    });
   }
 
   #timeOperations(agent: string, partner: string): void {
-    const random = this.#random;
+    const watch = this.#watch;
+    const { random, timing } = watch;
     const deployment = deploymentOf(type, 1, random.pick([1, 2, 3, 3, 5]));
     for (const each of [agent, partner])
-      this.#time('a deployment', [{ ...deployment, name: each, request: this.#newId() }, this.#task(each)]);
-    this.#time('a task and a read', [this.#task(agent), { type: 'state', agent, ttlMs: this.#timing.withinMs }]);
+      this.#time('a deployment', [{ ...deployment, name: each, request: watch.newId() }, this.#task(each)]);
+    this.#time('a task and a read', [this.#task(agent), { type: 'state', agent, ttlMs: timing.withinMs }]);
     const send = [partner, partner, { type }].map((to) => ({ to, task: null }));
     this.#time('the delivery of messages', [this.#task(agent, { send })], send.length);
     const timers = [{ name: type, afterMs: timerMs, task: null }];
-    this.#time('a timer', [this.#task(agent, { timers })], 1, timerMs + timerLateMs + limitMs);
-    const target = random.pick(this.#members());
+    this.#time('a timer', [this.#task(agent, { timers })], 1, timerLimitMs);
+    const target = watch.anyMember();
     this.#time('a move', [{ type: 'migrate', agent, target }, this.#task(agent)]);
     this.#time('a reply', [this.#task(partner, { send: [{ to: agent, task: null, reply: 1 }] })], 2);
-    const transfer: Operation = { type: 'lead', node: random.pick(this.#timing.ledger.voters) };
+    const transfer: Operation = { type: 'lead', node: random.pick(timing.ledger.voters) };
     this.#time('a series of commands', [
-      ...(this.#timing.transfers ? [transfer] : []),
+      ...(timing.transfers ? [transfer] : []),
       { type: 'kvPut', key: type, value: nothing },
       { type: 'kvGet', key: type, consistency: 'linearizable' },
       { type: 'kvDelete', key: type },
     ]);
   }
 
-  /** Crashes the agent's host, unless the agent or the log would have to wait for it. Returns whether it did. */
+  /** Returns whether it has crashed the agent's host. */
   #timeFailover(agent: string): boolean {
-    const { ledger, leader } = this.#timing;
-    const { host, holders = [] } = ledger.agents.get(agent)?.active ?? {};
-    if (host === undefined || host === leader() || holders.length < 3 || ledger.voters.length < 3) return false;
-    this.#world.crash(host);
+    const host = this.#watch.hostToCrash(agent);
+    if (host === undefined) return false;
+    this.#watch.world.crash(host);
     this.#time('a failover', [this.#task(agent)]);
     return true;
   }
 
   /** Sends the operations one after the other, each to any node, and waits for the tasks that follow from them. */
   #time(what: string, operations: readonly Operation[], arrivals = 0, msMax = limitMs): void {
-    const world = this.#world;
-    const { withinMs } = this.#timing;
-    const startMs = world.nowMs;
+    const watch = this.#watch;
     const wanted = this.#arrivals + arrivals;
-    for (const operation of operations) {
-      const asked = world.request(this.#random.pick(this.#members()), operation);
-      world.runUntil(() => asked.state !== 'waiting', withinMs, `an answer to ${operation.type}`, name);
-      if (asked.outcome?.ok === false && !excused.has(asked.outcome.error.code))
-        this.#fail(`${what} is refused: ${asked.outcome.error.message}`);
-    }
-    world.runUntil(() => this.#arrivals >= wanted, withinMs, what, name);
-    const tookMs = world.nowMs - startMs;
-    if (tookMs > msMax) this.#fail(`${what} took ${Math.round(tookMs)} ms from ${Math.round(startMs)} ms on`);
-    world.runFor(this.#random.between(0, limitMs));
+    const work = (): void => {
+      for (const operation of operations) watch.ask(operation);
+      watch.await(() => this.#arrivals >= wanted, what);
+    };
+    watch.time(what, work, msMax);
   }
 
   #task(to: string, outputs?: Partial<AgentOutputs>): Operation {
     const payload = outputs === undefined ? nothing : toBytes(JSON.stringify({ ...noOutputs, ...outputs }));
-    return { type: 'task', agent: to, task: this.#newId(), payload, ttlMs: this.#timing.withinMs };
-  }
-
-  #newId(): string {
-    this.#requests += 1;
-    return `${type}-${this.#requests}`;
-  }
-
-  #members(): NodeId[] {
-    return this.#world.running.filter((node) => this.#timing.ledger.members.has(node));
-  }
-
-  #fail(what: string): never {
-    throw this.#world.failure(what, new Violation(name, what));
+    return { type: 'task', agent: to, task: this.#watch.newId(), payload, ttlMs: this.#watch.timing.withinMs };
   }
 }

@@ -40,6 +40,8 @@ export interface SimExecutorInit {
   random: Random;
   events: ExecutorEvents;
   nowMs(): number;
+  /** Like `host.later`, for a time that faster hardware shortens. */
+  afterWork: ProgramHost['later'];
   onOrder(order: ExecutorOrder): void;
   tell(told: Told): void;
   work(work: Work, done: (reply: Reply) => void): void;
@@ -71,7 +73,7 @@ export class SimExecutor implements Executor {
     this.#init = init;
     const { realm, host, random, events } = init;
     const onTheWay = (run: () => void): void => {
-      host.later(this.#isBooted ? random.pick([0.1, 1, 8]) : random.between(5, 150), run);
+      init.afterWork(this.#isBooted ? random.pick([0.1, 1, 8]) : random.between(5, 150), run);
       this.#isBooted = true;
     };
     const report = pipeTo<ExecutorReport>(onTheWay, (message) => this.#isOver || events.report(message));

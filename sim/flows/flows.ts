@@ -2,6 +2,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import type { RunFilter } from '../../node/flows/model/requests.ts';
 import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
+import { Stopwatch, type Timing } from '../checkers/eventually-immediate.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../clients/demand.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { PatientClient } from '../clients/patient-client.ts';
@@ -35,6 +36,7 @@ import { RunUser, type UserParts } from './run-user.ts';
 import type { Script } from './script.ts';
 import { Scripts } from './scripts.ts';
 import { Services } from './services.ts';
+import { timeFlows } from './timed-flows.ts';
 
 const type = 'flow';
 /** The log takes the version that flows need only while no node is joining. */
@@ -60,6 +62,8 @@ const parked: Script = {
 /** The flows of a simulation: their type, their users, their own faults and their checkers. */
 export class Flows {
   readonly agents: string[];
+  /** The agents that the timed operations have left. */
+  timedAgents: readonly string[] = [];
   /** What the verdict shows. */
   readonly counts = {
     runs: 0,
@@ -313,6 +317,12 @@ export class Flows {
     while (missing() !== undefined && world.nowMs < endMs) world.runFor(100);
     const what = missing();
     if (what !== undefined) throw world.failure(what, new Violation(checker, what));
+  }
+
+  /** The shards that users of blobs have left may be full or lost, so blobs are timed only in the other runs. */
+  time(timing: Timing): void {
+    const watch = new Stopwatch(this.#world, timing);
+    this.timedAgents = timeFlows(watch, this.#code, this.#parts.settings.blobs === undefined);
   }
 
   /** What a new cluster gets; undefined unless a backup has unfinished runs. */

@@ -20,8 +20,12 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const { picky: _p, extensions: _x, disaster: _e, burst: _s, timesOperations: _i, ...ordinary } = withoutQuotas(drawn);
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   const flows = drawFlows(random.fork('flows'), wishes);
+  // A short queue refuses some of the tasks that a flow agent gets at once, and these are repeated after a pause.
+  const hasRoom = drawn.settings?.agentQueueMax === undefined;
+  const isTimed = drawn.timesOperations && hasRoom && random.fork('timing').chance(0.5);
   return {
     ...plan,
+    ...(isTimed && { timesOperations: true }),
     agentsMax: 100,
     // A sleep ends by the wall clock, so a large offset keeps runs from meeting further faults.
     clockOffsetMsMax: random.pick([0, 300, 2_000, 60_000]),
@@ -34,8 +38,9 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
       stateFetchBytesMax: random.pick([8_000, 1_048_576]),
       stateChangesMax: random.pick([8, 256]),
       stateChangesBytesMax: random.pick([4_000, 500_000]),
-      // A part of a blob is a hundred times as large again.
-      ...(flows.blobs && { statePartBytes: 16_384, stateChunkBytes: 65_536, stateFetchBytesMax: 262_144 }),
+      // A part of a blob is a hundred times as large again. A node takes only so many parts in a tick, so a timed
+      // copy of a state in tiny parts would wait by design.
+      ...((flows.blobs || isTimed) && { statePartBytes: 16_384, stateChunkBytes: 65_536, stateFetchBytesMax: 262_144 }),
       // Small journals forget a run within seconds. Then only the result of its start keeps it from beginning again.
       resultsMax: taskLimits.resultsMax,
       // The users of flows expect no command to be refused for a full mailbox.

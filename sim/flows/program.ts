@@ -20,7 +20,7 @@ import type { Caller, Services } from './services.ts';
 
 export interface FlowProgramParts {
   world: World;
-  settings: FlowSettings;
+  settings: Pick<FlowSettings, 'finishedBytesMax' | 'limits' | 'inFlightMax' | 'segmentBytes' | 'lingerMs'>;
   random: Random;
   realm: ExecutorRealm;
   services: Services;
@@ -199,12 +199,14 @@ class FlowInstance implements Running {
   }
 
   #openExecutor({ blob }: Code, events: ExecutorEvents): SimExecutor {
-    const { realm, random, services, onExecutor } = this.#parts;
+    const { world, realm, random, services, onExecutor } = this.#parts;
     const { agent, wallMs } = this.#context;
     const host = this.#host;
+    const afterWork: ProgramHost['later'] = (ms, run) => host.later(ms * world.timeline.hardwareFactor, run);
     const caller: Caller = {
       place: () => ({ node: host.node, agent, epoch: this.#epoch, version: Number(blob), wallMs: wallMs() }),
-      later: host.later,
+      later: afterWork,
+      whenStepKnown: (header, done) => this.#code.whenStepKnown(header, done),
       beginModelCall: (header, request) => this.#code.beginModelCall(header, request),
       underWay: this.#underWay,
     };
@@ -214,6 +216,7 @@ class FlowInstance implements Running {
       random,
       events,
       nowMs: wallMs,
+      afterWork,
       onOrder: (order) => {
         if (order.type === 'drop') this.#executed.delete(order.execution);
         if (order.type !== 'begin') return;

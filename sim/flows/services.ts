@@ -9,6 +9,7 @@ import type { Scripts } from './scripts.ts';
 export interface Caller {
   place(): Place;
   later(afterMs: number, run: () => void): void;
+  whenStepKnown(header: string, done: () => void): void;
   beginModelCall(header: string, request: string): ModelCall | 'over' | undefined;
   /** The tries that wait for the provider, by the key of the call. */
   underWay: Map<string, ((reply: Reply) => void)[]>;
@@ -18,10 +19,11 @@ interface ServicesInit {
   random: Random;
   scripts: Scripts;
   busyChance: number;
+  /** Probability that a try of a step fails; 0.1 when omitted. */
+  flakyChance?: number;
   note(fact: Fact): void;
 }
 
-const flakyChance = 0.1;
 /** Fewer than the retries of a step. */
 const flakyTriesMax = 2;
 const over: Reply = { error: { name: 'AbortError', message: 'The step is over.' } };
@@ -54,7 +56,7 @@ export class Services {
 
   work(caller: Caller, work: Work, done: (reply: Reply) => void): void {
     const { random, note } = this.#init;
-    if (work.type === 'model') return this.#model(caller, work, done);
+    if (work.type === 'model') return caller.whenStepKnown(work.header, () => this.#model(caller, work, done));
     const { step } = work;
     if (work.type === 'begin') note({ type: 'tried', at: caller.place(), step, key: work.key });
     if (work.type === 'finish' && this.#brokenStep(step)?.exhausts === 'timeout') return;
@@ -71,7 +73,7 @@ export class Services {
   }
 
   #failureOf(step: string): Reply | undefined {
-    const { random, scripts } = this.#init;
+    const { random, scripts, flakyChance = 0.1 } = this.#init;
     const broken = this.#brokenStep(step);
     if (broken !== undefined) {
       this.#finalFailures.set(step, (this.#finalFailures.get(step) ?? 0) + 1);

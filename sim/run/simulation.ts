@@ -824,7 +824,9 @@ export class Simulation {
     // No other node may suit the agent, and small limits let its placement wait for others.
     const crashes = transfers && !plan.picky && !consensusLimits && !startsPerNodeMax;
     const leader = (): NodeId | undefined => leaders.leader?.node;
-    new Immediate(world, { ledger, leader, transfers, crashes, withinMs: patienceMs }).run();
+    const timing = { ledger, leader, transfers, crashes, withinMs: patienceMs };
+    if (this.flows === undefined) new Immediate(world, timing).run();
+    else this.flows.time(timing);
     this.#settleAfterRestart();
   }
 
@@ -844,7 +846,8 @@ export class Simulation {
   #settleAfterRestart(): void {
     const { ledger } = this;
     this.healing.awaitRestarts();
-    this.#settleAll(() => [...ledger.agents].flatMap(([agent, { type }]) => (type === spreadType ? [agent] : [])));
+    const spread = () => [...ledger.agents].flatMap(([agent, { type }]) => (type === spreadType ? [agent] : []));
+    this.#settleAll(() => [...spread(), ...(this.flows?.timedAgents ?? [])]);
   }
 
   #finishCheckers(): void {

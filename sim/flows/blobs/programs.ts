@@ -90,7 +90,11 @@ export class BlobPrograms {
   /** The instance that was started last, by node and agent. */
   readonly #instances = new Map<string, ShardInstance>();
 
-  constructor(world: World, realm: BlobRealm, { keptMs, sweepEveryMs, blobsOfShardMax }: BlobSettings) {
+  constructor(
+    world: World,
+    realm: BlobRealm,
+    { keptMs, sweepEveryMs, blobsOfShardMax }: Omit<BlobSettings, 'everyMsMax'>,
+  ) {
     this.#world = world;
     world.install(referrerType, referrer);
     world.install(blobsType, {
