@@ -15,6 +15,9 @@ import type { Callees } from './callees.ts';
 import type { Flushes } from './flushes.ts';
 import type { Executor, ExecutorOrder, ExecutorReport } from './ports.ts';
 
+/** A request may name a step that is never reported, so the waits for reports have a limit. */
+const awaitingOpenMax = 1_024;
+
 export interface ExecutionParts {
   journal: Journal;
   flushes: Flushes;
@@ -146,8 +149,9 @@ export class Execution {
 
   /** Calls `done` once the run has the operation, or this execution is dropped. */
   whenOpened(key: string, done: () => void): void {
-    if (this.run.operations.has(key)) done();
-    else this.#awaitingOpen.set(key, [...(this.#awaitingOpen.get(key) ?? []), done]);
+    const waiting = this.#awaitingOpen.get(key) ?? [];
+    if (this.run.operations.has(key) || this.#awaitingOpen.size + waiting.length >= awaitingOpenMax) done();
+    else this.#awaitingOpen.set(key, [...waiting, done]);
   }
 
   #endWaitFor(key: string): void {
