@@ -143,12 +143,14 @@ function bundles() {
       entryPoints: ['node/runtime/tracing/tracing.ts'],
       outfile: 'dist/tracing.mjs',
       minifyWhitespace: true,
+      minifySyntax: true,
     },
     {
       ...program,
       entryPoints: ['node/runtime/backup/node-backups.ts'],
       outfile: 'dist/backup.mjs',
       minifyWhitespace: true,
+      minifySyntax: true,
     },
     ...['links', 'relay'].map((name) => ({
       ...program,
@@ -164,6 +166,7 @@ function bundles() {
       entryPoints: ['node/api/earlier/earlier-api.ts'],
       outfile: 'dist/earlier.mjs',
       minifyWhitespace: true,
+      minifySyntax: true,
     },
     ...['a2a', 'mcp'].map((name) => ({
       ...program,
