@@ -25,6 +25,8 @@ interface Watched {
   heardMs: number;
   /** When another node last confirmed that it reaches the member, ms. */
   vouchedMs: number;
+  /** When that first happened after the node's last message. */
+  firstVouchedMs: number;
   /** Direct probe that is not answered yet. */
   probe: { sequence: number; deadlineMs: number } | undefined;
   /** When the probes through other members time out, ms; undefined when there are none. */
@@ -164,6 +166,7 @@ export class Detector {
         boot,
         heardMs: waits ? nowMs + this.#connectingMs(unconnected++) : nowMs,
         vouchedMs: Number.NEGATIVE_INFINITY,
+        firstVouchedMs: Number.NEGATIVE_INFINITY,
         probe: undefined,
         indirectDeadlineMs: undefined,
         suspect: false,
@@ -314,7 +317,11 @@ export class Detector {
     // among them.
     if (watched?.indirectDeadlineMs === undefined) return;
     watched.indirectDeadlineMs = undefined;
-    watched.vouchedMs = this.#context.nowMs;
+    const { nowMs } = this.#context;
+    if (watched.vouchedMs <= watched.heardMs) watched.firstVouchedMs = nowMs;
+    watched.vouchedMs = nowMs;
+    // Requests avoid a broken link only once its connection is closed. It may be merely busy, so it gets twice the time.
+    if (nowMs - watched.firstVouchedMs >= 2 * this.#staleMs) this.#hangUpIfStale(watched);
   }
 
   onRumor(rumor: Rumor): void {
@@ -465,11 +472,14 @@ export class Detector {
    * may take minutes to recover.
    */
   #hangUpIfStale(watched: Watched): void {
-    const { nowMs, settings, out } = this.#context;
-    const staleMs = settings.hangUpAfterMs * this.#events.patience();
-    if (nowMs - watched.heardMs < staleMs || !this.#peers.isConnected(watched.node)) return;
+    const { nowMs, out } = this.#context;
+    if (nowMs - watched.heardMs < this.#staleMs || !this.#peers.isConnected(watched.node)) return;
     watched.heardMs = nowMs;
     out.push({ type: 'hangUp', node: watched.node });
+  }
+
+  get #staleMs(): number {
+    return this.#context.settings.hangUpAfterMs * this.#events.patience();
   }
 
   #markAlive(watched: Watched): void {

@@ -55,7 +55,7 @@ export interface Settings extends TaskLimits {
   diskUnconfirmedMsMax: number;
   /** Interval at which a node saves what it knows of the disks of other nodes. */
   disksWrittenMs: number;
-  /** A connection to a suspected node is closed after this much silence. */
+  /** A connection to a suspected node is closed after this much silence; to one that others reach, after twice as much. */
   hangUpAfterMs: number;
   /** Shortest interval between attempts to reach a node that should be connected. */
   rejoinIntervalMs: number;

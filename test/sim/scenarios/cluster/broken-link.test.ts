@@ -135,3 +135,18 @@ describe('a broken link between two followers', () => {
     for (const agent of agents) read(agent);
   });
 });
+
+test('a connection that carries nothing is closed, although other nodes reach its peer and TCP does not give up', () => {
+  const network = { silenceMsMin: 900_000, silenceMsMax: 900_000 };
+  const { world, leader } = new Cluster('black hole', { network }, { agents: 1 }).begin();
+  world.runFor(3_000);
+  const [one = '', other = ''] = world.nodes.filter((node) => node !== leader);
+  const cuts = [world.cut(one, other), world.cut(other, one)];
+  world.runFor(5_000);
+  for (const cut of cuts) world.mend(cut);
+  world.runFor(5_000);
+  world.cut(one, other);
+  world.cut(other, one);
+  const isClosed = () => !world.network.isConnected(one, other) && !world.network.isConnected(other, one);
+  expect(world.runUntil(isClosed, 12_000, 'the end of the connection')).toBeGreaterThan(6_000);
+});
