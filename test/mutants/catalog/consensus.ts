@@ -75,7 +75,7 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 12,
+    foundAfter: 8,
   },
   {
     name: 'late-pre-vote-counts-as-vote',
@@ -90,5 +90,18 @@ export const consensus: readonly Mutant[] = [
     ],
     alone: true,
     foundAfter: 1,
+  },
+  {
+    name: 'commit-index-sent-with-the-heartbeat',
+    area,
+    what: 'Followers learn the commit index from the next heartbeat, not some ms after the commit. Nothing is lost, but operations wait.',
+    file: 'consensus/replication.ts',
+    edits: [
+      {
+        from: 'if (isDue || progress.sentCommitIndex < this.#awaitedIndex) this.#sendCommitIndex(to, progress);',
+        to: 'if (isDue) continue;',
+      },
+    ],
+    foundAfter: 7,
   },
 ];

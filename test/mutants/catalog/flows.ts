@@ -47,7 +47,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || run.bytes", to: 'run.end !== undefined || run.bytes' }],
-    foundAfter: 21,
+    foundAfter: 18,
   },
   {
     name: 'budget-ignores-steps-under-way',
@@ -74,6 +74,6 @@ export const flows: readonly Mutant[] = [
       { from: 'end?.isUnhandled || ', to: '' },
       { from: 'end?.handled !== undefined', to: 'false' },
     ],
-    foundAfter: 20,
+    foundAfter: 14,
   },
 ];

@@ -3,19 +3,6 @@ import type { Mutant } from '../mutant.ts';
 /** Changes that look like defects and violate no guarantee: a simulator that reports one of them is wrong. */
 export const harmless: readonly Mutant[] = [
   {
-    name: 'commit-index-sent-with-the-heartbeat',
-    area: 'consensus',
-    what: 'Followers learn the commit index from the next heartbeat, not some ms after the commit: later, but in time.',
-    file: 'consensus/replication.ts',
-    edits: [
-      {
-        from: 'if (isDue || progress.sentCommitIndex < this.#awaitedIndex) this.#sendCommitIndex(to, progress);',
-        to: 'if (isDue) continue;',
-      },
-    ],
-    harmless: true,
-  },
-  {
     name: 'conflict-found-entry-by-entry',
     area: 'consensus',
     what: 'A leader searches for the matching entry one index at a time, as in the paper, not one term at a time.',

@@ -15,7 +15,7 @@ export const reconciliation: readonly Mutant[] = [
         to: 'if (holders.length > 0 && sealed.length < 0) return;',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 3,
   },
   {
     name: 'no-delay-after-an-accepted-loss',
@@ -33,6 +33,6 @@ export const reconciliation: readonly Mutant[] = [
     what: 'An older version starts from the state of a newer one without a conversion.',
     file: 'node/core/model/version-change.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
-    foundAfter: 99,
+    foundAfter: 59,
   },
 ];

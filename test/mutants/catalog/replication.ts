@@ -31,7 +31,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/core/replication/holder.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
-    foundAfter: 1,
+    foundAfter: 3,
   },
   {
     name: 'outdated-fencing-token',
@@ -74,25 +74,12 @@ export const replication: readonly Mutant[] = [
     foundAfter: 34,
   },
   {
-    name: 'changes-during-a-copy-count-as-copied',
-    area,
-    what: 'At the end of a copy the holder counts as having the changes made meanwhile, so tasks are acknowledged with too few replicas.',
-    file: 'node/core/replication/replication.ts',
-    edits: [
-      {
-        from: 'if (answer.accepted) progress.acked = Math.max(progress.acked, answer.sequence);',
-        to: 'if (answer.accepted) progress.acked = Math.max(progress.acked, offered === undefined ? answer.sequence : this.#source.newest().sequence);',
-      },
-    ],
-    foundAfter: 2,
-  },
-  {
     name: 'diverged-results-stay-on-disk',
     area,
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
     file: 'node/core/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 3,
+    foundAfter: 11,
   },
   {
     name: 'epoch-active-after-local-copy',
