@@ -64,7 +64,7 @@ export class GroupLog {
     const view = {
       isSilent: () => false,
       taskBefore: () => undefined,
-      apartFrom: () => new Set(),
+      apartFrom: () => new Set<string>(),
       onTargetFull: () => {},
       holdersOn: (_: unknown, host: string) => [host],
     };

@@ -53,7 +53,7 @@ class Scene {
       isSilent: () => false,
       taskBefore: () => this.task,
       holdersOn: () => ['n2'],
-      apartFrom: () => new Set(),
+      apartFrom: () => new Set<string>(),
       onTargetFull: (node: string) => void this.full.push(node),
     };
     const decision = { strategy: 'least_loaded', node: 'n2', ranked: [], rejected: [] };
