@@ -85,6 +85,9 @@ const changedNothing = (outcome: Outcome | undefined): boolean =>
   (outcome.error.code === 'siteUnreachable' || outcome.error.code === 'siteRefuses') &&
   outcome.error.details['mayHaveHappened'] !== true;
 
+const isMailboxFull = (outcome: Outcome | undefined): boolean =>
+  outcome?.ok === false && outcome.error.details['what'] === 'messages to other agents';
+
 /**
  * Clients that send tasks to home's agents and read their states, through home and at the sites themselves. Each task
  * is repeated under its id until it is acknowledged, wherever its agent is by then. Some clients abandon a task
@@ -112,6 +115,8 @@ export class Callers {
   readonly #cancellations: Cancellations | undefined;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
+  /** The tasks whose last try was refused because the mailbox of their agent was full. */
+  readonly #withoutRoom = new Set<number>();
   /** The bytes of the large results that each agent was asked for. */
   readonly #resultBytes = new Map<string, number>();
   #serial = 0;
@@ -151,13 +156,17 @@ export class Callers {
     return this.#openCount === 0 && this.#unanswered.size === 0;
   }
 
-  /** The agents that owe an answer to a task. */
-  get awaited(): string[] {
-    return [...this.#unanswered.values()];
-  }
-
   get #nowMs(): number {
     return this.#all.home.world.nowMs;
+  }
+
+  /** Whether every task has its answer, or an excuse in an agent that cannot be reached. */
+  areAnswered(isUnreachable: (agent: string) => boolean): boolean {
+    // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
+    const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && this.agents.some(isUnreachable);
+    return [...this.#unanswered].every(
+      ([serial, agent]) => isUnreachable(agent) || (this.#withoutRoom.has(serial) && mayBeFull()),
+    );
   }
 
   /** `everyMs`: mean time between an answer and the next request of a client. */
@@ -291,6 +300,8 @@ export class Callers {
       const mayBeOnly = mayAbandon && tries === 1;
       const extras = { ...(mayBeOnly && { ttlMs: onlyTryTtlMs }), ...(isAside && { retry: `wish-${tries}` }) };
       const onOutcome = (outcome: Outcome | undefined): void => {
+        if (isMailboxFull(outcome)) this.#withoutRoom.add(serial);
+        else this.#withoutRoom.delete(serial);
         if ((mayBeOnly && changedNothing(outcome)) || (outcome?.ok === false && isFinal(outcome.error))) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });

@@ -249,9 +249,8 @@ export class SitesSimulation {
     this.#moveRoamers();
     for (const { cluster, majority } of majorities) cluster.expectProgress(majority);
     callers.poke();
-    const areAnswered = (): boolean => callers.awaited.every((agent) => this.#excuses.isUnreachable(agent));
     world.runUntil(
-      areAnswered,
+      () => callers.areAnswered((agent) => this.#excuses.isUnreachable(agent)),
       all.home.patienceMs,
       'an answer to every task, from the majorities',
       'eventually-progress',
