@@ -344,6 +344,8 @@ export class Detector {
       accusers.set(rumor.accuser, { heardMs: nowMs, untilMs: nowMs + Math.min(rumor.ttlMs, settings.rumorTtlMs) });
       this.#accusers.set(rumor.subject, accusers);
       if (watched !== undefined && rumor.accuser !== self) this.#lookNow(watched);
+      // The others have ignored this node's suspicion of the earlier incarnation.
+      if (rumor.incarnation > known && watched?.suspect) this.#spread(watched, true);
     } else if (rumor.accuser === rumor.subject) {
       if (rumor.incarnation > known) {
         this.onIntroduced(rumor.subject, rumor.boot, rumor.incarnation);

@@ -140,3 +140,16 @@ test('a new member in a large cluster has time to connect before it is probed', 
   expect(probesUntil(1_000)).toBe(0);
   expect(probesUntil(3_000)).toBeGreaterThan(0);
 });
+
+test('a node that missed a refutation repeats its suspicion as soon as it learns the new incarnation', () => {
+  const out = new Outbox();
+  const sent: unknown[] = [];
+  out.sendUrgent = (to, { body }) => void (to === 'a' && sent.push(body));
+  const context = { self: 'b', profile: { name: 'b' }, boot: 1, nowMs: 0, wallMs: 0, settings: defaultSettings, out };
+  const detector = watching(context, ['a', 'b', 'c'], true, 'a');
+  detector.onDisconnected('c');
+  const leaders = { accuser: 'a', subject: 'c', boot: 1, incarnation: 1, suspect: true, ttlMs: 5_000 };
+  detector.onRumor(leaders);
+  detector.onRumor(leaders);
+  expect(sent).toMatchObject([0, 1].map((incarnation) => ({ accuser: 'b', subject: 'c', suspect: true, incarnation })));
+});
