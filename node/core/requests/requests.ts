@@ -361,7 +361,9 @@ export class Requests {
     const { state } = this.#decisions;
     if (operation.type === 'nodeCall' && pending.tries > 0) return this.#endIfLost(pending);
     if (pending.tries > 0 && isPassedOn(pending)) {
-      if (pending.sentTo === undefined) this.#remove(pending);
+      // The connection to the host has closed. Without an answer, the entry node would wait for its timeout.
+      const { agent } = operation as { agent: string };
+      if (pending.sentTo === undefined) this.#end(pending, refusal(errors.agentNotReady({ agent })));
       return;
     }
     pending.sentTo = undefined;

@@ -134,6 +134,20 @@ describe('a broken link between two followers', () => {
     world.crash(third);
     for (const agent of agents) read(agent);
   });
+
+  test.each([true, false])(
+    'delays no read that the leader passed on to a host that has died (broken: %s)',
+    (isBroken) => {
+      const { cluster, world, leader, one, other, read, deployOn } = withFollowers();
+      deployOn(other, ['a']);
+      if (isBroken) breakLink(cluster, one, other);
+      world.network.slow(leader, other, 30);
+      world.crash(other);
+      world.runUntil(() => !world.network.isConnected(one, other), 100, 'the end of the connection');
+      world.runFor(1);
+      read('a', one);
+    },
+  );
 });
 
 test('a connection that carries nothing is closed, although other nodes reach its peer and TCP does not give up', () => {
