@@ -91,6 +91,7 @@ interface PendingOperation {
   /** Tells this operation from earlier ones of this node for a task of the same id. */
   number: number;
   operation: Operation;
+  room: RequestRoom;
   /** Context of the first request, if that is traced. It travels beside the operation, and is no part of its content. */
   trace: TraceContext | undefined;
   /** Who asked for a change; it travels beside the operation as well. */
@@ -182,6 +183,8 @@ export class Requests {
   /** The pending tasks, by agent and task id. */
   readonly #tasks = new Map<string, PendingOperation>();
   readonly #room: RequestRoom;
+  /** The long polls of another node's clients must not shut out the clients of this node. */
+  readonly #passedOnRoom: RequestRoom;
   readonly #lineQueues = new LineQueues();
   readonly #commandWindows: CommandWindows<PendingOperation>;
   /** Operations that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
@@ -208,6 +211,7 @@ export class Requests {
     this.#receiverOf = init.receiverOf;
     this.#lastNumber = textHash(init.context.start);
     this.#room = new RequestRoom(init.context.settings.agentEntryMax, init.context.settings.quotas);
+    this.#passedOnRoom = new RequestRoom(0, init.context.settings.quotas);
     this.#commandWindows = new CommandWindows(init.context, (pending) => this.#dispatch(pending));
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
@@ -258,7 +262,7 @@ export class Requests {
     if (earlier !== undefined) this.#remove(earlier);
     const ttlMs = this.#ttlOf(operation);
     const deadlineMs = this.#context.nowMs + ttlMs;
-    this.#enter(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace, requester });
+    this.#enter(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace, requester }, this.#passedOnRoom);
   }
 
   /** The time limit of an operation, ms. */
@@ -322,15 +326,16 @@ export class Requests {
 
   // ---- from arrival to outcome ----
 
-  #enter(request: string, operation: Operation, asker: Asker): void {
-    const full = this.#room.whatIsFull(operation);
+  #enter(request: string, operation: Operation, asker: Asker, room = this.#room): void {
+    const full = room.whatIsFull(operation);
     if (full !== undefined) return asker.done(refusal(errors.backlogFull(full)));
-    this.#room.enter(operation);
+    room.enter(operation);
     const sentBeforeMs = operation.type === 'task' ? operation.sentBeforeMs : undefined;
     const pending: PendingOperation = {
       id: asker.isRelayed && operation.type === 'task' ? this.#newId() : request,
       number: ++this.#lastNumber,
       operation,
+      room,
       trace: asker.trace,
       requester: asker.requester,
       askers: new Map([[request, asker]]),
@@ -539,7 +544,7 @@ export class Requests {
   #remove(pending: PendingOperation): PendingOperation | undefined {
     const { id, operation, by, key, others } = pending;
     this.#pendingOperations.delete(id);
-    this.#room.leave(operation);
+    pending.room.leave(operation);
     this.#commandWindows.leave(pending);
     if (by !== undefined) this.#operationsBySerial.delete(by.serial);
     if (operation.type !== 'task') return undefined;

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { limits } from '../../../../node/core/model/settings.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Breaks the link between two nodes for good. Their connection is closed, so each suspects the other from then on. */
@@ -148,6 +149,18 @@ describe('a broken link between two followers', () => {
       read('a', one);
     },
   );
+
+  test("leaves the leader room for its own clients' requests", () => {
+    const { cluster, world, leader, one, other, expectSoon, deployOn } = withFollowers();
+    const many = Array.from({ length: limits.forwardsPendingMax / 256 }, (_, at) => `a${at}`);
+    deployOn(other, many);
+    breakLink(cluster, one, other);
+    for (const agent of many)
+      for (let count = 0; count < 256; count++)
+        world.request(one, { type: 'nextStep', agent, sequence: 0, ttlMs: 30_000 });
+    world.runFor(200);
+    expectSoon(leader, { type: 'status' });
+  });
 });
 
 test('a connection that carries nothing is closed, although other nodes reach its peer and TCP does not give up', () => {
