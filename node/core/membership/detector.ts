@@ -511,14 +511,16 @@ export class Detector {
   #refute(accusation: Rumor): void {
     const { self, boot, settings } = this.#context;
     this.#incarnation = accusation.incarnation + 1;
-    this.#sendRumor({
+    const rumor: Rumor = {
       accuser: self,
       subject: self,
       boot,
       incarnation: this.#incarnation,
       suspect: false,
       ttlMs: settings.rumorTtlMs,
-    });
+    };
+    // The suspicion came by gossip. An accuser that missed the new incarnation would be ignored from now on.
+    this.#sendRumor(rumor, this.#isLarge && !this.#peers.isConnected(accusation.accuser));
   }
 
   /**

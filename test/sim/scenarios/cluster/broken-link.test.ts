@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Breaks the link between two nodes for good. Their connection is closed, so each suspects the other from then on. */
@@ -55,9 +56,9 @@ describe('a learner with a broken link', () => {
   });
 });
 
-/** Five nodes without load, of which `one` and `other` do not lead. */
-function withFollowers() {
-  const cluster = new Cluster('broken link', {}, { agents: 1 }).begin();
+/** Nodes without load, of which `one` and `other` do not lead. */
+function withFollowers(parts: Partial<Plan> = {}) {
+  const cluster = new Cluster('broken link', parts, { agents: 1 }).begin();
   const { world, leader, simulation } = cluster;
   world.runFor(3_000);
   cluster.workload.stop();
@@ -149,6 +150,18 @@ describe('a broken link between two followers', () => {
       read('a', one);
     },
   );
+
+  test('is known in a large cluster whose leader watches both ends', () => {
+    const { cluster, world, leader, one, other, deployOn } = withFollowers({ nodes: 9 });
+    expect([leader, one, other]).toEqual(['n1', 'n2', 'n3']);
+    deployOn(one, ['a']);
+    breakLink(cluster, one, other);
+    for (let round = 0; round < 5; round++) {
+      const outcome = cluster.ask(leader, { type: 'migrate', agent: 'a', target: other });
+      expect(outcome).toMatchObject({ error: { code: 'nodeNotEligible' } });
+      world.runFor(4_000);
+    }
+  });
 
   test("leaves the leader room for its own clients' requests", () => {
     const { cluster, world, leader, one, other, expectSoon, deployOn } = withFollowers();
