@@ -16,6 +16,8 @@ const connectingMs = 1_000;
 /** Time between the first probes of two such nodes for each step of patience: ms per member, and its limit. */
 const turnMsPerMember = 40;
 const turnMsMax = 4_000;
+/** One large message on a slow line looks like a broken link. Its repetition on the next connection gets this time, ms. */
+const sparedMs = 60_000;
 
 /** A member that this node watches, and what it knows of that member. */
 interface Watched {
@@ -27,6 +29,8 @@ interface Watched {
   vouchedMs: number;
   /** When that first happened after the node's last message. */
   firstVouchedMs: number;
+  /** Until when the connection is not closed while others reach the member, ms. */
+  sparedUntilMs: number;
   /** Direct probe that is not answered yet. */
   probe: { sequence: number; deadlineMs: number } | undefined;
   /** When the probes through other members time out, ms; undefined when there are none. */
@@ -167,6 +171,7 @@ export class Detector {
         heardMs: waits ? nowMs + this.#connectingMs(unconnected++) : nowMs,
         vouchedMs: Number.NEGATIVE_INFINITY,
         firstVouchedMs: Number.NEGATIVE_INFINITY,
+        sparedUntilMs: Number.NEGATIVE_INFINITY,
         probe: undefined,
         indirectDeadlineMs: undefined,
         suspect: false,
@@ -321,7 +326,9 @@ export class Detector {
     if (watched.vouchedMs <= watched.heardMs) watched.firstVouchedMs = nowMs;
     watched.vouchedMs = nowMs;
     // Requests avoid a broken link only once its connection is closed. It may be merely busy, so it gets twice the time.
-    if (nowMs - watched.firstVouchedMs >= 2 * this.#staleMs) this.#hangUpIfStale(watched);
+    if (nowMs - watched.firstVouchedMs < 2 * this.#staleMs || nowMs < watched.sparedUntilMs) return;
+    watched.sparedUntilMs = nowMs + sparedMs;
+    this.#hangUpIfStale(watched);
   }
 
   onRumor(rumor: Rumor): void {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
@@ -189,4 +190,14 @@ test('a connection that carries nothing is closed, although other nodes reach it
   world.cut(other, one);
   const isClosed = () => !world.network.isConnected(one, other) && !world.network.isConnected(other, one);
   expect(world.runUntil(isClosed, 12_000, 'the end of the connection')).toBeGreaterThan(6_000);
+});
+
+test('a connection is not closed again and again for a message that takes long on a slow line', () => {
+  const { world, one, other, deployOn } = withFollowers();
+  deployOn(other, ['a']);
+  world.network.throttle(one, { bytesPerMs: 20, backlogBytesMin: 65_536 });
+  const payload = toBytes(JSON.stringify({ serial: 1 }).padEnd(250_000));
+  const asked = world.request(one, { type: 'task', agent: 'a', task: 'large', payload, ttlMs: 60_000 });
+  world.runUntil(() => asked.state !== 'waiting', 61_000, 'the answer');
+  expect(asked.outcome).toMatchObject({ ok: true });
 });
