@@ -74,7 +74,7 @@ export class Placer {
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
   /** Needs that no node has room for, since the last `look`; in the second map, not even a degraded node. */
-  readonly #needsBarredFor = new Map<Need, Decision>();
+  readonly #needsWithoutRoom = new Map<Need, Decision>();
   readonly #needsWithoutAnyNode = new Map<Need, Decision>();
   /** Agents whose host or target was decided and is not applied yet. */
   readonly #expectedAgents = new Set<string>();
@@ -108,7 +108,7 @@ export class Placer {
 
   /** Takes in what has changed in the log and in the loads since the last call. */
   look(): void {
-    this.#needsBarredFor.clear();
+    this.#needsWithoutRoom.clear();
     this.#needsWithoutAnyNode.clear();
     const nodes = [...this.#memberChanges.take(this.#plannedNodes), ...this.#loadChanges.take(this.#plannedNodes)];
     for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#doubts.nodes()])) this.#showNode(node);
@@ -211,7 +211,7 @@ export class Placer {
    * none, until the next `look`.
    */
   decideInTurn(agent: AgentRecord, turn: number, wanted = agent): Decision {
-    return this.#once(this.#needsBarredFor, wanted, () => this.decide(agent, { turn, wanted }));
+    return this.#once(this.#needsWithoutRoom, wanted, () => this.decide(agent, { turn, wanted }));
   }
 
   #once(stranded: Map<Need, Decision>, agent: AgentRecord, decide: () => Decision): Decision {
