@@ -75,6 +75,8 @@ export class StateRecovery {
   readonly #ownStep: Kept | undefined;
   /** The newest step, while the parts of its state are being fetched. */
   #currentFetch: { best: Checkpoint; copy: StateCopy } | undefined;
+  /** For how long a copy must be silent before it gives way to one in other parts, ms. */
+  #patienceMs = 0;
   #isOver = false;
 
   constructor(init: StateRecoveryInit) {
@@ -125,6 +127,12 @@ export class StateRecovery {
       step?.parts !== undefined && isSameStep(step, best) && !hasSameParts(step, best);
     const otherCut = this.#sealedCheckpoints.values().find(isOtherCut);
     if (otherCut === undefined && this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
+    if (otherCut !== undefined) {
+      // Each change begins the copy anew. Without a growing patience, slow holders would take turns for ever.
+      const silentMs = this.#init.context.nowMs - copy.heardMs;
+      if (silentMs < this.#patienceMs) return this.seal();
+      this.#patienceMs = 2 * (this.#patienceMs || this.#init.context.settings.holderRetryMs);
+    }
     copy.end();
     this.#currentFetch = undefined;
     for (const node of copy.sources) {

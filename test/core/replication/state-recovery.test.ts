@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { AgentLoss } from '../../../node/core/model/agent-loss.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
@@ -7,6 +8,7 @@ import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/core/replication/state-copy.ts';
 import { encodeManifest } from '../../../node/core/replication/state-manifest.ts';
 import { type RecoveredState, StateRecovery } from '../../../node/core/replication/state-recovery.ts';
+import type { Message } from '../../../node/core/wire/message.ts';
 import { nodeContext } from '../node-context.ts';
 
 interface Step {
@@ -192,3 +194,33 @@ describe('holders that have cut the same state into different parts', () => {
     expect(found).toEqual([8]);
   });
 });
+
+test.each([1_200, 3_000])(
+  'a recovery ends although holders with different parts answer only after %i ms',
+  (delayMs) => {
+    const { context, holder, found, recovery } = recoveryFrom(['n1', 'n2', 'n3']);
+    const bytes = Uint8Array.from({ length: 1_000_000 }, (_, at) => (at * at) >> 7);
+    const cuts: Record<string, StateBytes> = { n1: StateBytes.of(bytes, 16_000), n2: StateBytes.of(bytes, 15_000) };
+    const answer = (node: string, message: Message): void => {
+      const state = cuts[node];
+      if (state === undefined) return;
+      if (message.type === 'stateFetch') return recovery.onPieces(node, piecesFor(message.body, state, bytes.length));
+      const kept = { epoch: 4, sequence: 8, checksum: state.checksum };
+      const checkpoint = { ...kept, state: new Uint8Array(), parts: encodeManifest(state), results: [] };
+      const isProbe = 'known' in message.body;
+      const sealed = { agent: 'a', epoch: 6, granted: true, sealedEpoch: 6, kept };
+      recovery.onSealed(node, isProbe ? sealed : { ...sealed, checkpoint });
+    };
+    const tickMs = 100;
+    const sent: Effect[][] = [];
+    while (found.length === 0 && sent.length * tickMs < 20 * delayMs) {
+      recovery.tick();
+      sent.push(context.out.take());
+      context.nowMs += tickMs;
+      for (const effect of sent.at(-delayMs / tickMs) ?? [])
+        if (effect.type === 'send') answer(effect.to, effect.message);
+      holder.runLater();
+    }
+    expect(found).toEqual([8]);
+  },
+);
