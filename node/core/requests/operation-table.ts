@@ -187,12 +187,14 @@ function command<T extends OperationType>(
   };
 }
 
-/** The host of an agent; the leader if this node does not know the agent, or cannot reach its host. */
+/** The host of an agent; the leader if this node does not know the agent, or cannot reach its living host. */
 function hostOf({ agent: id }: { agent: string }, at: Parts): NodeId | undefined {
   const { self } = at.context;
-  const agent = at.decisions.state.agents.get(id);
+  const { state } = at.decisions;
+  const agent = state.agents.get(id);
   const host = agent?.placement?.host;
-  const isApart = host !== undefined && host !== self && !at.peers.canReach(host) && leaderOf(at) !== self;
+  const isElsewhere = host !== undefined && host !== self && state.isAlive(host);
+  const isApart = isElsewhere && !at.peers.canReach(host) && leaderOf(at) !== self;
   return at.autonomy.hostOf(id) ?? (agent === undefined || isApart ? leaderOf(at) : host);
 }
 

@@ -201,3 +201,16 @@ test('a connection is not closed again and again for a message that takes long o
   world.runUntil(() => asked.state !== 'waiting', 61_000, 'the answer');
   expect(asked.outcome).toMatchObject({ ok: true });
 });
+
+test('a request for an agent whose host is dead waits at its entry node', () => {
+  const { cluster, world, leader, one, other, read } = withFollowers();
+  const affinities = [{ kind: 'node', to: other, weight: 100, required: true } as const];
+  cluster.ask(leader, deployment('bound', { constraints: { affinities } }));
+  read('bound');
+  world.crash(other);
+  world.runFor(2_000);
+  let forwards = 0;
+  world.network.onFrame = (from, _to, type) => void (from === one && type === 'forward' && forwards++);
+  const outcome = cluster.ask(one, { type: 'taskCancel', agent: 'bound', task: 'any', ttlMs: 5_000 });
+  expect({ outcome, forwards }).toMatchObject({ outcome: { error: { code: 'agentNotReady' } }, forwards: 0 });
+});
