@@ -1,3 +1,4 @@
+import { defaultOptions } from '../../consensus/options.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
@@ -32,6 +33,8 @@ export interface Timing {
   transfers: boolean;
   /** Whether the last round crashes a host. */
   crashes: boolean;
+  /** Whether that host is made the leader first. */
+  crashesLeader: boolean;
   withinMs: number;
 }
 
@@ -62,12 +65,17 @@ export class Stopwatch {
 
   /** A pause follows, so that the operations begin at different moments between two ticks. */
   time(what: string, work: () => void, msMax = limitMs): void {
+    this.timeOnly(what, work, msMax);
+    this.world.runFor(this.random.between(0, limitMs));
+  }
+
+  /** Like `time`, for work that more work follows without a pause. */
+  timeOnly(what: string, work: () => void, msMax: number): void {
     const { world } = this;
     const startMs = world.nowMs;
     work();
     const tookMs = world.nowMs - startMs;
     if (tookMs > msMax) this.fail(`${what} took ${Math.round(tookMs)} ms from ${Math.round(startMs)} ms on`);
-    world.runFor(this.random.between(0, limitMs));
   }
 
   /** Sends an operation to a node. The returned function waits for its result, which an excused refusal does not have. */
@@ -91,10 +99,11 @@ export class Stopwatch {
   }
 
   /** The agent's host, unless the agent or the log would have to wait for that node after its crash. */
-  hostToCrash(agent: string): NodeId | undefined {
+  hostToCrash(agent: string, mayLead = false): NodeId | undefined {
     const { ledger, leader, crashes } = this.timing;
     const { host, holders = [] } = ledger.agents.get(agent)?.active ?? {};
-    return crashes && host !== leader() && holders.length >= 3 && ledger.voters.length >= 3 ? host : undefined;
+    const hasSpares = holders.length >= 3 && ledger.voters.length >= 3;
+    return crashes && hasSpares && (mayLead || host !== leader()) ? host : undefined;
   }
 
   anyMember(except?: NodeId): NodeId {
@@ -135,7 +144,7 @@ export class Immediate {
       for (let round = 1; round <= rounds; round++) {
         // A node that lags behind a deletion could not tell which agent of a reused name has done a task.
         const [agent, partner] = [`${type}-a${round}`, `${type}-b${round}`];
-        this.#timeOperations(agent, partner);
+        this.#timeOperations(agent, partner, round === rounds ? [3, 3, 5] : [1, 2, 3, 3, 5]);
         const hasCrashed = round === rounds && this.#timeFailover(agent);
         for (const each of [agent, partner])
           this.#time('a deletion', [{ type: 'delete', agent: each }], 0, hasCrashed ? watch.timing.withinMs : limitMs);
@@ -143,10 +152,10 @@ export class Immediate {
     });
   }
 
-  #timeOperations(agent: string, partner: string): void {
+  #timeOperations(agent: string, partner: string, holders: readonly number[]): void {
     const watch = this.#watch;
     const { random, timing } = watch;
-    const deployment = deploymentOf(type, 1, random.pick([1, 2, 3, 3, 5]));
+    const deployment = deploymentOf(type, 1, random.pick(holders));
     for (const each of [agent, partner])
       this.#time('a deployment', [{ ...deployment, name: each, request: watch.newId() }, this.#task(each)]);
     this.#time('a task and a read', [this.#task(agent), { type: 'state', agent, ttlMs: timing.withinMs }]);
@@ -168,10 +177,26 @@ export class Immediate {
 
   /** Returns whether it has crashed the agent's host. */
   #timeFailover(agent: string): boolean {
-    const host = this.#watch.hostToCrash(agent);
+    const watch = this.#watch;
+    const { ledger, leader, crashesLeader } = watch.timing;
+    const host = watch.hostToCrash(agent, crashesLeader);
     if (host === undefined) return false;
-    this.#watch.world.crash(host);
-    this.#time('a failover', [this.#task(agent)]);
+    if (crashesLeader && ledger.voters.includes(host)) {
+      const transfer = (): void => {
+        watch.ask({ type: 'lead', node: host });
+        watch.await(() => leader() === host, 'a transfer');
+      };
+      watch.time('a transfer', transfer);
+    }
+    watch.world.crash(host);
+    // The task waits from the crash on, also while there is no leader.
+    const awaitAnswer = watch.send(this.#task(agent));
+    if (leader() === host) {
+      const elect = (): void => watch.await(() => leader() !== host, 'an election');
+      // The voters campaign in turns, and one with a low priority waits for all others.
+      watch.timeOnly('an election', elect, limitMs + 2 * ledger.voters.length * defaultOptions.fastElectionStaggerMs);
+    }
+    watch.time('a failover', awaitAnswer);
     return true;
   }
 

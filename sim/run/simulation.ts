@@ -818,13 +818,15 @@ export class Simulation {
 
   #timeOperations(): void {
     const { world, ledger, leaders, plan, patienceMs } = this;
-    const { fullMeshMax, consensusLimits, startsPerNodeMax } = plan.settings ?? {};
     // In an overlay, nodes without a connection learn of a new leader or a crash only with a heartbeat or a probe.
-    const transfers = fullMeshMax === undefined;
-    // No other node may suit the agent, and small limits let its placement wait for others.
-    const crashes = transfers && !plan.picky && !consensusLimits && !startsPerNodeMax;
+    const transfers = plan.settings?.fullMeshMax === undefined;
+    // No other node may suit the agent, and a placement that a short backlog refuses is repeated after a second.
+    const crashes = transfers && !plan.picky && !allowancesOf(plan).hasShortBacklog;
+    // Leases and the other profiles make an election wait.
+    const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.#slowestFactor('election') === 1;
+    const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
     const leader = (): NodeId | undefined => leaders.leader?.node;
-    const timing = { ledger, leader, transfers, crashes, withinMs: patienceMs };
+    const timing = { ledger, leader, transfers, crashes, crashesLeader, withinMs: patienceMs };
     if (this.flows === undefined) new Immediate(world, timing).run();
     else this.flows.time(timing);
     this.#settleAfterRestart();

@@ -4,7 +4,7 @@ import { Immediate } from '../../../sim/checkers/eventually-immediate.ts';
 import { Cluster } from '../cluster.ts';
 
 /** Times the operations of a cluster in which the first message of this type is lost. */
-function time(lost?: string): Cluster {
+function time(lost?: string, crashesLeader = false): Cluster {
   const cluster = new Cluster('immediate', { nodes: 5 }, { agents: 1, clients: 0 });
   const { world, simulation } = cluster;
   let toLose: string | undefined;
@@ -26,6 +26,7 @@ function time(lost?: string): Cluster {
     leader: () => cluster.leader,
     transfers: true,
     crashes: true,
+    crashesLeader,
     withinMs: 10_000,
   }).run();
   return cluster;
@@ -36,6 +37,13 @@ test('no operation of a healthy cluster waits, and the agents are gone afterward
   expect([...simulation.ledger.agents.keys()]).toEqual(agents);
   expect(world.running).toHaveLength(4);
   expect(world.timeline.hardwareFactor).toBe(1);
+});
+
+test('no failover waits when the host was the leader', () => {
+  const { world, leader, term } = time(undefined, true);
+  expect(world.running).toHaveLength(4);
+  expect(world.running).toContain(leader);
+  expect(term).toBeGreaterThan(time().term);
 });
 
 test.each([

@@ -9,7 +9,14 @@ const code = await flowsCode();
 function time(seed: string, gatherMsMax: number, bundle = code): void {
   const { world, simulation } = new Cluster(seed, { nodes: 5, gatherMsMax }, { agents: 1, clients: 0 }).begin();
   const { ledger, leaders } = simulation;
-  const timing = { ledger, leader: () => leaders.leader?.node, transfers: true, crashes: true, withinMs: 10_000 };
+  const timing = {
+    ledger,
+    leader: () => leaders.leader?.node,
+    transfers: true,
+    crashes: true,
+    crashesLeader: false,
+    withinMs: 10_000,
+  };
   const left = timeFlows(new Stopwatch(world, timing), bundle, true);
   expect([...ledger.agents.keys()]).toEqual(expect.arrayContaining(left));
 }
