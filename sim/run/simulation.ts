@@ -820,8 +820,8 @@ export class Simulation {
     const { world, ledger, leaders, plan, patienceMs } = this;
     // In an overlay, nodes without a connection learn of a new leader or a crash only with a heartbeat or a probe.
     const transfers = plan.settings?.fullMeshMax === undefined;
-    // No other node may suit the agent, and a placement that a short backlog refuses is repeated after a second.
-    const crashes = transfers && !plan.picky && !allowancesOf(plan).hasShortBacklog;
+    // No other node may suit the agent.
+    const crashes = transfers && !plan.picky;
     // Leases and the other profiles make an election wait.
     const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.#slowestFactor('election') === 1;
     const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);

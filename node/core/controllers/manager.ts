@@ -639,6 +639,8 @@ export class Manager {
     this.#decisions.proposeOnce('placement', agent.id, draft, (result) => {
       this.#placer.arrived(agent.id);
       this.#starts.arrived(agent.id);
+      // A full backlog says nothing against this placement, and the next commit makes room.
+      if (!result.ok && result.error.code === 'backlogFull') return;
       if (result.ok) this.#relinquishedEpochs.delete(agent.id);
       if (result.ok) this.#refusalBackoff.forget(agent.id);
       else this.#refusalBackoff.fail(agent.id, this.#context.nowMs);
