@@ -233,9 +233,11 @@ export class MigrationController {
   }
 
   #fail(agent: string, { since }: Migration, why: string, blame = false): void {
-    this.#pauses.fail(agent, this.#context.nowMs);
     const reason = why.slice(0, limits.reasonLengthMax);
-    this.#propose(agent, { kind: 'migrationFail', agent, since, reason, ...(blame && { blame }) });
+    this.#propose(agent, { kind: 'migrationFail', agent, since, reason, ...(blame && { blame }) }, (result) => {
+      // The proposal is repeated while the backlog is full, and the move has still failed only once.
+      if (result.ok || result.error.code !== 'backlogFull') this.#pauses.fail(agent, this.#context.nowMs);
+    });
   }
 
   #propose(agent: string, draft: Draft, done?: (result: Result) => void): void {

@@ -17,7 +17,7 @@ const moveSince = (since: number) => {
   return { since, target: 'n2', boot: 1, reason: 'why', preparedBytes: 1, decision };
 };
 
-type Decided = { ok: true } | { ok: false; error: { message: string } };
+type Decided = { ok: true } | { ok: false; error: { message: string; code?: string } };
 
 /** A leader with agent `a` on its way from n1 to n2. */
 class Scene {
@@ -71,8 +71,18 @@ class Scene {
   }
 
   /** The log refuses the proposal. */
-  refuse(message: string): void {
-    this.#done({ ok: false, error: { message } });
+  refuse(message: string, code = 'commandRefused'): void {
+    this.#done({ ok: false, error: { message, code } });
+  }
+
+  /** The log accepts the end of the move. */
+  end(): void {
+    Object.assign(this.#agent, { migration: undefined, migrationEnd: { since: this.#since } });
+    this.#done({ ok: true });
+  }
+
+  get mayBegin(): boolean {
+    return this.#migrations.mayBegin('a');
   }
 
   /** The host reports that the target is prepared, or why not. */
@@ -118,6 +128,20 @@ describe('a planned move', () => {
     scene.again();
     scene.pass(migrationTimeoutMs + lookEveryMs);
     expect(scene.proposed.at(-1)).toMatchObject({ kind: 'migrationFail', since: 9 });
+  });
+
+  test('a failed move pauses the next one for a second, however often a full backlog has refused its end', () => {
+    const scene = new Scene();
+    for (let i = 0; i < 8; i++) {
+      scene.prepared('its code cannot be loaded');
+      scene.refuse('the backlog is full', 'backlogFull');
+    }
+    scene.prepared('its code cannot be loaded');
+    scene.end();
+    scene.pass(999);
+    expect(scene.mayBegin).toBe(false);
+    scene.pass(1);
+    expect(scene.mayBegin).toBe(true);
   });
 
   test('a move ends with the reason when the log refuses its switch', () => {
