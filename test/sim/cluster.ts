@@ -1,3 +1,4 @@
+import type { Event } from '../../node/core/interface/event.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { awaitSettled } from '../../sim/checkers/eventually-settled.ts';
 import type { Workload, WorkloadSettings } from '../../sim/clients/workload.ts';
@@ -42,6 +43,17 @@ export class Cluster {
 
   get workload(): Workload {
     return this.simulation.workload;
+  }
+
+  /** Drops messages on their arrival, by type. It holds for the nodes that start from now on. */
+  loseMessages(isLost: (type: string) => boolean): void {
+    this.simulation.aroundNode = (init, create) => {
+      const node = create(init);
+      const handleAll = node.handleAll.bind(node);
+      const isKept = (event: Event): boolean => event.type !== 'message' || !isLost(event.message.type);
+      node.handleAll = (events, at) => handleAll(events.filter(isKept), at);
+      return node;
+    };
   }
 
   /** Sends a request to a node and waits for the answer, as a user would. */

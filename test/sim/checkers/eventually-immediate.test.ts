@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import type { Event } from '../../../node/core/interface/event.ts';
 import { Immediate } from '../../../sim/checkers/eventually-immediate.ts';
 import { Cluster } from '../cluster.ts';
 
@@ -8,17 +7,11 @@ function time(lost?: string, crashesLeader = false): Cluster {
   const cluster = new Cluster('immediate', { nodes: 5 }, { agents: 1, clients: 0 });
   const { world, simulation } = cluster;
   let toLose: string | undefined;
-  const isKept = (event: Event): boolean => {
-    if (event.type !== 'message' || event.message.type !== toLose) return true;
+  cluster.loseMessages((type) => {
+    if (type !== toLose) return false;
     toLose = undefined;
-    return false;
-  };
-  simulation.aroundNode = (init, create) => {
-    const node = create(init);
-    const handleAll = node.handleAll.bind(node);
-    node.handleAll = (events, at) => handleAll(events.filter(isKept), at);
-    return node;
-  };
+    return true;
+  });
   cluster.begin();
   toLose = lost;
   new Immediate(world, {

@@ -1,0 +1,26 @@
+import { expect, test } from 'vitest';
+import { expectBypassed } from '../../../sim/checkers/eventually-bypassed.ts';
+import { Cluster } from '../cluster.ts';
+
+/** Breaks a link in a cluster whose nodes no longer receive the messages of this type. */
+function breakLink(lost?: string): void {
+  const cluster = new Cluster('bypassed', { nodes: 5 }, { agents: 10, clients: 0 });
+  const { world, simulation } = cluster;
+  let toLose: string | undefined;
+  cluster.loseMessages((type) => type === toLose);
+  const { agents } = cluster.begin();
+  toLose = lost;
+  const { ledger } = simulation;
+  expectBypassed(world, { ledger, leader: () => cluster.leader, agents, isEligible: () => true, withinMs: 20_000 });
+}
+
+test('a healthy cluster works around a broken link', () => {
+  expect(() => breakLink()).not.toThrow();
+});
+
+test.each([
+  ['forward', /did not hold within 20000 ms: n. reads/],
+  ['prepared', /did not hold within 20000 ms: .* leaves n./],
+])('a cluster that loses each %s does not, which is a violation', (lost, violation) => {
+  expect(() => breakLink(lost)).toThrow(violation);
+});
