@@ -13,13 +13,9 @@ const shortBacklogMax = 4;
 
 /** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
 export function slownessOf({ settings, processor }: Plan): number {
-  const { stateFetchBytesMax, stateInlineBytes, stateChunkBytes, copyingBytesMax } = {
-    ...defaultSettings,
-    ...settings,
-  };
-  // A step that is sent in chunks takes most of a second if only a few bytes are in flight. So it does if an inline
-  // state may have many chunks: none of its parts is on the holder's disk, and each chunk is a write of its own.
-  const areCopiesSlow = stateFetchBytesMax < 100 || stateInlineBytes > 100 * stateChunkBytes;
+  const { stateFetchBytesMax, copyingBytesMax } = { ...defaultSettings, ...settings };
+  // A step that is sent in chunks takes most of a second if only a few bytes are in flight.
+  const areCopiesSlow = stateFetchBytesMax < 100;
   // A holder that receives one state at a time lets the copies of other agents wait.
   const doCopiesWait = copyingBytesMax < defaultSettings.copyingBytesMax;
   return (areCopiesSlow ? 2 : 1) * (doCopiesWait ? 2 : 1) * (processor?.slowness ?? 1);

@@ -11,7 +11,7 @@ export const leaseDriftMax = 0.02;
 
 /** Draws the settings of the nodes, which are the same at all of them unless `mixed-settings.ts` overrides them. */
 export function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> {
-  return {
+  const settings = {
     votersMax: random.fork('voters').pick([3, 5, 5, 7]),
     leaseReads: clockDriftMax <= leaseDriftMax && random.fork('leases').chance(0.4),
     compactEntries: random.pick([10, 50, 250, 8_192]),
@@ -51,6 +51,10 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     ...drawSmallLimits(random.fork('small limits')),
     ...drawEnvironment(random.fork('environment')),
   };
+  // A holder writes each chunk of an inline state anew with every copy. On real nodes such a state has one chunk, and with
+  // a hundred a few clients would overload their agent.
+  const hasManyChunks = settings.stateInlineBytes > 100 * settings.stateChunkBytes;
+  return hasManyChunks ? { ...settings, stateInlineBytes: 300 } : settings;
 }
 
 /** Draws limits whose defaults only large clusters, large states, long faults or bursts of commands reach. */
