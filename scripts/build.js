@@ -96,6 +96,9 @@ const shared = {
   absWorkingDir: root,
 };
 
+/** A node keeps its source in memory, and the package has a size limit. Names stay for stack traces. */
+const compact = { minifyWhitespace: true, minifySyntax: true };
+
 /** Makes a bundle the function that node/start/loader.ts calls. */
 const forLoader = {
   format: 'cjs',
@@ -123,9 +126,7 @@ function bundles() {
       entryPoints: ['node/main.ts'],
       outfile: 'dist/node-program.js',
       plugins: [nativeLevel],
-      // A node keeps its source in memory, so it is minified; names stay for stack traces.
-      minifyWhitespace: true,
-      minifySyntax: true,
+      ...compact,
     },
     {
       ...program,
@@ -133,8 +134,7 @@ function bundles() {
       outfile: 'dist/cli.mjs',
       external: ['esbuild'],
       plugins: [lessDockerode, lightHttp],
-      minifyWhitespace: true,
-      minifySyntax: true,
+      ...compact,
       // Node prints the whole line of an uncaught error.
       lineLimit: 160,
     },
@@ -142,37 +142,34 @@ function bundles() {
       ...program,
       entryPoints: ['node/runtime/tracing/tracing.ts'],
       outfile: 'dist/tracing.mjs',
-      minifyWhitespace: true,
-      minifySyntax: true,
+      ...compact,
     },
     {
       ...program,
       entryPoints: ['node/runtime/backup/node-backups.ts'],
       outfile: 'dist/backup.mjs',
-      minifyWhitespace: true,
-      minifySyntax: true,
+      ...compact,
     },
     ...['links', 'relay'].map((name) => ({
       ...program,
       entryPoints: [`node/runtime/sites/${name}.ts`],
       outfile: `dist/${name}.mjs`,
       plugins: [lightHttp, noKerberos],
-      minifyWhitespace: true,
+      ...compact,
     })),
     { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
-    { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', minifyWhitespace: true },
+    { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...compact },
     {
       ...program,
       entryPoints: ['node/api/earlier/earlier-api.ts'],
       outfile: 'dist/earlier.mjs',
-      minifyWhitespace: true,
-      minifySyntax: true,
+      ...compact,
     },
     ...['a2a', 'mcp'].map((name) => ({
       ...program,
       entryPoints: [`node/api/protocols/${name}/${name}-server.ts`],
       outfile: `dist/${name}.mjs`,
-      minifyWhitespace: true,
+      ...compact,
     })),
     { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
@@ -200,28 +197,27 @@ function bundles() {
       ...program,
       entryPoints: ['node/runtime/flows/node-flows.ts'],
       outfile: 'dist/flows.mjs',
-      minifyWhitespace: true,
+      ...compact,
     },
     {
       ...program,
       entryPoints: ['node/runtime/gateway/node-gateway.ts'],
       outfile: 'dist/gateway.mjs',
       plugins: [lightHttp, noKerberos],
-      minifyWhitespace: true,
+      ...compact,
     },
     { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
     {
       ...program,
       entryPoints: ['node/runtime/discovery/survey.ts'],
       outfile: 'dist/survey.mjs',
-      minifyWhitespace: true,
+      ...compact,
     },
     {
       ...program,
       entryPoints: ['sim/main.ts'],
       outfile: 'dist/sim.mjs',
-      minifyWhitespace: true,
-      minifySyntax: true,
+      ...compact,
       lineLimit: 160,
     },
     {
@@ -232,13 +228,13 @@ function bundles() {
       outfile: 'dist/sim-flows.js',
     },
     { ...shared, entryPoints: ['node/api/routes/all-routes.ts'], outfile: 'dist/api.mjs', minify: true },
-    { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs', minifyWhitespace: true },
+    { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs', ...compact },
     {
       ...program,
       entryPoints: ['node/recover/main.ts'],
       outfile: 'dist/recover.mjs',
       plugins: [nativeLevel, lightHttp],
-      minifyWhitespace: true,
+      ...compact,
     },
     {
       ...shared,
