@@ -107,7 +107,14 @@ export class GroupLog {
   /** The log accepts or refuses the proposals. */
   take(): void {
     const dones = this.#dones.splice(0);
-    for (const [at, draft] of this.proposed.splice(0).entries()) dones[at]?.({ ok: this.apply(draft).ok });
+    for (const [at, draft] of this.proposed.splice(0).entries()) dones[at]?.(this.apply(draft));
+  }
+
+  /** The backlog is full. */
+  putOff(): void {
+    const result = { ok: false, error: { code: 'backlogFull' } };
+    this.proposed = [];
+    for (const done of this.#dones.splice(0)) done(result);
   }
 
   /** Moving agents, with their targets. */

@@ -2,6 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { recoveryQuorumOf } from '../model/quorum.ts';
 import type { Holder } from '../replication/holder.ts';
+import { isPutOff } from '../state-machine/applied.ts';
 import type { DeletedAgent } from '../state-machine/cluster-state.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
@@ -77,7 +78,8 @@ export class AgentDeletion {
       (node) => this.#sealedHolders.get(agent)?.has(node) || (isFenced && this.#hasStopped(node)),
     );
     if (holders.length > 0 && sealed.length < recoveryQuorumOf(holders.length)) return;
-    this.#decisions.proposeOnce('agentGone', agent, { kind: 'agentGone', agent, index }, () => {
+    this.#decisions.proposeOnce('agentGone', agent, { kind: 'agentGone', agent, index }, (result) => {
+      if (isPutOff(result)) return;
       this.#sealedHolders.delete(agent);
       this.#seenMs.delete(agent);
     });

@@ -32,7 +32,7 @@ import { StartTurns } from '../placement/start-turns.ts';
 import { reservedNodeOf, Together } from '../placement/together.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { Holder } from '../replication/holder.ts';
-import type { Result } from '../state-machine/applied.ts';
+import { isPutOff, type Result } from '../state-machine/applied.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
@@ -639,8 +639,7 @@ export class Manager {
     this.#decisions.proposeOnce('placement', agent.id, draft, (result) => {
       this.#placer.arrived(agent.id);
       this.#starts.arrived(agent.id);
-      // A full backlog says nothing against this placement, and the next commit makes room.
-      if (!result.ok && result.error.code === 'backlogFull') return;
+      if (isPutOff(result)) return;
       if (result.ok) this.#relinquishedEpochs.delete(agent.id);
       if (result.ok) this.#refusalBackoff.forget(agent.id);
       else this.#refusalBackoff.fail(agent.id, this.#context.nowMs);

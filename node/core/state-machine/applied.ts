@@ -29,3 +29,10 @@ export const refuse = (reason: string): Applied => ({ ok: false, error: errors.c
  * command took effect; `agents`: the agents that it changed, at most `limits.deployCountMax`.
  */
 export type Result = { ok: true; index: number; agents: string[] } | { ok: false; error: ErrorBody };
+
+/**
+ * Whether the log took no proposal just then: its backlog was full, or the leader was handing over, which may fail. That
+ * says nothing against the command.
+ */
+export const isPutOff = (result: Result): boolean =>
+  !result.ok && (result.error.code === 'backlogFull' || result.error.code === 'notLeader');

@@ -17,6 +17,8 @@ class Scene {
   readonly proposed: Draft[] = [];
   readonly endings: AgentDeletion;
   readonly #context: Context;
+  /** Answers the last proposal. */
+  answer = (_result: object): void => {};
 
   constructor(holders: NodeId[], out: readonly NodeId[] = []) {
     this.#context = { self: 'n9', settings: defaultSettings, out: new Outbox(), nowMs: 0 } as unknown as Context;
@@ -24,7 +26,10 @@ class Scene {
       state: { deletedAgents: new Map<string, DeletedAgent>([['x', { index, holders }]]) },
       isReady: () => true,
       mayLead: () => true,
-      ...proposals((draft) => void this.proposed.push(draft)),
+      ...proposals((draft, done: Scene['answer']) => {
+        this.proposed.push(draft);
+        this.answer = done;
+      }),
     };
     const isOut = (node: NodeId): boolean => out.includes(node);
     this.endings = new AgentDeletion(this.#context, decisions as unknown as Decisions, {} as Holder, isOut);
@@ -83,5 +88,13 @@ describe('deletion of an agent', () => {
     expect(scene.proposed).toEqual([]);
     scene.pass(defaultSettings.fenceMs);
     expect(scene.proposed).toEqual([gone]);
+  });
+
+  test('that wait does not begin again when the log puts off the end of the deletion', () => {
+    const scene = new Scene(['n1', 'n2', 'n3'], ['n1', 'n2', 'n3']);
+    scene.pass(defaultSettings.fenceMs);
+    scene.answer({ ok: false, error: { code: 'backlogFull' } });
+    scene.pass(defaultSettings.holderRetryMs);
+    expect(scene.proposed).toEqual([gone, gone]);
   });
 });

@@ -91,6 +91,15 @@ describe('a group', () => {
     expect(log.correct()).toBe('web-2 web-3');
   });
 
+  test('a group creates its agents in the next pass when the backlog was full', () => {
+    const log = new GroupLog();
+    log.set();
+    log.groups.tick();
+    log.putOff();
+    log.groups.tick();
+    expect(log.proposed).toMatchObject([{ kind: 'agentsCreate', count: 3 }]);
+  });
+
   test('a group does not create agents by outdated requirements', () => {
     const log = new GroupLog();
     log.set();

@@ -144,6 +144,22 @@ describe('a planned move', () => {
     expect(scene.mayBegin).toBe(true);
   });
 
+  test.each(['backlogFull', 'notLeader'])('a move goes on when its switch is put off with %s', (code) => {
+    const scene = new Scene();
+    scene.prepared();
+    scene.refuse('not now', code);
+    scene.prepared();
+    expect(scene.proposed.map(({ kind }) => kind)).toEqual(['agentPlace', 'agentPlace']);
+  });
+
+  test.each(['backlogFull', 'notLeader'])('a late move gets no more time when its end is put off with %s', (code) => {
+    const scene = new Scene();
+    scene.pass(migrationTimeoutMs);
+    scene.refuse('not now', code);
+    scene.pass(lookEveryMs);
+    expect(scene.proposed).toEqual([failed, failed]);
+  });
+
   test('a move ends with the reason when the log refuses its switch', () => {
     const scene = new Scene();
     scene.prepared();

@@ -1,6 +1,7 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { Cluster } from '../../cluster.ts';
+import { sourceOf } from '../../../../sim/agents/counter-code.ts';
+import { Cluster, deployment } from '../../cluster.ts';
 
 const lead = (node: string): Operation => ({ type: 'lead', node });
 const cannot = (reason: RegExp): object => ({
@@ -71,4 +72,38 @@ test('a command that was sent to a leader without power goes to its successor at
   const asked = world.running.map((node) => world.request(node, { type: 'kvPut', key: node, value: Uint8Array.of(1) }));
   world.runUntil(() => cluster.leader !== leader, 5_000);
   expect(world.runUntil(() => asked.every(({ outcome }) => outcome?.ok), 5_000)).toBeLessThan(100);
+});
+
+describe('a transfer that times out after 600 ms, in which the leader takes no proposals,', () => {
+  function begin() {
+    const cluster = new Cluster('failed transfer', {}, { agents: 1 }).begin();
+    const { world, leader, simulation } = cluster;
+    world.runFor(3_000);
+    cluster.workload.stop();
+    const activeOf = (agent: string) => simulation.ledger.agents.get(agent)?.active;
+    const holders = activeOf(cluster.agents[0] ?? '')?.holders ?? [];
+    const heir = world.nodes.find((node) => node !== leader && !holders.includes(node)) ?? '';
+    const hasReported = (kind: string) => () => world.reports.get(leader)?.some((one) => one.kind === kind) === true;
+    return { cluster, world, leader, heir, activeOf, hasReported };
+  }
+
+  test('delays a placement only until the next pass', () => {
+    const { world, leader, heir, activeOf } = begin();
+    const affinities = [{ kind: 'node', to: leader, weight: 100, required: true } as const];
+    world.host(heir).disk.syncMsLeast = 900;
+    world.request(leader, deployment('a', { holders: 1, constraints: { affinities } }));
+    world.request(leader, lead(heir));
+    expect(world.runUntil(() => activeOf('a') !== undefined, 950, 'the placement')).toBeGreaterThan(500);
+  });
+
+  test('does not make a new version settle twice', () => {
+    const { cluster, world, leader, heir, activeOf, hasReported } = begin();
+    const source = sourceOf({ serial: 1, migrates: true, reverses: true, breaks: undefined });
+    cluster.ask(leader, { type: 'upgrade', agentType: 'counter', source, settleMs: 3_000, maxFailures: 2 });
+    world.runUntil(() => activeOf(cluster.agents[0] ?? '')?.version === 2, 10_000, 'the new version');
+    world.runFor(2_900);
+    world.crash(heir, 'silent');
+    expect(cluster.ask(leader, lead(heir)).ok).toBe(true);
+    expect(world.runUntil(hasReported('rolloutEnded'), 1_000, 'the end of the rollout')).toBeGreaterThan(500);
+  });
 });
