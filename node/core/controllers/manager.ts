@@ -518,17 +518,17 @@ export class Manager {
   #whereStateIs(agent: AgentRecord, decision: Decision, unheard: readonly NodeId[]): Decision {
     if (decision.node === undefined) return decision;
     if (unheard.length === 0 && this.#links.suspectedOf(decision.node).size === 0) return decision;
-    const { state } = this.#decisions;
-    const mayRecover = (host: NodeId): boolean => {
-      const apart = this.#links.of(host);
-      return hasRecoveryQuorum(agent, (node) => state.isAlive(node) && !apart.has(node));
-    };
-    const ranked = decision.ranked.filter(({ node }) => mayRecover(node));
+    const ranked = decision.ranked.filter(({ node }) => this.#mayRecover(agent, node));
     const holder = ranked.find(({ node }) => unheard.includes(node) && agent.active?.holders.includes(node));
     const next = holder ?? ranked.find(({ node }) => node === decision.node) ?? ranked[0];
     const reason =
       unheard.length > 0 ? 'the last host did not reach the state' : 'a better node does not reach the state';
     return next === undefined ? decision : instead(decision, next.node, reason);
+  }
+
+  #mayRecover(agent: AgentRecord, host: NodeId): boolean {
+    const apart = this.#links.of(host);
+    return hasRecoveryQuorum(agent, (node) => this.#decisions.state.isAlive(node) && !apart.has(node));
   }
 
   /** Begins to move an agent, which keeps running on its host until its target is prepared. */
@@ -537,15 +537,15 @@ export class Manager {
     if (this.#moveByNewNeeds(agent, reason, pass)) return;
     const placed = this.rollouts.placedAs(agent);
     const found = this.#findNode(placed, pass);
-    // `drain-progress.ts` says why the agent is still there.
-    if (found.decision.node === undefined) {
-      if (agent.placement !== undefined) this.#withoutTarget.add(agent.placement);
-      return this.rollouts.onNoPlace(agent);
-    }
+    if (found.decision.node === undefined) this.rollouts.onNoPlace(agent);
     // A target cannot be prepared where other agents have to be preempted first.
-    if (found.preempted !== undefined) return this.#start(agent, reason, found, pass);
+    else if (found.preempted !== undefined) return this.#start(agent, reason, found, pass);
     const decision = this.#placer.unlessBarred(placed, found.decision, this.#barredFor(agent));
-    if (decision?.node === undefined) return;
+    // `drain-progress.ts` says why the agent is still there.
+    if (decision?.node === undefined) {
+      if (agent.placement !== undefined) this.#withoutTarget.add(agent.placement);
+      return;
+    }
     pass.turn += 1;
     pass.moves += 1;
     this.migrations.begin(agent, decision.node, reason, { decision, drains: true });
@@ -581,7 +581,8 @@ export class Manager {
   /** Places an agent on the node that was found for it, unless too many agents start there. */
   #start(agent: AgentRecord, reason: string, { decision, preempted }: Found, pass: Pass, reserved?: NodeId): void {
     const placed = this.rollouts.placedAs(agent);
-    const taken = this.#starts.take(placed, decision, preempted === undefined ? reserved : undefined);
+    const isFit = (node: NodeId): boolean => this.#links.of(node).size === 0 || this.#mayRecover(agent, node);
+    const taken = this.#starts.take(placed, decision, preempted === undefined ? reserved : undefined, isFit);
     if (taken?.node === undefined) return;
     pass.turn += 1;
     this.#starts.begin(agent.id, taken.node);

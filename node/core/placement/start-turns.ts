@@ -137,19 +137,20 @@ export class StartTurns {
   /**
    * The decision as it can be carried out now; undefined when the chosen node has enough starts under way, so that the
    * agent waits for it. If the chosen node returned lately or is on trial, the next best node replaces it.
-   * `reserved`: a node with room reserved for the agent.
+   * `reserved`: a node with room reserved for the agent. `isFit`: whether a node may be that replacement.
    */
-  take(agent: Needing, decision: Decision, reserved?: NodeId): Decision | undefined {
-    const taken = reserved === undefined ? this.#next(decision) : instead(decision, reserved, 'its room was reserved');
+  take(agent: Needing, decision: Decision, reserved?: NodeId, isFit = (_node: NodeId) => true): Decision | undefined {
+    const taken =
+      reserved === undefined ? this.#next(decision, isFit) : instead(decision, reserved, 'its room was reserved');
     if (taken === undefined) this.#waitingNeeds.add(needOf(agent));
     return taken;
   }
 
-  #next(decision: Decision): Decision | undefined {
+  #next(decision: Decision, isFit: (node: NodeId) => boolean): Decision | undefined {
     const { node, ranked } = decision;
     if (node === undefined || this.#hasRoom(node)) return decision;
     if (!this.#isNew(node)) return undefined;
-    const next = ranked.find((other) => this.#hasRoom(other.node));
+    const next = ranked.find((other) => this.#hasRoom(other.node) && isFit(other.node));
     const name = ranked.find((one) => one.node === node)?.name ?? node;
     return next && instead(decision, next.node, `${name} takes only few agents for now`);
   }

@@ -107,6 +107,20 @@ describe('a broken link between two followers', () => {
     world.runUntil(() => agents.every((agent) => activeOf(agent)?.host !== one), 20_000, 'the moves');
   });
 
+  test('does not hold up the drain of a holder when it keeps the agent on a drained host', () => {
+    const { cluster, world, leader, one, other, activeOf, read } = withFollowers({ nodes: 6 });
+    const barred = world.nodes.filter((node) => node !== one && node !== other);
+    const affinities = barred.map((to) => ({ kind: 'node', to, weight: -100, required: true }) as const);
+    cluster.ask(leader, deployment('a', { constraints: { affinities } }));
+    read('a');
+    breakLink(cluster, one, other);
+    const { host = '', holders = [] } = activeOf('a') ?? {};
+    const holder = holders.find((node) => node !== host && node !== leader) ?? '';
+    for (const node of [host, holder]) cluster.ask(leader, { type: 'drain', node });
+    world.runUntil(() => activeOf('a')?.holders.includes(holder) === false, 2_000, 'another holder');
+    expect(activeOf('a')).toMatchObject({ host, holders: { length: 3 } });
+  });
+
   test("makes an operator's move fail at once, and no longer than it is broken", () => {
     const { cluster, world, leader, one, other, move, deployOn } = withFollowers();
     deployOn(one, ['a']);
@@ -136,6 +150,23 @@ describe('a broken link between two followers', () => {
     breakLink(cluster, one, other);
     world.crash(third);
     for (const agent of agents) read(agent);
+  });
+
+  test('delays no failover whose best node has just returned, and takes only few agents', () => {
+    const { cluster, world, leader, one, other, third, activeOf } = withFollowers();
+    const returning = world.nodes.at(-1) ?? '';
+    const affinities = [third, returning].map((to, at) => ({ kind: 'node', to, weight: 100 - 40 * at }) as const);
+    const many = Array.from({ length: 12 }, (_, at) => `a${at}`);
+    for (const agent of many)
+      cluster.ask(leader, deployment(agent, { strategy: 'affinity_based', constraints: { affinities } }));
+    breakLink(cluster, one, other);
+    world.crash(returning);
+    world.runFor(500);
+    world.restart(returning);
+    world.runFor(3_000);
+    expect(many.map((agent) => activeOf(agent)?.host)).toEqual(many.map(() => third));
+    world.crash(third);
+    world.runUntil(() => many.every((agent) => activeOf(agent)?.host !== third), 1_000, 'the failover');
   });
 
   test.each([true, false])(
