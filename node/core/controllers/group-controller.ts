@@ -44,6 +44,7 @@ export class GroupController {
   readonly #barredFor: BarredFor;
   /** Retry delays of groups and agents whose proposal was refused, or that found no node. */
   readonly #pauses = new Backoff({ msMin: 1_000, msMax: 30_000, calmMs: 60_000 });
+  #membersVersion = -1;
 
   constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, barredFor }: GroupsInit) {
     this.#context = context;
@@ -59,6 +60,10 @@ export class GroupController {
   }
 
   tick(): void {
+    // A node that has joined or returned may be the one that was searched for.
+    const { version } = this.#decisions.state.members;
+    if (version !== this.#membersVersion) this.#pauses.clear();
+    this.#membersVersion = version;
     // A group would fill the places of agents that are still to be restored with new ones.
     if (this.#decisions.state.restore?.isDone === false) return;
     for (const group of this.#decisions.state.groups.values()) this.#correct(group);

@@ -4,7 +4,7 @@ import type { GroupView } from '../../../../node/core/model/group.ts';
 import type { Plan } from '../../../../node/core/model/plan.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
-import { Cluster, settleWithinMs } from '../../cluster.ts';
+import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 
 const declared: Operation = {
   type: 'setGroup',
@@ -106,11 +106,12 @@ describe('a group', () => {
     insist(cluster, { ...declared, replicas: 6, capabilities: ['old'] } as Operation);
     const hosts = () => [1, 2, 3, 4, 5, 6].map((n) => simulation.ledger.agents.get(`web-${n}`)?.active?.host);
     world.runUntil(() => !hosts().includes(undefined), 5_000, 'that the agents run');
-    // While n3 drains the group finds no node, and then it pauses before it looks again.
-    cluster.ask(leader, { type: 'drain', node: 'n3' });
-    insist(cluster, { ...declared, replicas: 6, capabilities: [example.required] } as Operation);
+    // While the rival is on n3 the group finds no node, and then it pauses before it looks again.
+    cluster.ask(leader, deployment('rival', { capabilities: ['new'] }));
+    const constraints = { affinities: [{ kind: 'agent', to: 'rival', weight: -100, required: true }] };
+    insist(cluster, { ...declared, replicas: 6, capabilities: [example.required], constraints } as Operation);
     world.runFor(300);
-    cluster.ask(leader, { type: 'undrain', node: 'n3' });
+    cluster.ask(leader, { type: 'delete', agent: 'rival' });
     const made = cluster.ask(leader, { type: 'plan', consistency: 'leader', asked: { kind: 'drain', node: 'n1' } });
     const { version, moves } = (made as { result: Plan }).result;
     expect(moves.filter(({ agent }) => agent.startsWith('web-')).map(({ to }) => to)).toEqual(example.planned);
@@ -166,6 +167,22 @@ describe('a group', () => {
     cluster.ask(leader, change);
     world.runFor(1_000);
     expect(world.reports.get(leader)?.filter(({ kind }) => kind === event)).toHaveLength(3);
+  });
+
+  test('the agents move at once to the first node that meets their new requirements', () => {
+    const cluster = smallCluster('late node').begin();
+    const { world, leader } = cluster;
+    const node = world.nodes.find((one) => one !== leader) ?? '';
+    insist(cluster, declared);
+    expectAgents(cluster, 3);
+    cluster.ask(leader, { type: 'drain', node });
+    world.runFor(3_000);
+    const affinities = [{ kind: 'node', to: node, weight: 100, required: true }];
+    insist(cluster, { ...declared, constraints: { affinities } } as Operation);
+    world.runFor(35_000);
+    cluster.ask(leader, { type: 'undrain', node });
+    const isThere = (): boolean => world.instances().some((one) => one.node === node && one.agent.startsWith('web'));
+    world.runUntil(isThere, 3_000, 'the first move');
   });
 
   test('the agents of a group get the declared number of holders', () => {
