@@ -5,6 +5,7 @@ import { printedLines } from '../model/inspection.ts';
 import { moveOfOrigin } from '../model/sites/move.ts';
 import { toBytes } from '../primitives/text.ts';
 import type { Holder } from '../replication/holder.ts';
+import { piecesFor } from '../replication/state-copy.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { sealingOf } from '../state-machine/sealing.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
@@ -313,11 +314,16 @@ export class Hosting {
 
   /**
    * Sends parts of a state to a holder or to the next host: from the instance that runs here, or from this node's
-   * replica.
+   * replica. The two may cut the same state into other parts, so the replica does not stand in for an offer that has
+   * ended. A next host has sealed the replica before it asks.
    */
   onFetch(from: NodeId, request: MessageOf<'stateFetch'>): void {
-    const instance = this.#in(request.agent, request.epoch);
-    const pieces = instance?.replication.onFetch(from, request) ?? this.#holder.pieces(request);
+    const { agent, epoch } = request;
+    const instance = this.#in(agent, epoch);
+    const isForOffer = instance !== undefined && this.#holder.stepOf(agent)?.sealedEpoch === epoch;
+    const pieces =
+      instance?.replication.onFetch(from, request) ??
+      (isForOffer ? piecesFor(request, undefined, 0) : this.#holder.pieces(request));
     this.#context.out.sendUrgent(from, { type: 'statePieces', body: pieces });
   }
 
