@@ -121,6 +121,7 @@ export class Callers {
   readonly #resultBytes = new Map<string, number>();
   #serial = 0;
   #openCount = 0;
+  #largeCount = 0;
   #isStopped = false;
 
   constructor(all: SitesWorld, parting: Parting, log: ClientLog, limits: LoweredLimits, settings: CallerSettings = {}) {
@@ -154,6 +155,11 @@ export class Callers {
 
   get isIdle(): boolean {
     return this.#openCount === 0 && this.#unanswered.size === 0;
+  }
+
+  /** Whether a task of a burst has no answer yet. */
+  get isBursting(): boolean {
+    return this.#largeCount > 0;
   }
 
   get #nowMs(): number {
@@ -203,7 +209,8 @@ export class Callers {
     for (let i = 0; i < tasks; i++) {
       const agent = random.pick(agents);
       this.#resultBytes.set(agent, (this.#resultBytes.get(agent) ?? 0) + (sizes.resultBytes ?? 0));
-      this.#send('burst', agent, () => {}, {
+      this.#largeCount += 1;
+      this.#send('burst', agent, () => (this.#largeCount -= 1), {
         way: () => this.#ownersWay(agent),
         ...sizes,
         fields: { ttlMs: largeTtlMs },

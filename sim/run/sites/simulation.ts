@@ -150,7 +150,11 @@ export class SitesSimulation {
       this.#aimBreak();
       this.#endFaults();
       if (this.#settings.leavesMinority) this.#healMajorities();
-      for (const cluster of this.all.clusters) cluster.healAll();
+      for (const cluster of this.all.clusters) {
+        cluster.healAll();
+        // The large tasks that are left of a burst wait for each other on the line.
+        if (this.callers.isBursting) this.all.home.prompt.end();
+      }
       this.#judge();
       this.#takeOver?.run();
     });
@@ -391,6 +395,7 @@ export class SitesSimulation {
     if ((this.#settings.hasBuiltinType || this.#room) && !this.#settings.leavesMinority)
       this.#deployLate(settleWithinMs);
     awaitIdle(callers, 'an answer to every task');
+    all.home.prompt.begin();
     if (this.#room !== undefined) {
       this.#reconcile(settleWithinMs, this.#orderedLate.splice(0));
       this.#room.expectRecovery();
