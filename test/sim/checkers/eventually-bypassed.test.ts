@@ -6,10 +6,10 @@ import { Cluster } from '../cluster.ts';
 function breakLink(lost?: string): void {
   const cluster = new Cluster('bypassed', { nodes: 5 }, { agents: 10, clients: 0 });
   const { world, simulation } = cluster;
-  let toLose: string | undefined;
-  cluster.loseMessages((type) => type === toLose);
+  let hasBegun = false;
+  cluster.loseMessages((type) => hasBegun && type === lost);
   const { agents } = cluster.begin();
-  toLose = lost;
+  hasBegun = true;
   const { ledger } = simulation;
   expectBypassed(world, { ledger, leader: () => cluster.leader, agents, isEligible: () => true, withinMs: 20_000 });
 }
