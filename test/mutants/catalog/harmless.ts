@@ -16,14 +16,6 @@ export const harmless: readonly Mutant[] = [
     harmless: true,
   },
   {
-    name: 'no-election-on-disconnect',
-    area: 'consensus',
-    what: 'A closed connection to the leader starts no election: voters wait for the election timeout, as without this hint.',
-    file: 'consensus/election.ts',
-    edits: [{ from: 'if (!isVoter || options.leaseReads) return;', to: 'if (!isVoter || nowMs >= 0) return;' }],
-    harmless: true,
-  },
-  {
     name: 'pre-vote-waits-for-fsync',
     area: 'consensus',
     what: 'Replies that promise nothing wait for the disk as well.',
