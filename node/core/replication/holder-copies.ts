@@ -129,6 +129,8 @@ export class HolderCopies {
     if (isSame && (local === undefined || before.copy.isComplete)) {
       before.done = done;
       before.copy.addSource(from);
+      // Only now are wrong parts an error: a host that has given up its offer answers from a replica with other parts.
+      before.copy.reportMismatch();
       this.#advance(before);
       return;
     }

@@ -133,6 +133,8 @@ export class StateCopy {
   readonly #overdueParts = new Set<number>();
   /** Answers of a source that had a part which does not match the manifest. */
   #mismatches = 0;
+  /** The one of them that is still to be reported. */
+  #mismatch: { node: NodeId; place: number } | undefined;
   #isOver = false;
 
   constructor({ context, window, version, manifest, known, sources }: StateCopyInit) {
@@ -199,7 +201,8 @@ export class StateCopy {
 
   /** Requests the missing parts, as far as there is room. */
   pump(): void {
-    if (this.#isOver || this.#unrequestedParts.length === 0) return;
+    // Further requests would keep the host from repeating its offer, for which the report of a mismatch waits.
+    if (this.#isOver || this.#unrequestedParts.length === 0 || this.#mismatch !== undefined) return;
     const { nowMs, settings } = this.#context;
     const { silent } = this.#window;
     const isHeard = (node: NodeId): boolean => silent.sinceMs(node) === undefined;
@@ -274,14 +277,19 @@ export class StateCopy {
       this.#window.silent.heard(from);
       if (askedMs !== undefined) this.#window.answered(nowMs - askedMs);
     }
-    if (wrongPlace !== undefined && this.#sources.includes(from)) this.#noteMismatch(from, wrongPlace);
+    if (wrongPlace !== undefined && this.#sources.includes(from) && ++this.#mismatches === mismatchesReported)
+      this.#mismatch = { node: from, place: wrongPlace };
     return taken;
   }
 
-  /** The network has checksums of its own, so the part or its hash is wrong in the memory of the source. */
-  #noteMismatch(node: NodeId, place: number): void {
-    this.#mismatches += 1;
-    if (this.#mismatches !== mismatchesReported) return;
+  /**
+   * Reports a source that has kept sending wrong parts, if there is one. The network has checksums of its own, so the part
+   * or its hash is wrong in the memory of the source.
+   */
+  reportMismatch(): void {
+    if (this.#mismatch === undefined) return;
+    const { node, place } = this.#mismatch;
+    this.#mismatch = undefined;
     const { agent, epoch, sequence } = this.version;
     const text = `Part ${place} of the state of ${agent} from node ${node} does not match its hash, and was not stored. Restart that node, and check its memory.`;
     reportLocally(this.#context, 'stateMismatch', text, { agent, node, epoch, sequence });

@@ -278,6 +278,7 @@ export class StateRecovery {
     if (this.#isOver || copy === undefined || copy.isComplete || !isSameVersion(copy.version, pieces)) return;
     if (!pieces.gone) {
       copy.kept(copy.take(from, pieces));
+      copy.reportMismatch();
       this.#advance();
     } else if (copy.sources.includes(from) && !copy.dropSource(from)) {
       // No holder has that step any more. They are asked again for what they have now.
