@@ -33,7 +33,7 @@ export class Restored implements Checker, RestoreLog {
   /** By the id of the restore and the agent. */
   readonly #expected = new Map<string, Expected>();
   readonly #incarnations = new Map<string, Incarnation>();
-  /** For the key of a task result without its table: the disks and tables that have got it since the first restore. */
+  /** For the key of a task result without its table: the disks and tables that have it. A restore may keep it. */
   readonly #storedResults = new Map<string, Set<string>>();
 
   restoring(id: string, agent: string, { state, results }: Pick<Checkpoint, 'state' | 'results'>, above: number): void {
@@ -42,7 +42,6 @@ export class Restored implements Checker, RestoreLog {
   }
 
   durable(node: NodeId, writes: readonly Write[]): void {
-    if (this.#expected.size === 0) return;
     for (const { key, value } of writes) {
       if (!key.startsWith(resultPrefix)) continue;
       const table = tableOf(key);
