@@ -59,7 +59,13 @@ class Cluster {
         decisions: {
           mayLead: () => self === 'n1',
           leader: 'n1',
-          state: { sites: new SiteTable(), agents: new Map([['a', { placement: { host: 'n1' } }]]), members, alive },
+          state: {
+            sites: new SiteTable(),
+            agents: new Map([['a', { placement: { host: 'n1' } }]]),
+            members,
+            alive,
+            isAlive: () => true,
+          },
         },
         autonomy: { hostOf: () => undefined, instance: () => undefined },
         hosting: { get: () => (self === 'n1' ? instance : undefined) },
