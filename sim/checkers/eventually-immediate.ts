@@ -69,7 +69,7 @@ export class Stopwatch {
     this.world.runFor(this.random.between(0, limitMs));
   }
 
-  /** Like `time`, for work that more work follows without a pause. */
+  /** Like `time`, without the pause afterwards. */
   timeOnly(what: string, work: () => void, msMax: number): void {
     const { world } = this;
     const startMs = world.nowMs;

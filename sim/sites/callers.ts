@@ -166,7 +166,7 @@ export class Callers {
     return this.#all.home.world.nowMs;
   }
 
-  /** Whether every task has its answer, or an excuse in an agent that cannot be reached. */
+  /** Whether every task is answered, except those that an unreachable agent blocks. */
   areAnswered(isUnreachable: (agent: string) => boolean): boolean {
     // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
     const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && this.agents.some(isUnreachable);

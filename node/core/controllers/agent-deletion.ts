@@ -2,7 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { recoveryQuorumOf } from '../model/quorum.ts';
 import type { Holder } from '../replication/holder.ts';
-import { isPutOff } from '../state-machine/applied.ts';
+import { isTransientRefusal } from '../state-machine/applied.ts';
 import type { DeletedAgent } from '../state-machine/cluster-state.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
@@ -79,7 +79,7 @@ export class AgentDeletion {
     );
     if (holders.length > 0 && sealed.length < recoveryQuorumOf(holders.length)) return;
     this.#decisions.proposeOnce('agentGone', agent, { kind: 'agentGone', agent, index }, (result) => {
-      if (isPutOff(result)) return;
+      if (isTransientRefusal(result)) return;
       this.#sealedHolders.delete(agent);
       this.#seenMs.delete(agent);
     });

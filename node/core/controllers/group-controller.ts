@@ -7,7 +7,7 @@ import { isKnownToWait } from '../placement/explanation.ts';
 import type { LastResort } from '../placement/last-resort.ts';
 import { needToPlace, type Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
-import { isPutOff } from '../state-machine/applied.ts';
+import { isTransientRefusal } from '../state-machine/applied.ts';
 import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
@@ -188,7 +188,7 @@ export class GroupController {
     if (!this.#pauses.isOver(name, this.#context.nowMs)) return;
     this.#decisions.proposeOnce('group', name, draft, (result) => {
       if (result.ok) this.#pauses.forget(name);
-      else if (!isPutOff(result)) this.#pauses.fail(name, this.#context.nowMs);
+      else if (!isTransientRefusal(result)) this.#pauses.fail(name, this.#context.nowMs);
     });
   }
 }

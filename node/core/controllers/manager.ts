@@ -32,7 +32,7 @@ import { StartTurns } from '../placement/start-turns.ts';
 import { reservedNodeOf, Together } from '../placement/together.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { Holder } from '../replication/holder.ts';
-import { isPutOff, type Result } from '../state-machine/applied.ts';
+import { isTransientRefusal, type Result } from '../state-machine/applied.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
@@ -640,7 +640,7 @@ export class Manager {
     this.#decisions.proposeOnce('placement', agent.id, draft, (result) => {
       this.#placer.arrived(agent.id);
       this.#starts.arrived(agent.id);
-      if (isPutOff(result)) return;
+      if (isTransientRefusal(result)) return;
       if (result.ok) this.#relinquishedEpochs.delete(agent.id);
       if (result.ok) this.#refusalBackoff.forget(agent.id);
       else this.#refusalBackoff.fail(agent.id, this.#context.nowMs);

@@ -10,7 +10,7 @@ import { brief } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
 import type { RegistrantWish } from '../placement/registrant-placer.ts';
 import { Backoff, delayAfter } from '../primitives/backoff.ts';
-import { isPutOff, type Result } from '../state-machine/applied.ts';
+import { isTransientRefusal, type Result } from '../state-machine/applied.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -136,7 +136,7 @@ export class MigrationController {
     const draft: Draft = { kind: 'migrationBegin', agent: agent.id, ...what, ...why };
     this.#placer.expect(agent, target, registrant);
     this.#propose(agent.id, { ...draft, ...(asked && { by: asked.by }) }, (result) => {
-      if (!result.ok && !isPutOff(result)) refused?.();
+      if (!result.ok && !isTransientRefusal(result)) refused?.();
       asked?.done(result);
     });
   }
@@ -218,7 +218,7 @@ export class MigrationController {
     const what = { after, ...where, reason, decision: summary, migration: since };
     const draft = { kind: 'agentPlace' as const, agent: agent.id, ...what, ...versionPlaced(agent, { version }) };
     this.#propose(agent.id, draft, (result) => {
-      if (isPutOff(result)) return;
+      if (isTransientRefusal(result)) return;
       if (result.ok) this.forget(agent.id);
       // After another decision or the loss of a holder, the switch is tried again. Any other refusal would repeat for
       // ever.
@@ -237,7 +237,7 @@ export class MigrationController {
     const reason = why.slice(0, limits.reasonLengthMax);
     this.#propose(agent, { kind: 'migrationFail', agent, since, reason, ...(blame && { blame }) }, (result) => {
       // The proposal is repeated, and the move has still failed only once.
-      if (isPutOff(result)) return;
+      if (isTransientRefusal(result)) return;
       this.#pauses.fail(agent, this.#context.nowMs);
       if (why === tooLate) this.#timeouts.set(agent, (this.#timeouts.get(agent) ?? 0) + 1);
     });

@@ -5,7 +5,7 @@ import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { Rollout } from '../model/rollout.ts';
 import { limits } from '../model/settings.ts';
 import { noWayBack } from '../model/version-change.ts';
-import { isPutOff } from '../state-machine/applied.ts';
+import { isTransientRefusal } from '../state-machine/applied.ts';
 import { isAway, isBusy, isDone, whyNotVersion } from '../state-machine/appliers/rollout-apply.ts';
 import type { AgentRecord, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { capabilitiesAt, versionOf } from '../state-machine/type-version.ts';
@@ -394,7 +394,7 @@ export class RolloutController {
     if (why !== undefined) return this.#turnBack(type, rollout, id, why);
     const draft = { kind: 'rolloutSettled', type, since: rollout.since, agent: id, epoch } as const;
     this.#decisions.proposeOnce('rollout', type, draft, (result) => {
-      if (isPutOff(result)) return;
+      if (isTransientRefusal(result)) return;
       this.#watches.delete(id);
       this.#refusalReports.delete(id);
     });

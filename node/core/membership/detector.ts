@@ -16,7 +16,7 @@ const connectingMs = 1_000;
 /** Time between the first probes of two such nodes for each step of patience: ms per member, and its limit. */
 const turnMsPerMember = 40;
 const turnMsMax = 4_000;
-/** One large message on a slow line looks like a broken link. Its repetition on the next connection gets this time, ms. */
+/** Grace period for the next connection after a silent one was closed, ms: one large message may have blocked it. */
 const sparedMs = 60_000;
 
 /** A member that this node watches, and what it knows of that member. */

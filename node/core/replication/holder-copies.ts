@@ -129,7 +129,7 @@ export class HolderCopies {
     if (isSame && (local === undefined || before.copy.isComplete)) {
       before.done = done;
       before.copy.addSource(from);
-      // Only now are wrong parts an error: a host that has given up its offer answers from a replica with other parts.
+      // Only a repeated offer proves a mismatch: a restarted host answers from its replica, which may be split differently.
       before.copy.reportMismatch();
       this.#advance(before);
       return;

@@ -133,7 +133,7 @@ export class StateCopy {
   readonly #overdueParts = new Set<number>();
   /** Answers of a source that had a part which does not match the manifest. */
   #mismatches = 0;
-  /** The one of them that is still to be reported. */
+  /** The mismatch that is not reported yet. */
   #mismatch: { node: NodeId; place: number } | undefined;
   #isOver = false;
 
@@ -201,7 +201,7 @@ export class StateCopy {
 
   /** Requests the missing parts, as far as there is room. */
   pump(): void {
-    // Further requests would keep the host from repeating its offer, for which the report of a mismatch waits.
+    // A mismatch is reported when the host repeats its offer, and each request resets the host's retry timer.
     if (this.#isOver || this.#unrequestedParts.length === 0 || this.#mismatch !== undefined) return;
     const { nowMs, settings } = this.#context;
     const { silent } = this.#window;

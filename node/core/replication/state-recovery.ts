@@ -75,8 +75,8 @@ export class StateRecovery {
   readonly #ownStep: Kept | undefined;
   /** The newest step, while the parts of its state are being fetched. */
   #currentFetch: { best: Checkpoint; copy: StateCopy } | undefined;
-  /** For how long a copy must be silent before it gives way to one in other parts, ms. */
-  #patienceMs = 0;
+  /** Timeout after which a stalled copy restarts from a holder that splits the state differently, ms. */
+  #switchTimeoutMs = 0;
   #isOver = false;
 
   constructor(init: StateRecoveryInit) {
@@ -128,10 +128,10 @@ export class StateRecovery {
     const otherCut = this.#sealedCheckpoints.values().find(isOtherCut);
     if (otherCut === undefined && this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
     if (otherCut !== undefined) {
-      // Each change begins the copy anew. Without a growing patience, slow holders would take turns for ever.
+      // Each switch restarts the copy. Without a growing timeout, it would alternate between slow holders for ever.
       const silentMs = this.#init.context.nowMs - copy.heardMs;
-      if (silentMs < this.#patienceMs) return this.seal();
-      this.#patienceMs = 2 * (this.#patienceMs || this.#init.context.settings.holderRetryMs);
+      if (silentMs < this.#switchTimeoutMs) return this.seal();
+      this.#switchTimeoutMs = 2 * (this.#switchTimeoutMs || this.#init.context.settings.holderRetryMs);
     }
     copy.end();
     this.#currentFetch = undefined;

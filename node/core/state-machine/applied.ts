@@ -31,8 +31,8 @@ export const refuse = (reason: string): Applied => ({ ok: false, error: errors.c
 export type Result = { ok: true; index: number; agents: string[] } | { ok: false; error: ErrorBody };
 
 /**
- * Whether the log took no proposal just then: its backlog was full, or the leader was handing over, which may fail. That
- * says nothing against the command.
+ * Whether Raft refused a proposal because its backlog was full or a leadership transfer was under way. The command itself
+ * may be valid, so the refusal must not count towards a back-off.
  */
-export const isPutOff = (result: Result): boolean =>
+export const isTransientRefusal = (result: Result): boolean =>
   !result.ok && (result.error.code === 'backlogFull' || result.error.code === 'notLeader');

@@ -144,7 +144,7 @@ describe('a planned move', () => {
     expect(scene.mayBegin).toBe(true);
   });
 
-  test.each(['backlogFull', 'notLeader'])('a move goes on when its switch is put off with %s', (code) => {
+  test.each(['backlogFull', 'notLeader'])('a move goes on when its switch is refused with %s', (code) => {
     const scene = new Scene();
     scene.prepared();
     scene.refuse('not now', code);
@@ -152,7 +152,7 @@ describe('a planned move', () => {
     expect(scene.proposed.map(({ kind }) => kind)).toEqual(['agentPlace', 'agentPlace']);
   });
 
-  test.each(['backlogFull', 'notLeader'])('a late move gets no more time when its end is put off with %s', (code) => {
+  test.each(['backlogFull', 'notLeader'])('a late move gets no more time when its end is refused with %s', (code) => {
     const scene = new Scene();
     scene.pass(migrationTimeoutMs);
     scene.refuse('not now', code);
