@@ -4,6 +4,7 @@ import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
 import type { AgentStep } from '../model/backup/contents.ts';
 import { backupLimits } from '../model/backup/cut.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { RecentSet } from '../primitives/recent-set.ts';
 import type { Holder, Kept } from '../replication/holder.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { CheckpointBytes } from './checkpoint-bytes.ts';
@@ -49,8 +50,8 @@ const stepOf = (name: string, created: number, { epoch, sequence, state }: Kept)
 export class Pins {
   readonly #init: PinsInit;
   readonly #parts = new Map<string, Part>();
-  /** The latest attempts that ended, oldest first: a `hold` that comes late must not begin one again. */
-  readonly #ended = new Set<string>();
+  /** The latest attempts that ended: a `hold` that comes late must not begin one again. */
+  readonly #ended = new RecentSet(endedMax);
 
   constructor(init: PinsInit) {
     this.#init = init;
@@ -166,8 +167,7 @@ export class Pins {
 
   #drop(backup: string): void {
     this.#parts.delete(backup);
-    const [oldest = ''] = this.#ended.add(backup);
-    if (this.#ended.size > endedMax) this.#ended.delete(oldest);
+    this.#ended.add(backup);
     this.#init.hold.end(backup);
   }
 

@@ -1,6 +1,7 @@
 import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import { errors, refusal } from '../../model/errors.ts';
+import { RecentSet } from '../../primitives/recent-set.ts';
 
 const runningMax = 64;
 const rememberedMax = 4_096;
@@ -9,8 +10,8 @@ const rememberedMax = 4_096;
 export class NodeCalls {
   readonly #context: Context;
   readonly #running = new Map<string, Done<'nodeCall'>>();
-  /** The latest requests, oldest first: one that the network delivers twice is served once. */
-  readonly #seen = new Set<string>();
+  /** The latest requests: one that the network delivers twice is served once. */
+  readonly #seen = new RecentSet(rememberedMax);
 
   constructor(context: Context) {
     this.#context = context;
@@ -18,8 +19,7 @@ export class NodeCalls {
 
   serve(request: string, { call, ttlMs }: OperationOf<'nodeCall'>, done: Done<'nodeCall'>): void {
     if (this.#seen.has(request)) return;
-    const [oldest = ''] = this.#seen.add(request);
-    if (this.#seen.size > rememberedMax) this.#seen.delete(oldest);
+    this.#seen.add(request);
     if (this.#running.size >= runningMax) {
       return done(refusal(errors.backlogFull({ what: 'proxied requests at the target node', max: runningMax })));
     }
