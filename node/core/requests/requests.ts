@@ -14,6 +14,7 @@ import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
+import { RecentSet } from '../primitives/recent-set.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
@@ -139,6 +140,8 @@ const askersMax = 16;
 /** The first repetition may arrive in one batch with the commit that it needs, which is applied after the batch. */
 const retriesAtOnceMax = 2;
 
+const refusedTasksMax = 4_096;
+
 /** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
 const requestOf = ({ id, site }: PendingOperation): string => (site === undefined ? id : `${id}@${site}`);
 
@@ -158,8 +161,8 @@ const retried: readonly ErrorCode[] = ['notLeader', 'leaderUnknown', 'agentNotRe
  */
 const isMessage = (operation: Operation): boolean => operation.type === 'task' && operation.settledBelow !== undefined;
 
-/** A refusal for lack of room, which says whether an earlier attempt may have taken effect. */
-const noRoom = (error: ErrorBody, mayHaveHappened: boolean): Outcome => ({
+/** A refusal of the latest attempt, which says whether an earlier one may have taken effect. */
+const attemptRefused = (error: ErrorBody, mayHaveHappened: boolean): Outcome => ({
   ok: false,
   error: mayHaveHappened ? { ...error, details: { ...error.details, mayHaveHappened } } : error,
 });
@@ -185,6 +188,8 @@ export class Requests {
   readonly #room: RequestRoom;
   /** The long polls of another node's clients must not shut out the clients of this node. */
   readonly #passedOnRoom: RequestRoom;
+  /** The latest forwarded tasks that this node has refused with `agentUnknown`, by request id. */
+  readonly #refusedTasks = new RecentSet(refusedTasksMax);
   readonly #lineQueues = new LineQueues();
   readonly #commandWindows: CommandWindows<PendingOperation>;
   /** Operations that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
@@ -658,8 +663,9 @@ export class Requests {
     const notice = noticeIn(answer);
     if (notice !== undefined) return this.#onNotice(pending, notice);
     const outcome = this.#inViewOfSite(pending, answer);
-    if (!outcome.ok && outcome.error.code === 'backlogFull' && isMessage(pending.operation))
-      this.#end(pending, noRoom(outcome.error, wasSentBefore(pending)));
+    // An unknown agent may have run an earlier attempt before it moved to another cluster.
+    if (!outcome.ok && ['backlogFull', 'agentUnknown'].includes(outcome.error.code) && isMessage(pending.operation))
+      this.#end(pending, attemptRefused(outcome.error, wasSentBefore(pending)));
     else if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) this.#retry(pending, outcome.error.code);
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
       this.#end(
@@ -716,7 +722,20 @@ export class Requests {
     const info = { request: `${from}/${request}`, by, trace, requester };
     if (!checked.ok) reply(refusal(errors.bodyMalformed({ reason: checked.reason })));
     else if (isForOtherHost(checked.operation, this.#parts, from)) this.#passOn(checked.operation, info, reply);
+    else if (checked.operation.type === 'task') this.#performForwardedTask(checked.operation, info, reply);
     else this.#perform(checked.operation, info, reply);
+  }
+
+  /**
+   * Drops a first attempt that arrives after its request was refused, as from an older connection: the agent may exist
+   * by now, while the client was told that nothing happened.
+   */
+  #performForwardedTask(task: TaskOperation, info: RequestInfo, done: Done): void {
+    if (task.sentBeforeMs === undefined && this.#refusedTasks.has(info.request)) return;
+    this.#perform(task, info, (outcome) => {
+      if (errorCodeOf(outcome) === 'agentUnknown') this.#refusedTasks.add(info.request);
+      done(outcome);
+    });
   }
 
   onAnswer(from: NodeId, { request, body }: MessageOf<'answer'>): void {
@@ -759,7 +778,7 @@ export class Requests {
       const { agentQueueMax } = this.#context.settings;
       const { retryAfterMs, full: what = `tasks of agent ${agent}`, fullMax: max = agentQueueMax } = answer;
       const full = { what, max, ...(retryAfterMs !== undefined && { retryAfterMs }) };
-      this.#end(pending, noRoom(refusal(errors.backlogFull(full)).error, mayBeDone));
+      this.#end(pending, attemptRefused(refusal(errors.backlogFull(full)).error, mayBeDone));
     } else if (code === 'agentUnknown') {
       this.#end(pending, refusal(mayBeDone ? unknownTask({ agent, task }) : errors.agentUnknown({ agent })));
     } else if (code === 'taskUnknown') {

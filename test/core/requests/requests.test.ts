@@ -195,3 +195,35 @@ test('a command whose message to the leader was lost is sent again within two se
   for (; context.nowMs < defaultSettings.operationTimeoutMs; context.nowMs += 100) requests.tick();
   expect(sentMs).toEqual([0, 1_200, 3_600, 8_400, 13_400]);
 });
+
+test('the first try of a task does not run if it arrives after the request was refused for an unknown agent', () => {
+  const sent: string[] = [];
+  const send = (to: string, { type }: { type: string }): void => void sent.push(`${type} to ${to}`);
+  const agents = new Map<string, unknown>();
+  const parts = {
+    context: { self: 'n1', start: 's', nowMs: 0, settings: defaultSettings, out: { sendUrgent: send } },
+    decisions: {
+      mayLead: () => true,
+      leader: 'n1',
+      state: { sites: new SiteTable(), agents, stands: () => true },
+      read: (done: (leads: boolean) => void) => done(true),
+    },
+    autonomy: { hostOf: () => undefined },
+    hub: { inboxes: { create: () => undefined } },
+    peers: { canReach: () => true },
+    receiverOf: (name: string) => name,
+  };
+  const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
+  const forward = (more: { sentBeforeMs?: number }): void => {
+    const task = { agent: 'a', task: 't', payload: new Uint8Array(), ttlMs: 60_000, ...more };
+    const operation = encodeOperation({ type: 'task', ...task });
+    requests.onForward('entry', { request: 'e-1', operation, session: '', serial: 0, lowest: 0 });
+  };
+  forward({ sentBeforeMs: 400 });
+  agents.set('a', { placement: { host: 'host' } });
+  forward({});
+  expect(sent).toEqual(['answer to entry']);
+  // The entry node tries again, so it has missed the refusal.
+  forward({ sentBeforeMs: 1_200 });
+  expect(sent).toEqual(['answer to entry', 'taskAsk to host']);
+});

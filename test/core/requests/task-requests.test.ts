@@ -308,3 +308,20 @@ test('a request gets no progress of another task with the same id', () => {
     entry.requests.onTaskProgress('host', { ...task, number: i + 1, value: toBytes('0'), ...content });
   expect(numbers).toEqual([2, 3]);
 });
+
+test.each([
+  [0, undefined],
+  [4 * defaultSettings.retryIntervalMs, true],
+])(
+  'a message whose agent the leader does not know after %i ms says whether an earlier try may have run',
+  (ms, told) => {
+    const entry = new EntryNode();
+    const outcomes: Outcome[] = [];
+    const message = { agent: 'moved', task: '~m:b:7-2-0-0', payload: toBytes('1'), ttlMs: 600_000, settledBelow: 1 };
+    entry.requests.ask({ type: 'task', ...message }, (outcome) => void outcomes.push(outcome));
+    entry.pass(ms);
+    const body = encodeOutcome(refusal(errors.agentUnknown({ agent: 'moved' })));
+    entry.requests.onAnswer('leader', { request: 's-1', ok: false, body });
+    expect(outcomes.map((outcome) => !outcome.ok && outcome.error.details['mayHaveHappened'])).toEqual([told]);
+  },
+);
