@@ -293,10 +293,10 @@ export class Node {
     return new Backups({
       context: this.#context,
       state: this.#decisions.state,
-      peers: this.#peers,
       hosting: this.#hosting,
       holder: this.#holder,
       hold: this.#hold,
+      hasRoute: (node) => this.#requests.routes.hopTo(node) !== undefined,
       hearsQuorum: () => this.#decisions.hearsQuorum(),
       ask: (operation, done) => this.#ask(operation, done as Done),
     });
@@ -684,6 +684,7 @@ export class Node {
     taskProgress: (from, body) => this.#requests.onTaskProgress(from, body),
     forward: (from, body) => this.#requests.onForward(from, withValidTrace(body)),
     answer: (from, body) => this.#requests.onAnswer(from, body),
+    routed: (from, body) => this.#requests.onRouted(from, body),
     autonomy: (from, body) => this.#autonomy.onReport(from, body),
     branchOrder: (from, body) => this.#autonomy.onOrder(from, body),
     branchFetch: (from, body) => this.#autonomy.onFetch(from, body),

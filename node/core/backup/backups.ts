@@ -1,6 +1,5 @@
 import { reportLocally } from '../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
-import type { Peers } from '../membership/peers.ts';
 import { backupLimits } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, refusal } from '../model/errors.ts';
 import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
@@ -11,7 +10,7 @@ import { cutTimes } from './cut-times.ts';
 import { Pins, type PinsInit } from './pins.ts';
 
 interface BackupsInit extends PinsInit, AttemptInit {
-  peers: Pick<Peers, 'canReach'>;
+  hasRoute(node: NodeId): boolean;
   hearsQuorum(): boolean;
 }
 
@@ -82,12 +81,12 @@ export class Backups {
 
   /** An attempt that has to fail would hold messages back for nothing. */
   #whyNotNow(): string | undefined {
-    const { context, state, peers } = this.#init;
+    const { context, state } = this.#init;
     if (!this.#init.hearsQuorum() || state.sessionOf(context.self, context.start) === undefined)
       return `${context.profile.name} is no member that hears a leader with a majority`;
     const restoring = unfinishedRestore(state);
     if (restoring !== undefined) return restoring;
-    const away = state.alive().find(({ node }) => node !== context.self && !peers.canReach(node));
+    const away = state.alive().find(({ node }) => !this.#init.hasRoute(node));
     return away && `${context.profile.name} cannot reach ${away.profile.name}`;
   }
 

@@ -176,6 +176,12 @@ export class Peers {
     return this.#connectedNodes.has(node) || (this.canCall(node) && !this.#facts.isSuspected(node));
   }
 
+  /** Time since the connection to a node was lost, or since this node first heard of it, ms. */
+  lostForMs(node: NodeId): number {
+    const { nowMs } = this.#context;
+    return nowMs - (this.#knownPeers.get(node)?.lostMs ?? nowMs);
+  }
+
   /**
    * Whether this node may open a connection to a member because it has something to send. Only in a large cluster: in a
    * small one, a member without a connection is out of reach.

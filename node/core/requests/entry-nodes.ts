@@ -6,6 +6,7 @@ import { limits, taskPriorityDefault } from '../model/settings.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { NodeId } from '../wire/message.ts';
+import { type Routes, routedMessage } from './routes.ts';
 
 type Question = OperationOf<'doorTasks'>;
 type WaitingTasks = Results['doorTasks'];
@@ -29,7 +30,8 @@ interface Round {
 }
 
 interface EntryNodesInit {
-  peers: Pick<Peers, 'reachable' | 'isConnected' | 'canReach'>;
+  peers: Pick<Peers, 'reachable' | 'isConnected'>;
+  routes: Pick<Routes, 'hopTo'>;
   /** The living nodes, at which tasks may wait. */
   alive(): NodeId[];
   /** The tasks that wait at this node. */
@@ -88,13 +90,17 @@ export class EntryNodes {
 
   #begin(question: Question, among: readonly NodeId[] | undefined, done: (answers: EntryNodeAnswers) => void): void {
     const { self, out, start, nowMs, settings } = this.#context;
-    const { peers, here } = this.#init;
-    const others = (among ?? peers.reachable()).filter((node) => node !== self && peers.canReach(node));
-    const waits = new Set(this.#rounds.size < roundsMax ? others : []);
+    const { peers, routes, alive, here } = this.#init;
+    const hops = new Map<NodeId, NodeId>();
+    for (const node of among ?? [...peers.reachable(), ...alive()]) {
+      const hop = routes.hopTo(node);
+      if (node !== self && hop !== undefined) hops.set(node, hop);
+    }
+    const waits = new Set(this.#rounds.size < roundsMax ? hops.keys() : []);
     const { waiting, first } = here(question);
     const own = waiting > 0 ? [{ node: self, waiting, first }] : [];
     // Connections to some of the nodes may have to be opened first.
-    const connectingMs = others.every((node) => peers.isConnected(node)) ? 0 : settings.connectWithinMs;
+    const connectingMs = hops.values().every((hop) => peers.isConnected(hop)) ? 0 : settings.connectWithinMs;
     const untilMs = nowMs + patienceMs + connectingMs;
     const round: Round = { question, waits, tasks: own, answered: new Set([self]), among, untilMs, done };
     this.#count += 1;
@@ -103,7 +109,7 @@ export class EntryNodes {
     if (waits.size === 0) return this.#end(request, round);
     this.#rounds.set(request, round);
     const body = { request, operation: encodeOperation(question), session: '', serial: 0, lowest: 0 };
-    for (const node of waits) out.sendUrgent(node, { type: 'forward', body });
+    for (const [node, hop] of hops) out.sendUrgent(hop, routedMessage({ type: 'forward', body }, node, hop));
   }
 
   /** Returns false if the message answers another request. */

@@ -58,7 +58,6 @@ import type { Operator } from './operator.ts';
 import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
 import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
 import * as site from './sites/site-requests.ts';
-import { routeToSite } from './sites/site-route.ts';
 import { callWithEntryNodes } from './sites/waiting-at-home.ts';
 import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
@@ -187,22 +186,10 @@ function command<T extends OperationType>(
   };
 }
 
-/** The host of an agent; the leader if this node does not know the agent, or cannot reach its living host. */
+/** The host of an agent; the leader if this node does not know the agent. */
 function hostOf({ agent: id }: { agent: string }, at: Parts): NodeId | undefined {
-  const { self } = at.context;
-  const { state } = at.decisions;
-  const agent = state.agents.get(id);
-  const host = agent?.placement?.host;
-  const isElsewhere = host !== undefined && host !== self && state.isAlive(host);
-  const isApart = isElsewhere && !at.peers.canReach(host) && leaderOf(at) !== self;
-  return at.autonomy.hostOf(id) ?? (agent === undefined || isApart ? leaderOf(at) : host);
-}
-
-/** Whether this node leads, and can pass an operation of another node on to the host that has to carry it out. */
-export function isForOtherHost(operation: Operation, at: Parts, from: NodeId): boolean {
-  if (kindOf(operation).target !== hostOf || !at.decisions.mayLead()) return false;
-  const host = routeToSite(at.decisions.state, operation) ? undefined : targetOf(operation, at, 0);
-  return host !== undefined && host !== at.context.self && host !== from && at.peers.canReach(host);
+  const agent = at.decisions.state.agents.get(id);
+  return at.autonomy.hostOf(id) ?? (agent === undefined ? leaderOf(at) : agent.placement?.host);
 }
 
 /** Whether the agent exists according to the log, or a branch of it answers. */

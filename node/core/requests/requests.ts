@@ -11,7 +11,7 @@ import type { RequesterLine } from '../model/access/requester.ts';
 import { isOtherContent } from '../model/asked-before.ts';
 import { type ConclaveError, type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
-import { traceField } from '../model/trace-context.ts';
+import { traceField, withValidTrace } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
 import { RecentSet } from '../primitives/recent-set.ts';
@@ -32,7 +32,6 @@ import {
   changesLog,
   checkOperation,
   handle,
-  isForOtherHost,
   isKnown,
   isThere,
   isUrgent,
@@ -54,6 +53,7 @@ import {
 } from './outcome-codec.ts';
 import { outcomeUnknown, whyOverdue } from './overdue.ts';
 import { RequestRoom } from './request-room.ts';
+import { Routes, routedMessage } from './routes.ts';
 import { outcomeFromSite } from './sites/site-answers.ts';
 import { routeToSite, siteCallOf, whyNotAtSite } from './sites/site-route.ts';
 
@@ -80,7 +80,7 @@ interface Asker {
   progress?: OnProgress | undefined;
   deadlineMs: number;
   ttlMs: number;
-  /** Another node passed the request on to this one, because it does not know the agent or cannot reach its host. */
+  /** Another node passed the task on to this one, because it does not know the agent or cannot reach its host. */
   isRelayed: boolean;
   trace: TraceContext | undefined;
   requester?: RequesterLine | undefined;
@@ -92,7 +92,6 @@ interface PendingOperation {
   /** Tells this operation from earlier ones of this node for a task of the same id. */
   number: number;
   operation: Operation;
-  room: RequestRoom;
   /** Context of the first request, if that is traced. It travels beside the operation, and is no part of its content. */
   trace: TraceContext | undefined;
   /** Who asked for a change; it travels beside the operation as well. */
@@ -111,6 +110,8 @@ interface PendingOperation {
   /** Session and serial number of a command that was sent to a leader; the same for every attempt. */
   by: Omit<Serial, 'lowest'> | undefined;
   sentTo: NodeId | undefined;
+  /** The node that passed the last attempt on, because the link to `sentTo` is broken. */
+  via?: NodeId | undefined;
   sentMs: number;
   /** Size of the last attempt's operation or payload. */
   sentBytes?: number;
@@ -145,10 +146,6 @@ const refusedTasksMax = 4_096;
 /** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
 const requestOf = ({ id, site }: PendingOperation): string => (site === undefined ? id : `${id}@${site}`);
 
-/** Whether the operation is one attempt of another node. A task that is passed on is repeated here, too. */
-const isPassedOn = ({ id, operation, askers }: PendingOperation): boolean =>
-  operation.type !== 'task' && askers.get(id)?.isRelayed === true;
-
 /** Whether an attempt before the latest one may have arrived. */
 const wasSentBefore = ({ tries, triesUnsent }: PendingOperation): boolean => tries - triesUnsent > 1;
 
@@ -174,6 +171,7 @@ const attemptRefused = (error: ErrorBody, mayHaveHappened: boolean): Outcome => 
  * once by its serial number, and a task by its id.
  */
 export class Requests {
+  readonly routes: Routes;
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #peers: Peers;
@@ -186,8 +184,6 @@ export class Requests {
   /** The pending tasks, by agent and task id. */
   readonly #tasks = new Map<string, PendingOperation>();
   readonly #room: RequestRoom;
-  /** The long polls of another node's clients must not shut out the clients of this node. */
-  readonly #passedOnRoom: RequestRoom;
   /** The latest forwarded tasks that this node has refused with `agentUnknown`, by request id. */
   readonly #refusedTasks = new RecentSet(refusedTasksMax);
   readonly #lineQueues = new LineQueues();
@@ -216,11 +212,11 @@ export class Requests {
     this.#receiverOf = init.receiverOf;
     this.#lastNumber = textHash(init.context.start);
     this.#room = new RequestRoom(init.context.settings.agentEntryMax, init.context.settings.quotas);
-    this.#passedOnRoom = new RequestRoom(0, init.context.settings.quotas);
+    this.routes = new Routes(init.context, init.decisions, init.peers);
     this.#commandWindows = new CommandWindows(init.context, (pending) => this.#dispatch(pending));
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
-    this.#entryNodes = new EntryNodes(init.context, { peers: init.peers, alive, here: tasksHere });
+    this.#entryNodes = new EntryNodes(init.context, { peers: init.peers, routes: this.routes, alive, here: tasksHere });
     this.#parts = {
       ...init,
       hostAsks: new HostAsks(init, this.#entryNodes),
@@ -256,18 +252,6 @@ export class Requests {
     const { ttlMs } = operation;
     const deadlineMs = this.#context.nowMs + ttlMs;
     this.#enterTask(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace });
-  }
-
-  /**
-   * Makes one attempt for a node that cannot reach the agent's host. That node repeats the request: further attempts from
-   * here could take effect after it has had its answer from another host.
-   */
-  #passOn(operation: Operation, { request, trace, requester }: RequestInfo, done: Done): void {
-    const earlier = this.#pendingOperations.get(request);
-    if (earlier !== undefined) this.#remove(earlier);
-    const ttlMs = this.#ttlOf(operation);
-    const deadlineMs = this.#context.nowMs + ttlMs;
-    this.#enter(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace, requester }, this.#passedOnRoom);
   }
 
   /** The time limit of an operation, ms. */
@@ -331,16 +315,15 @@ export class Requests {
 
   // ---- from arrival to outcome ----
 
-  #enter(request: string, operation: Operation, asker: Asker, room = this.#room): void {
-    const full = room.whatIsFull(operation);
+  #enter(request: string, operation: Operation, asker: Asker): void {
+    const full = this.#room.whatIsFull(operation);
     if (full !== undefined) return asker.done(refusal(errors.backlogFull(full)));
-    room.enter(operation);
+    this.#room.enter(operation);
     const sentBeforeMs = operation.type === 'task' ? operation.sentBeforeMs : undefined;
     const pending: PendingOperation = {
-      id: asker.isRelayed && operation.type === 'task' ? this.#newId() : request,
+      id: asker.isRelayed ? this.#newId() : request,
       number: ++this.#lastNumber,
       operation,
-      room,
       trace: asker.trace,
       requester: asker.requester,
       askers: new Map([[request, asker]]),
@@ -366,16 +349,10 @@ export class Requests {
   }
 
   #dispatch(pending: PendingOperation): void {
-    const { nowMs, self } = this.#context;
+    const { nowMs } = this.#context;
     const { operation } = pending;
     const { state } = this.#decisions;
     if (operation.type === 'nodeCall' && pending.tries > 0) return this.#endIfLost(pending);
-    if (pending.tries > 0 && isPassedOn(pending)) {
-      // The connection to the host has closed. Without an answer, the entry node would wait for its timeout.
-      const { agent } = operation as { agent: string };
-      if (pending.sentTo === undefined) this.#end(pending, refusal(errors.agentNotReady({ agent })));
-      return;
-    }
     pending.sentTo = undefined;
     // The tick ends a request whose time is up: it may have waited behind others of its key for all of that time.
     if (nowMs >= pending.deadlineMs || this.#isBehind(pending)) return;
@@ -390,7 +367,7 @@ export class Requests {
     const target = targetOf(operation, this.#parts, pending.tries);
     pending.isToHost = operation.type === 'task' && this.#findsHost(pending, operation, target);
     if (pending.isToHost) return this.#sendToHost(pending, operation as TaskOperation);
-    if (target === undefined || (target !== self && !this.#peers.canReach(target))) return;
+    if (target === undefined || this.routes.hopTo(target) === undefined) return;
     if (changesLog(operation) && !this.#commandWindows.admits(pending, target)) return;
     const by = changesLog(operation) ? this.#numberOf(pending) : undefined;
     // Until this node is a member, a second attempt could not be told from the first.
@@ -406,7 +383,7 @@ export class Requests {
       const mayHaveHappened = whatDoes(pending.operation) === 'changesAgent' && pending.firstSentMs !== undefined;
       return this.#end(pending, refusal(errors.siteUnreachable({ site, sinceMs, mayHaveHappened })));
     }
-    if (link.node !== this.#context.self && !this.#peers.canReach(link.node)) return;
+    if (this.routes.hopTo(link.node) === undefined) return;
     pending.wasAtSite = true;
     const call = siteCallOf(this.#forThisTry(pending) as CrossingOperation, away, pending.tries + 1);
     this.#send(pending, link.node, call, undefined);
@@ -428,7 +405,8 @@ export class Requests {
   #send(pending: PendingOperation, target: NodeId, now: Operation, by: Serial | undefined): void {
     const { trace, requester, site } = pending;
     const request = requestOf(pending);
-    this.#noteSent(pending, target);
+    const hop = this.routes.hopTo(target) ?? target;
+    this.#noteSent(pending, target, hop);
     if (target === this.#context.self) {
       const done: Done = (outcome) => pending.site === site && this.#onOutcome(pending, outcome);
       return this.#perform(now, { request, by, trace, requester }, done);
@@ -444,7 +422,7 @@ export class Requests {
       ...(requester !== undefined && { requester }),
     };
     pending.sentBytes = body.operation.byteLength;
-    this.#context.out.sendUrgent(target, { type: 'forward', body });
+    this.#context.out.sendUrgent(hop, routedMessage({ type: 'forward', body }, target, hop));
   }
 
   /** A call to another node's API is never sent again, because nothing there would recognise it after a restart. */
@@ -453,9 +431,10 @@ export class Requests {
   }
 
   /** Called before the operation is sent, since this node itself may answer at once. */
-  #noteSent(pending: PendingOperation, node: NodeId): void {
+  #noteSent(pending: PendingOperation, node: NodeId, hop = node): void {
     const { nowMs } = this.#context;
     pending.sentTo = node;
+    pending.via = hop === node ? undefined : hop;
     pending.sentMs = nowMs;
     pending.firstSentMs ??= nowMs;
     pending.retryAtMs = undefined;
@@ -549,7 +528,7 @@ export class Requests {
   #remove(pending: PendingOperation): PendingOperation | undefined {
     const { id, operation, by, key, others } = pending;
     this.#pendingOperations.delete(id);
-    pending.room.leave(operation);
+    this.#room.leave(operation);
     this.#commandWindows.leave(pending);
     if (by !== undefined) this.#operationsBySerial.delete(by.serial);
     if (operation.type !== 'task') return undefined;
@@ -659,7 +638,6 @@ export class Requests {
 
   #onOutcome(pending: PendingOperation, answer: Outcome): void {
     if (this.#pendingOperations.get(pending.id) !== pending) return;
-    if (isPassedOn(pending)) return this.#end(pending, answer);
     const notice = noticeIn(answer);
     if (notice !== undefined) return this.#onNotice(pending, notice);
     const outcome = this.#inViewOfSite(pending, answer);
@@ -705,23 +683,24 @@ export class Requests {
 
   // ---- between nodes ----
 
+  /** `hop`: the node that the request came through. Its answer takes the same way back. */
   onForward(
     from: NodeId,
     { request, operation, session, serial, lowest, trace, requester }: MessageOf<'forward'>,
+    hop = from,
   ): void {
     const checked = checkOperation(operation);
     const reply = (outcome: Outcome): void => {
       const body = encodeOutcome(outcome);
       if (checked.ok && body.byteLength > limits.answerBytesMax) return reply(tooLargeToTell(checked.operation));
       const { out } = this.#context;
-      const answer = { type: 'answer' as const, body: { request, ok: outcome.ok, body } };
-      if (checked.ok && isUrgent(checked.operation)) out.sendUrgent(from, answer);
-      else out.send(from, answer);
+      const answer = routedMessage({ type: 'answer', body: { request, ok: outcome.ok, body } }, from, hop);
+      if (checked.ok && isUrgent(checked.operation)) out.sendUrgent(hop, answer);
+      else out.send(hop, answer);
     };
     const by = serial > 0 ? { session, serial, lowest } : undefined;
     const info = { request: `${from}/${request}`, by, trace, requester };
     if (!checked.ok) reply(refusal(errors.bodyMalformed({ reason: checked.reason })));
-    else if (isForOtherHost(checked.operation, this.#parts, from)) this.#passOn(checked.operation, info, reply);
     else if (checked.operation.type === 'task') this.#performForwardedTask(checked.operation, info, reply);
     else this.#perform(checked.operation, info, reply);
   }
@@ -748,6 +727,13 @@ export class Requests {
     this.#noteAnswered(pending, from, body.byteLength);
     this.#commandWindows.confirmed(pending);
     this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
+  }
+
+  onRouted(from: NodeId, routed: MessageOf<'routed'>): void {
+    const { origin, forward, answer } = routed;
+    if (origin === undefined) this.routes.passOn(from, routed);
+    else if (forward !== undefined) this.onForward(origin, withValidTrace(forward), from);
+    else if (answer !== undefined) this.onAnswer(origin, answer);
   }
 
   /** An agent's host answers a task. */
@@ -803,7 +789,8 @@ export class Requests {
 
   /** What was sent to this node may be lost: it is sent again when a node can be reached. */
   onDisconnected(node: NodeId): void {
-    for (const pending of this.#pendingOperations.values()) if (pending.sentTo === node) pending.sentTo = undefined;
+    for (const pending of this.#pendingOperations.values())
+      if ((pending.via ?? pending.sentTo) === node) pending.sentTo = undefined;
     this.#entryNodes.onDisconnected(node);
     this.#lineQueues.onDisconnected(node);
   }
@@ -844,13 +831,14 @@ export class Requests {
     for (const pending of this.#tasks.values())
       if ((pending.operation as TaskOperation).agent === agent) this.#followAgent(pending);
     if (this.#decisions.state.agents.get(agent)?.active === undefined) return;
-    // These were refused, or found no host, because the agent was not ready.
+    // These were refused, or found no host, because the agent was not ready. No closed connection tells this node that a
+    // host behind a broken link is gone.
     for (const pending of this.#pendingOperations.values()) {
-      const { operation, sentTo, isToHost } = pending;
+      const { operation, sentTo, via, isToHost } = pending;
       const isFor = 'agent' in operation && operation.agent === agent && !changesLog(operation);
       if (!isFor) continue;
       pending.retriesAtOnce = 0;
-      if (sentTo === undefined && !isToHost) this.#dispatch(pending);
+      if ((sentTo === undefined || via !== undefined) && !isToHost) this.#dispatch(pending);
     }
   }
 
@@ -889,6 +877,7 @@ export class Requests {
         this.#room.leave(operation);
         asker.done(refusal(outcomeUnknown({ operation, ttlMs: asker.ttlMs })));
       }
+      if (pending.via !== undefined && !this.#decisions.state.isAlive(pending.sentTo ?? '')) pending.sentTo = undefined;
       if (pending.askers.size === 0) this.#follow(this.#remove(pending));
       else if (this.#isDue(pending)) this.#dispatch(pending);
     }

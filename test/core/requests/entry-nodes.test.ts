@@ -294,7 +294,8 @@ function asking(start = 's1') {
   const sendUrgent = (_to: string, { body }: { body: { request: string } }) => void sent.push(body.request);
   const context = { self: 'n1', start, boot: 1, nowMs: 0, out: { sendUrgent } } as unknown as Context;
   const entryNodes = new EntryNodes(context, {
-    peers: { reachable: () => ['n2'], isConnected: () => true, canReach: () => true },
+    peers: { reachable: () => ['n2'], isConnected: () => true },
+    routes: { hopTo: (node) => node },
     alive: () => ['n1', 'n2'],
     here: ({ agent }) => ({ agent, waiting: 0, first: [] }),
   });

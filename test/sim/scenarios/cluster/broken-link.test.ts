@@ -99,6 +99,41 @@ describe('a broken link between two followers', () => {
     expectSoon(one, { type, agent: 'a', ttlMs: 30_000 });
   });
 
+  test("is bypassed by a call to a node's API, which ends when that node dies", () => {
+    const { cluster, world, one, other, expectSoon } = withFollowers();
+    breakLink(cluster, one, other);
+    const call = { method: 'GET', url: '/', headers: {}, body: toBytes(''), address: '' } as const;
+    const operation: Operation = { type: 'nodeCall', node: other, call, ttlMs: 30_000 };
+    expectSoon(one, operation);
+    const lost = world.request(one, operation);
+    world.crash(other);
+    world.runUntil(() => lost.state !== 'waiting', 1_000, 'the end of the call');
+    expect(lost.outcome).toMatchObject({ error: { code: 'outcomeUnknown' } });
+  });
+
+  test('is bypassed by a backup', () => {
+    const { cluster, one, other, deployOn } = withFollowers();
+    deployOn(other, ['a']);
+    breakLink(cluster, one, other);
+    const outcome = cluster.ask(one, { type: 'backupBegin', partial: false, ttlMs: 5_000 });
+    expect(outcome).toMatchObject({ result: { missing: [] } });
+    const { backup } = (outcome as { result: { backup: string } }).result;
+    expect(cluster.ask(one, { type: 'backupPiece', node: other, backup, agent: 'a', offset: 0 }).ok).toBe(true);
+  });
+
+  test('is bypassed by the cancellation of a task that waits for its key at the other end', () => {
+    const { cluster, world, leader, one, other, deployOn } = withFollowers();
+    deployOn(other, ['a']);
+    breakLink(cluster, one, other);
+    const tasks = Array.from({ length: 200 }, (_, serial) => {
+      const payload = toBytes(JSON.stringify({ serial }));
+      return world.request(one, { type: 'task', agent: 'a', task: `t${serial}`, key: 'k', payload, ttlMs: 30_000 });
+    });
+    const outcome = cluster.ask(leader, { type: 'taskCancel', agent: 'a', task: 't199', ttlMs: 5_000 });
+    expect(outcome).toMatchObject({ result: { was: 'waiting' } });
+    expect(tasks[199]?.outcome).toMatchObject({ error: { code: 'taskCancelled' } });
+  });
+
   test('is no way for a drain', () => {
     const { cluster, world, leader, one, other, activeOf, deployOn } = withFollowers();
     deployOn(one, agents);
