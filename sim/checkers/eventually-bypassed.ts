@@ -1,3 +1,5 @@
+import type { Outcome } from '../../node/core/interface/operation.ts';
+import { errorCodeOf } from '../../node/core/interface/span.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { type Demand, demandOf, noneWaits, requestsTo } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
@@ -16,6 +18,14 @@ export interface Bypass {
   /** Whether one of these nodes could take an agent. */
   isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean;
   withinMs: number;
+}
+
+/** Cuts both directions between two nodes and closes their connection. Returns the repair. */
+export function breakLink(world: World, one: NodeId, other: NodeId): () => void {
+  world.act('phase', 'world', `the link between ${one} and ${other} is broken`);
+  const cuts = [world.cut(one, other), world.cut(other, one)];
+  world.network.reset(one, other);
+  return () => cuts.forEach((cut) => void world.mend(cut));
 }
 
 /**
@@ -45,10 +55,14 @@ export function expectBypassed(world: World, { ledger, leader, agents, isEligibl
     noneWaits(() => agents.filter(waits).map((agent) => `${agent} ${what}`)[0]);
   const { ask } = requestsTo(world, random, { nodes: [other], canRun: () => true });
 
-  world.act('phase', 'world', `the link between ${host} and ${other} is broken`);
-  const cuts = [world.cut(host, other), world.cut(other, host)];
-  world.network.reset(host, other);
+  const mend = breakLink(world, host, other);
   meet(...agents.map((agent) => demandOf(`${other} reads ${agent}`, ask({ type: 'state', agent, ttlMs: readMs }))));
+  // The host has to ask every entry node, since the task may wait at one.
+  const isUnknown = (outcome: Outcome): boolean => errorCodeOf(outcome) === 'taskUnknown';
+  for (const agent of agents.filter((each) => placementOf(each)?.host === host).slice(0, 1)) {
+    const cancel = ask({ type: 'taskCancel', agent, task: 'never-sent', ttlMs: readMs }, isUnknown);
+    meet(demandOf(`${agent} finds no task to cancel`, cancel));
+  }
   const holdsAcross = (agent: string): boolean => {
     const { host: at = '', holders = [] } = placementOf(agent) ?? {};
     return ends.includes(at) && ends.every((end) => holders.includes(end)) && holders.length < members.length;
@@ -57,5 +71,5 @@ export function expectBypassed(world: World, { ledger, leader, agents, isEligibl
   const reached = new Set(members.filter((node) => !ends.includes(node)));
   meet(demandOf(`the drain of ${host} begins`, ask({ type: 'drain', node: host })));
   meet(whichOf((agent) => placementOf(agent)?.host === host && isEligible(agent, reached), `leaves ${host}`));
-  for (const cut of cuts) world.mend(cut);
+  mend();
 }

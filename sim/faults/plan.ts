@@ -86,6 +86,8 @@ export interface RemoteSites {
   roamerNeeds?: Needs;
   /** A line that stays broken as long as the minorities do; only with `leavesMinority`. */
   brokenLine?: LineBreak;
+  /** Whether a link between two followers of each recovered cluster is broken. */
+  breaksLinks?: true;
   /** Probability that a task makes its agent send a message or set a timer; without it, none does. */
   messageChance?: number;
   /** Probability that such a message names its receiver as `<site>:<agent>`; without it, none does. */

@@ -123,6 +123,7 @@ const simpler: readonly Candidate[] = [
       'keyChance',
       'hasNamesakes',
       'burstBytesPerMs',
+      'breaksLinks',
       'brokenLine',
       'leavesMinority',
       'movesBuiltinType',

@@ -504,7 +504,7 @@ export class Simulation {
       clients: [this.workload, ...this.#invited, ...this.#participants, this.#backups?.operator ?? {}, ...others],
       removed: this.admissions?.removed,
       withinMs: settleWithinMs,
-      electionFactor: this.#slowestFactor('election'),
+      electionFactor: this.slowestFactor('election'),
       slowness: slownessOf(this.plan),
     });
   }
@@ -547,10 +547,11 @@ export class Simulation {
 
   /** Time to settle, ms. Under a slower profile the cluster waits longer before it gives up a host or a holder. */
   get patienceMs(): number {
-    return settleWithinMs * this.#slowestFactor('host');
+    return settleWithinMs * this.slowestFactor('host');
   }
 
-  #slowestFactor(timeouts: 'election' | 'host'): number {
+  /** The largest factor by which a node's profile stretches these timeouts. */
+  slowestFactor(timeouts: 'election' | 'host'): number {
     // An operator's choice of a profile may outlast the faults.
     const profiles = [...valuesOf(this.plan, 'timeoutProfile'), this.ledger.timeoutProfile];
     return Math.max(...profiles.map((name) => timeoutProfiles[name][timeouts]));
@@ -811,7 +812,7 @@ export class Simulation {
   #stopOne(): void {
     const { world, ledger, plan, patienceMs } = this;
     const node = world.random.fork('stopped at the end').pick(world.running);
-    const slowness = slownessOf(plan) * this.#slowestFactor('election');
+    const slowness = slownessOf(plan) * this.slowestFactor('election');
     expectStopped(world, { ledger, node, slowness, withinMs: patienceMs });
     this.#settleAfterRestart();
   }
@@ -823,7 +824,7 @@ export class Simulation {
     // No other node may suit the agent.
     const crashes = transfers && !plan.picky;
     // Leases and the other profiles make an election wait.
-    const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.#slowestFactor('election') === 1;
+    const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.slowestFactor('election') === 1;
     const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
     const leader = (): NodeId | undefined => leaders.leader?.node;
     const timing = { ledger, leader, transfers, crashes, crashesLeader, withinMs: patienceMs };

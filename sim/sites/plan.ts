@@ -132,6 +132,9 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   if (isScarce(remoteSites))
     remoteSites.strikes.push(...drawRoomStrikes(random.fork('room strikes'), ordinary.faultsMs));
   Object.assign(remoteSites, drawUpgrades(random.fork('upgrades of roamers'), remoteSites));
+  // In an overlay, a broken link is noticed only between nodes that watch each other.
+  const isMesh = wishes.faults === undefined && ordinary.settings?.fullMeshMax === undefined;
+  if (isMesh && random.fork('broken links').chance(0.3)) remoteSites.breaksLinks = true;
   // An agent then moves with a deduplication window that has long since dropped its first results.
   const limits = wishes.faults === undefined && random.fork('task limits').chance(0.2) ? shortWindow : {};
   // The short queue of that window would hide the other limits.

@@ -14,7 +14,9 @@ import {
   sharedCodeOf,
 } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed } from '../../checkers/eventually-agreed.ts';
+import { breakLink } from '../../checkers/eventually-bypassed.ts';
 import { Linearizable } from '../../checkers/eventually-linearizable.ts';
+import { demandOf, requestsTo } from '../../clients/demand.ts';
 import { Violation } from '../../engine/checker.ts';
 import { guarded } from '../../engine/guard.ts';
 import { faults } from '../../faults/catalog.ts';
@@ -37,6 +39,9 @@ import { TakeOver } from './take-over.ts';
 
 /** Time for which the leaders must stay once a broken line is noticed: longer than a dial and the pause after it, ms. */
 const brokenMsMin = 15_000;
+
+/** Time after which a leader avoids a broken link between followers, ms. The time limit of a move may be shorter. */
+const brokenLinkKnownMs = 8_000;
 
 /** Time for which a break waits for a move, ms. */
 const aimMsMax = 2_000;
@@ -406,6 +411,7 @@ export class SitesSimulation {
       callers.judgeMessages(all.home.patienceMs);
     }
     this.#expectBurst();
+    if (this.#settings.breaksLinks) this.#expectBypassed();
     callers.judge();
     awaitIdle(callers, 'a task and a read of every agent');
     this.#reconcile(settleWithinMs, this.#orderedLate);
@@ -432,6 +438,40 @@ export class SitesSimulation {
     checkLinks();
     mend();
     all.home.prompt.begin();
+  }
+
+  /**
+   * Breaks a link between two followers of each cluster, at home one of a node with a site's link. Both ends must still
+   * reach the sites, and moves and messages must go on.
+   */
+  #expectBypassed(): void {
+    const { world, all, callers } = this;
+    this.#awaitOperators(settleWithinMs);
+    this.#reconcile();
+    all.home.prompt.end();
+    const random = world.random.fork('broken links');
+    const carriers = all.sites.map(({ line }) => line.homeNode);
+    const mends = all.clusters.flatMap(({ world: own, ledger }) => {
+      const followers = own.running.filter((node) => ledger.members.has(node) && node !== ledger.leader);
+      if (followers.length < 2) return [];
+      const one = followers.find((node) => carriers.includes(node)) ?? random.pick(followers);
+      return breakLink(own, one, random.pick(followers.filter((node) => node !== one)));
+    });
+    const reads = world.running.flatMap((node) => {
+      const { ask } = requestsTo(world, random, { nodes: [node], canRun: () => true });
+      const agents = this.#operators.sites.map(({ name }) => envoyAt(name));
+      return agents.map((agent) => demandOf(`${node} reads ${agent}`, ask({ type: 'state', agent, ttlMs: 5_000 })));
+    });
+    const isRead = (): boolean => reads.filter((read) => !read.isMet()).length === 0;
+    world.runUntil(isRead, all.home.patienceMs, "a read of every site's agent at every node", 'eventually-bypassed');
+    // Upgrades may keep a roamer in its place, and so may a lack of room.
+    if (this.#settings.upgradeEveryMs === undefined && this.#room === undefined) {
+      world.runFor(brokenLinkKnownMs * Math.max(...all.clusters.map((cluster) => cluster.slowestFactor('host'))));
+      this.#moveRoamers();
+    }
+    callers.judgeMessages(all.home.patienceMs);
+    world.runUntil(() => callers.isIdle, all.home.patienceMs, 'an answer to every task', 'eventually-bypassed');
+    for (const mend of mends) mend();
   }
 
   /** `ordered`: agents that must run beside those of the callers. */

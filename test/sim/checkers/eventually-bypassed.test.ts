@@ -19,7 +19,7 @@ test('a healthy cluster works around a broken link', () => {
 });
 
 test.each([
-  ['forward', /did not hold within 20000 ms: n. reads/],
+  ['routed', /did not hold within 20000 ms: n. reads/],
   ['prepared', /did not hold within 20000 ms: .* leaves n./],
 ])('a cluster that loses each %s does not, which is a violation', (lost, violation) => {
   expect(() => breakLink(lost)).toThrow(violation);

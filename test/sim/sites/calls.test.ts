@@ -2,6 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
+import { breakLink } from '../../../sim/checkers/eventually-bypassed.ts';
 import { needs } from '../../core/sites/pair.ts';
 import { deployAt, Roaming, roamer, said, task } from './roaming.ts';
 
@@ -20,6 +21,23 @@ test("every node of home reaches a site's agent by its name, and a task takes ef
   expect(said(home.ask({ type: 'taskCancel', agent: 'envoy-1', task: 'task-1', ttlMs }))).toMatch(/^taskOver/);
   expect(roaming.view('envoy-1')).toMatchObject({ type: 'envoy', status: 'active', site: { name: 'eu-1' } });
   expect(home.result({ type: 'explain', agent: 'envoy-1', consistency: 'leader' }).site).toBe('eu-1');
+});
+
+test('a node of home reaches a site through the leader while its link to the node that the site dialled is broken', () => {
+  const roaming = new Roaming('broken link');
+  const { home, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  const carrier = sites.line().homeNode as string;
+  const [leader = '', entryNode = ''] = home.world.nodes.filter((node) => node !== carrier);
+  home.result({ type: 'lead', node: leader });
+  breakLink(home.world, entryNode, carrier);
+  expect(said(home.ask(task('envoy-1', 1), entryNode))).toBe('ok');
+  // Large tasks wait for room on the line, so that each request gets several answers.
+  const large = [2, 3, 4, 5].map((serial) => task('envoy-1', serial, { padding: 'x'.repeat(200_000) }));
+  const asked = large.map((each) => home.world.request(entryNode, each));
+  sites.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 1_000);
+  expect(roaming.state('envoy-1').counts).toEqual({ 1: 1, 2: 1, 3: 1, 4: 1, 5: 1 });
+  expect([home.leader, sites.line().homeNode]).toEqual([leader, carrier]);
 });
 
 test('a cancellation crosses a link that is full of tasks', () => {
