@@ -121,6 +121,8 @@ interface PendingOperation {
   tries: number;
   /** So many attempts, from the first on, are known to have ended at a site's link without leaving home. */
   triesUnsent: number;
+  /** So many forwarded attempts were answered with `agentNotReady`. */
+  triesRefused: number;
   /** The attempts before the last client asked, except the latest: they do not count for the pauses between attempts. */
   triesBefore: number;
   /** How often it was repeated without a pause since the last decision about its agent or its site's link. */
@@ -148,6 +150,18 @@ const requestOf = ({ id, site }: PendingOperation): string => (site === undefine
 
 /** Whether an attempt before the latest one may have arrived. */
 const wasSentBefore = ({ tries, triesUnsent }: PendingOperation): boolean => tries - triesUnsent > 1;
+
+/**
+ * Whether "there is no such agent or task" holds only for the latest attempt. An earlier one that was not refused may
+ * have taken effect, or may arrive when the agent or task exists.
+ */
+const hidesAttempt = (
+  { operation, site, tries, triesUnsent, triesRefused }: PendingOperation,
+  code: ErrorCode,
+): boolean =>
+  (code === 'agentUnknown' || (code === 'taskUnknown' && operation.type === 'taskCancel' && site === undefined)) &&
+  whatDoes(operation) === 'changesAgent' &&
+  tries - triesUnsent - triesRefused > 1;
 
 /** Errors worth a retry: another node, or this one a moment later, may have a better answer. */
 const retried: readonly ErrorCode[] = ['notLeader', 'leaderUnknown', 'agentNotReady', 'notMember'];
@@ -336,6 +350,7 @@ export class Requests {
       firstSentMs: sentBeforeMs === undefined ? undefined : this.#context.nowMs - sentBeforeMs,
       tries: 0,
       triesUnsent: 0,
+      triesRefused: 0,
       triesBefore: 0,
       retriesAtOnce: 0,
       isToHost: false,
@@ -640,11 +655,14 @@ export class Requests {
     if (this.#pendingOperations.get(pending.id) !== pending) return;
     const notice = noticeIn(answer);
     if (notice !== undefined) return this.#onNotice(pending, notice);
+    if (errorCodeOf(answer) === 'agentNotReady') pending.triesRefused += 1;
     const outcome = this.#inViewOfSite(pending, answer);
     // An unknown agent may have run an earlier attempt before it moved to another cluster.
     if (!outcome.ok && ['backlogFull', 'agentUnknown'].includes(outcome.error.code) && isMessage(pending.operation))
       this.#end(pending, attemptRefused(outcome.error, wasSentBefore(pending)));
     else if (!outcome.ok && this.#isWorthRetry(pending, outcome.error.code)) this.#retry(pending, outcome.error.code);
+    else if (!outcome.ok && hidesAttempt(pending, outcome.error.code))
+      this.#end(pending, refusal(errors.outcomeUnknown({ what: 'request' })));
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
       this.#end(
         pending,

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { OperationOf, Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
 import { decodeOperation, encodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
+import { type ConclaveError, errors, refusal } from '../../../node/core/model/errors.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { encodeOutcome } from '../../../node/core/requests/outcome-codec.ts';
@@ -38,6 +38,7 @@ class EntryNode {
         agents: this.agents,
         sessionOf: () => undefined,
         stands: () => true,
+        isAlive: () => true,
       },
     },
     autonomy: { hostOf: () => undefined },
@@ -325,3 +326,24 @@ test.each([
     expect(outcomes.map((outcome) => !outcome.ok && outcome.error.details['mayHaveHappened'])).toEqual([told]);
   },
 );
+
+/** The outcome of a cancellation whose last try gets this error. Its first try is refused for now, or gets no answer. */
+function cancellation(first: 'none' | 'refused' | 'silent', error: ConclaveError): string | undefined {
+  const entry = new EntryNode();
+  const refuse = (why: ConclaveError): void =>
+    entry.requests.onAnswer('host', { request: 's-1', ok: false, body: encodeOutcome(refusal(why)) });
+  const operation = { type: 'taskCancel', agent: 'a', task: 't', ttlMs: 10_000 } as const;
+  entry.requests.ask(operation, (outcome) => void entry.outcomes.set('t', codeOf(outcome)));
+  if (first === 'refused') refuse(errors.agentNotReady({ agent: 'a' }));
+  if (first === 'silent') entry.pass(4 * defaultSettings.retryIntervalMs);
+  refuse(error);
+  return entry.outcomes.get('t');
+}
+
+test.each([
+  ['none', 'taskUnknown'],
+  ['refused', 'taskUnknown'],
+  ['silent', 'outcomeUnknown'],
+] as const)('a cancellation that finds no task is final unless an earlier try has no answer: %s', (first, code) => {
+  expect(cancellation(first, errors.taskUnknown({ agent: 'a', task: 't' }))).toBe(code);
+});
