@@ -695,7 +695,7 @@ export class Requests {
   #isWorthRetry(pending: PendingOperation, code: ErrorCode): boolean {
     const { by, sentTo, operation } = pending;
     if (retried.includes(code)) return true;
-    if (code !== 'backlogFull' || (by === undefined && operation.type !== 'task')) return false;
+    if (code !== 'backlogFull' || (by === undefined && whatDoes(operation) !== 'changesAgent')) return false;
     return wasSentBefore(pending) || (by !== undefined && sentTo !== this.#context.self);
   }
 

@@ -347,3 +347,8 @@ test.each([
 ] as const)('a cancellation that finds no task is final unless an earlier try has no answer: %s', (first, code) => {
   expect(cancellation(first, errors.taskUnknown({ agent: 'a', task: 't' }))).toBe(code);
 });
+
+test('a cancellation that finds no room is sent again if an earlier try may still take effect', () => {
+  const full = errors.backlogFull({ what: 'requests at this node', max: 1 });
+  expect([cancellation('none', full), cancellation('silent', full)]).toEqual(['backlogFull', undefined]);
+});
