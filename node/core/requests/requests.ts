@@ -14,7 +14,6 @@ import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField, withValidTrace } from '../model/trace-context.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
-import { RecentSet } from '../primitives/recent-set.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
@@ -198,8 +197,8 @@ export class Requests {
   /** The pending tasks, by agent and task id. */
   readonly #tasks = new Map<string, PendingOperation>();
   readonly #room: RequestRoom;
-  /** The latest forwarded tasks that this node has refused with `agentUnknown`, by request id. */
-  readonly #refusedTasks = new RecentSet(refusedTasksMax);
+  /** The latest forwarded tasks that this node has refused with `agentUnknown`: their `sentBeforeMs`, by request id. */
+  readonly #refusedTasks = new Map<string, number>();
   readonly #lineQueues = new LineQueues();
   readonly #commandWindows: CommandWindows<PendingOperation>;
   /** Operations that reached this leader before it was ready; empty again once it is ready, or leads no longer. */
@@ -724,13 +723,19 @@ export class Requests {
   }
 
   /**
-   * Drops a first attempt that arrives after its request was refused, as from an older connection: the agent may exist
+   * Drops an attempt that arrives after a later one was refused, as from an older connection: the agent may exist
    * by now, while the client was told that nothing happened.
    */
   #performForwardedTask(task: TaskOperation, info: RequestInfo, done: Done): void {
-    if (task.sentBeforeMs === undefined && this.#refusedTasks.has(info.request)) return;
+    const { sentBeforeMs = 0 } = task;
+    const refused = this.#refusedTasks;
+    const isOvertaken = (): boolean => sentBeforeMs <= (refused.get(info.request) ?? -1);
+    if (isOvertaken()) return;
     this.#perform(task, info, (outcome) => {
-      if (errorCodeOf(outcome) === 'agentUnknown') this.#refusedTasks.add(info.request);
+      if (errorCodeOf(outcome) === 'agentUnknown' && !isOvertaken()) {
+        const [oldest = ''] = refused.set(info.request, sentBeforeMs).keys();
+        if (refused.size > refusedTasksMax) refused.delete(oldest);
+      }
       done(outcome);
     });
   }

@@ -196,7 +196,7 @@ test('a command whose message to the leader was lost is sent again within two se
   expect(sentMs).toEqual([0, 1_200, 3_600, 8_400, 13_400]);
 });
 
-test('the first try of a task does not run if it arrives after the request was refused for an unknown agent', () => {
+test('an earlier try of a task does not run if it arrives after the request was refused for an unknown agent', () => {
   const sent: string[] = [];
   const send = (to: string, { type }: { type: string }): void => void sent.push(`${type} to ${to}`);
   const agents = new Map<string, unknown>();
@@ -222,6 +222,7 @@ test('the first try of a task does not run if it arrives after the request was r
   forward({ sentBeforeMs: 400 });
   agents.set('a', { placement: { host: 'host' } });
   forward({});
+  forward({ sentBeforeMs: 100 });
   expect(sent).toEqual(['answer to entry']);
   // The entry node tries again, so it has missed the refusal.
   forward({ sentBeforeMs: 1_200 });
