@@ -173,8 +173,8 @@ export class AgentTasks {
    * Whether the task may have been done and its result forgotten since: its answer may have been lost on the way.
    * Results of messages are known for longer.
    */
-  #mayBeForgotten({ firstSentMs, retry, settledBelow }: QueuedTask): boolean {
-    if (firstSentMs === undefined || retry !== '' || settledBelow !== undefined) return false;
+  #mayBeForgotten({ firstSentMs, settledBelow }: QueuedTask): boolean {
+    if (firstSentMs === undefined || settledBelow !== undefined) return false;
     this.#recent.note(this.#context.nowMs, this.#results.span);
     return !this.#recent.reachBackTo(firstSentMs);
   }

@@ -153,6 +153,20 @@ describe('a dead-lettered task', () => {
     expect(text(stage.answers[1]?.value ?? toBytes(''))).toBe('42');
   });
 
+  test('a retry that is sent again after its result was forgotten has an unknown outcome', () => {
+    const stage = withPoison();
+    stage.submit('poison', { retry: 'wish' });
+    stage.settle();
+    stage.done();
+    for (let i = 0; i < taskLimits.resultsMax; i++) {
+      stage.submit(`t${i}`);
+      stage.done();
+    }
+    stage.submit('poison', { retry: 'wish', firstSentMs: 0 });
+    stage.submit('poison', { retry: 'another wish' });
+    expect(stage.told.slice(-2)).toEqual(['poison outcomeUnknown', 'poison taskUnknown']);
+  });
+
   test.each(['is recorded', 'runs'])('a second node that asks while the retry %s gets its outcome', (moment) => {
     const stage = withPoison();
     stage.submit('poison', { retry: 'wish' });
