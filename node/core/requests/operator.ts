@@ -11,7 +11,7 @@ import type { RequesterLine } from '../model/access/requester.ts';
 import { lostText } from '../model/agent-loss.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
-import { type ConclaveError, errors, refusal, toErrorBody } from '../model/errors.ts';
+import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { PlanToApply } from '../model/plan.ts';
 import { rolloutDefaults } from '../model/rollout.ts';
@@ -368,12 +368,11 @@ export class Operator {
     const { holders, lossDelay } = this.#manager;
     const agent = this.#decisions.state.agents.get(id);
     const refuse = (error: ConclaveError): void => {
-      const body = toErrorBody(error);
-      this.#decisions.propose({ kind: 'outcome', error: body, by }, (result) => {
+      conclude(this.#decisions, error, by, (result) => {
         // An earlier attempt of the same command took effect, but its answer was lost.
         const loss = result.ok ? this.#decisions.state.agents.get(id)?.loss : undefined;
         if (loss !== undefined) done({ ok: true, result: { agent: id, ...loss, text: lostText(loss) } });
-        else done(result.ok ? { ok: false, error: body } : result);
+        else done(result.ok ? refusal(errors.outcomeUnknown({ what: 'recovery' })) : result);
       });
     };
     if (agent === undefined) return refuse(errors.agentUnknown({ agent: id }));

@@ -96,6 +96,26 @@ class Scene {
 }
 
 describe('an agent that lost most of its holders', () => {
+  test('a recovery whose answer was lost is not reported as refused after the agent was deleted', () => {
+    const scene = new Scene('lost');
+    const { world, leader } = scene.cluster;
+    for (const node of [scene.host, scene.others[1] ?? '']) {
+      world.crash(node);
+      world.gone.add(node);
+    }
+    const [{ epoch = 0, sequence = 0 } = {}] = scene.stuck().survivors;
+    const entry = scene.outside.find((node) => node !== leader) ?? '';
+    world.drop([[leader, entry]], 'the answer is lost');
+    const asked = world.request(entry, { type: 'recoverAgent', agent, epoch, sequence });
+    world.runFor(100);
+    expect(scene.ask({ type: 'agent', agent }, leader)).toMatchObject({ result: { loss: { epoch, sequence } } });
+    world.request(leader, { type: 'delete', agent });
+    world.runFor(100);
+    world.heal();
+    world.runUntil(() => asked.state !== 'waiting', 30_000, 'the answer');
+    expect(asked.outcome).toMatchObject({ error: { code: 'outcomeUnknown' } });
+  });
+
   test('the agent waits until an operator accepts the surviving state, which loses nothing if it was the last step', () => {
     const scene = new Scene('lost');
     const { world } = scene.cluster;
