@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { errors } from '../../../node/core/model/errors.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Served } from '../served.ts';
 import { DeployedFlows } from './deployed-flows.ts';
@@ -50,6 +51,23 @@ describe('deploying flows', () => {
       code: 'flowsNotReady',
       message: expect.stringContaining('it did not start'),
     });
+  });
+
+  it('a leader that is lost after the group was created does not make the deployment a refusal', async () => {
+    const { answers } = served.node;
+    const { agentType } = answers;
+    answers.agentType = (asked) => (cluster.group ? errors.leaderUnknown({}) : (agentType?.(asked) as never));
+    const { error } = await put('a');
+    expect(error).toMatchObject({ code: 'flowsNotReady', message: expect.stringContaining('cannot reach a leader') });
+    expect(error.message).not.toContain('Nothing was changed');
+  });
+
+  it('a refusal of the code says that nothing was changed only if the group is as it was', async () => {
+    await put('a');
+    served.node.answers.upgrade = () => errors.versionsTooMany({ type: 'research', max: 8 });
+    expect((await put('b', { replicas: 1 })).error.code).toBe('flowsNotReady');
+    expect(cluster.group?.replicas).toBe(1);
+    expect((await put('b', { replicas: 1 })).error.code).toBe('versionsTooMany');
   });
 
   it('Python needs a capability and no interpreter, and stays Python', async () => {

@@ -42,6 +42,12 @@ const unless = (code: string) => (error: unknown) => {
   throw error;
 };
 
+/** The error for a step that fails after a change was accepted, when "Nothing was changed" would be untrue. */
+function afterChange(type: string, error: unknown): unknown {
+  const [cause = '', advice] = error instanceof ConclaveError ? error.message.split('. Nothing was changed.') : [];
+  return advice === undefined ? error : errors.flowsNotReady({ type, reason: cause });
+}
+
 const groupOf = (api: Api, group: string): Promise<GroupView | undefined> =>
   perform(api, { type: 'group', group, consistency }).catch(unless('groupUnknown'));
 
@@ -167,12 +173,18 @@ export async function deployFlows(api: Api, deployment: FlowDeployment) {
     const size = { group: type, replicas, ifReplicas: group?.replicas ?? 0 };
     await perform(api, { type: 'setGroup', ...size, ...spec, ...(!hasAgents && { source }) });
   }
-  // The log also knows of agents that an earlier rollout has left behind.
-  const upgraded = hasAgents
-    ? await perform(api, { type: 'upgrade', agentType: type, source }).catch(unless('typeUnchanged'))
-    : undefined;
-  const ready = await untilReady(api, type, upgraded?.type.rollout?.since, endMs);
-  return { type, version: ready.version, changed: isGroupSet || upgraded !== undefined, agents: ready.agents };
+  let changed = isGroupSet;
+  try {
+    // The log also knows of agents that an earlier rollout has left behind.
+    const upgraded = hasAgents
+      ? await perform(api, { type: 'upgrade', agentType: type, source }).catch(unless('typeUnchanged'))
+      : undefined;
+    changed ||= upgraded !== undefined;
+    const { version, agents } = await untilReady(api, type, upgraded?.type.rollout?.since, endMs);
+    return { type, version, changed, agents };
+  } catch (error) {
+    throw changed ? afterChange(type, error) : error;
+  }
 }
 
 /** Deletes the group of a type of flows, and the agents of the type that were deployed beside it. */
