@@ -136,6 +136,31 @@ test('a message answers the open approval if the role may, and its repetition do
   expect(node.requesters[node.asked.findIndex(({ type }) => type === 'noteRun')]).toContain('operator');
 });
 
+test.each(['start', 'answer', 'cancel'] as const)(
+  'a read that fails after a change does not say that nothing was changed: %s',
+  async (change) => {
+    const { url, node } = await started();
+    const client = await connect(`${url}/a2a/twice/`);
+    const { id: taskId } = await send(client, 'm', { text: 'go' });
+    const { query } = node.answers;
+    const before = node.asked.length;
+    // The read that follows a new run until it rests is repeated; the one after it is not.
+    let isAtRest = false;
+    node.answers.query = (operation) => {
+      const isChanged = node.asked.slice(before).some(({ type }) => type === 'task');
+      const isRefused = isChanged && (change !== 'start' || isAtRest);
+      isAtRest ||= operation.question.includes('"approvals"');
+      return isRefused ? errors.backlogFull({ what: 'queries', max: 1 }) : (query?.(operation) as never);
+    };
+    const requests = {
+      start: () => send(client, 'n', { text: 'go' }),
+      answer: () => send(client, 'a', { text: 'yes' }, { taskId }),
+      cancel: () => client.cancelTask(named(taskId)),
+    };
+    await expect(requests[change]()).rejects.toThrow('whether the request took effect');
+  },
+);
+
 test('tasks are listed by context and state, in pages, and can be cancelled until they end', async () => {
   const { url, cluster } = await started();
   const client = await connect(`${url}/a2a/twice/`);
