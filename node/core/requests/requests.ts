@@ -643,7 +643,8 @@ export class Requests {
   /** What an answer means for an operation that is, or was, for an agent at a site. */
   #inViewOfSite(pending: PendingOperation, answer: Outcome): Outcome {
     const { operation, site, wasAtSite } = pending;
-    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && wasSentBefore(pending);
+    const isRepeated = wasSentBefore(pending) || 'sentBeforeMs' in operation;
+    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && isRepeated;
     if (site !== undefined)
       return outcomeFromSite(operation as CrossingOperation, site, answer as Outcome<'siteCall'>, mayHaveHappened);
     const isGone = wasAtSite && !answer.ok && answer.error.code === 'agentUnknown';

@@ -352,3 +352,16 @@ test('a cancellation that finds no room is sent again if an earlier try may stil
   const full = errors.backlogFull({ what: 'requests at this node', max: 1 });
   expect([cancellation('none', full), cancellation('silent', full)]).toEqual(['backlogFull', undefined]);
 });
+
+test.each([
+  [{}, false],
+  [{ sentBeforeMs: 700 }, true],
+])("a site's refusal says whether another node may have sent the task before: %j", (more, mayHaveHappened) => {
+  const entry = new EntryNode();
+  entry.moveToSite();
+  const outcomes: Outcome[] = [];
+  const task = { agent: 'a', task: 't', payload: toBytes('1'), ttlMs: 30_000, ...more };
+  entry.requests.ask({ type: 'task', ...task }, (outcome) => void outcomes.push(outcome));
+  entry.answerAtLink(refusal(errors.siteRefuses({ site: 'eu-1', reason: 'it takes no tasks' })));
+  expect(outcomes).toMatchObject([{ error: { code: 'siteRefuses', details: { mayHaveHappened } } }]);
+});
