@@ -103,6 +103,16 @@ describe('deploying flows', () => {
     expect((await put('a', { replicas: 1 }, { query: '?force=true' })).agents).toHaveLength(1);
   });
 
+  it('a deletion that fails after the group is gone is no refusal', async () => {
+    await put('a');
+    const { answers } = served.node;
+    const beside = [{ id: 'beside', created: 1, host: 'n1' }];
+    answers.nodeCodeTypes = () => [{ type: 'research', source: cluster.source ?? '', agents: beside }];
+    answers.delete = () => errors.leaderUnknown({});
+    const remove = async () => (await served.send('DELETE', '/research')).json().error.code;
+    expect([await remove(), cluster.group, await remove()]).toEqual(['outcomeUnknown', undefined, 'leaderUnknown']);
+  });
+
   it.each([2, null])('deleting needs force while an agent answers %j for its unfinished runs', async (runs) => {
     await put('a');
     cluster.waiting.set('research-1', runs);

@@ -195,11 +195,18 @@ export async function deleteFlows(api: Api, type: string, isForced: boolean) {
   if (known === undefined || (group === undefined && agents.length === 0)) throw errors.flowUnknown({ flow: type });
   if (!isForced && !group?.isLeaving) await refuseLoss(api, type, agents);
   const groups = (await perform(api, { type: 'groups', consistency })).filter(({ agentType }) => agentType === type);
-  for (const { group, replicas } of groups) {
-    await perform(api, { type: 'deleteGroup', group, ifReplicas: replicas }).catch(unless('groupUnknown'));
-  }
-  for (const agent of agents.filter((id) => !groups.some((each) => each.agents.includes(id)))) {
-    await perform(api, { type: 'delete', agent }).catch(unless('agentUnknown'));
+  let changed = false;
+  try {
+    for (const { group, replicas } of groups) {
+      await perform(api, { type: 'deleteGroup', group, ifReplicas: replicas }).catch(unless('groupUnknown'));
+      changed = true;
+    }
+    for (const agent of agents.filter((id) => !groups.some((each) => each.agents.includes(id)))) {
+      await perform(api, { type: 'delete', agent }).catch(unless('agentUnknown'));
+      changed = true;
+    }
+  } catch (error) {
+    throw changed ? errors.outcomeUnknown({ what: `deletion of all agents of "${type}"` }) : error;
   }
   return { type, agents };
 }
