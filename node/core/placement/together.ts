@@ -4,6 +4,7 @@ import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import { Backoff } from '../primitives/backoff.ts';
+import { isTransientRefusal } from '../state-machine/applied.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { priorityOf } from '../state-machine/priority.ts';
@@ -13,6 +14,8 @@ import { plannerInputOf, profileSeen } from './planner-input.ts';
 
 /** How often one search makes room by moving agents of the same set. The leader does nothing else meanwhile. */
 const triesMax = 500;
+/** Pause of all searches after a transient refusal, ms. */
+const retryMs = 500;
 
 /** The leader's observations of the nodes. */
 interface NodeView {
@@ -40,6 +43,7 @@ export class Together {
   #count = 0;
   /** When a set has found room: all sets of at least its priority, the highest first. They are tried without a delay. */
   #round: string[] = [];
+  #notBeforeMs = 0;
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
     this.#context = context;
@@ -55,6 +59,7 @@ export class Together {
   }
 
   tick(): void {
+    if (this.#context.nowMs < this.#notBeforeMs) return;
     const { state } = this.#decisions;
     const waiting = new Map<string, AgentRecord[]>();
     for (const agent of state.agents.unsettled()) {
@@ -97,8 +102,13 @@ export class Together {
       return;
     }
     const seats = reservationsFor(state, agents, (id) => planner.nodeOf(id));
-    this.#decisions.proposeOnce('together', key, { kind: 'agentsSeat', seats }, ({ ok }) => {
-      if (!ok) this.#pauses.fail(key, this.#context.nowMs);
+    this.#decisions.proposeOnce('together', key, { kind: 'agentsSeat', seats }, (result) => {
+      if (result.ok) return;
+      if (!isTransientRefusal(result)) return this.#pauses.fail(key, this.#context.nowMs);
+      // The rest of the round would take the room of this set.
+      this.#round = [];
+      this.#pauses.forget(key);
+      this.#notBeforeMs = this.#context.nowMs + retryMs;
     });
   }
 

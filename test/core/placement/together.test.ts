@@ -56,10 +56,16 @@ class Log {
 
   commit(): boolean[] {
     return this.#proposed.splice(0).map(([draft, done]) => {
-      const { ok } = this.apply(draft);
-      done({ ok });
-      return ok;
+      const result = this.apply(draft);
+      done(result);
+      return result.ok;
     });
+  }
+
+  /** The backlog is full. */
+  putOff(): void {
+    const result = { ok: false, error: { code: 'backlogFull' } };
+    for (const [, done] of this.#proposed.splice(0)) done(result);
   }
 
   place(agent: string, host: string) {
@@ -149,6 +155,26 @@ describe('agents that are placed together', () => {
     for (let passes = 0; passes < 3; passes++) pass(1);
     const seated = [...log.state.agents.values()].filter(({ seat }) => seat !== undefined);
     expect(seated.map(({ id }) => id)).toEqual([1, 2, 3, 4].map((n) => `${example.seated}-${n}`));
+  });
+
+  test('a full backlog delays the next search by half a second, however long it has been full', () => {
+    const log = new Log(2);
+    log.deploy('a', 4);
+    for (let refusals = 0; refusals < 6; refusals++) void [log.look(5_000), log.putOff()];
+    let waitedMs = 100;
+    while (log.look(100).length === 0) waitedMs += 100;
+    expect(waitedMs).toBe(500);
+  });
+
+  test('a set does not lose its room to a lower one because the backlog was full', () => {
+    const log = new Log(2);
+    log.deploy('low', 4, true, 0);
+    log.deploy('high', 4, true, 9);
+    log.look();
+    expect(log.look(1)).toMatchObject([{ seats: { 0: { agent: 'high-1' } } }]);
+    log.putOff();
+    for (let passes = 0; passes < 10; passes++) void [log.look(200), log.commit()];
+    expect(log.seats.map(Boolean)).toEqual([false, false, false, false, true, true, true, true]);
   });
 
   test('no agent gets room if one of them has none when the command is applied', () => {
