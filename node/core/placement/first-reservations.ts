@@ -4,6 +4,7 @@ import type { Ask } from '../../../strategies/planner/planner.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { needOf } from '../model/constraints.ts';
+import { isTransientRefusal } from '../state-machine/applied.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import { byPriority, priorityOf } from '../state-machine/priority.ts';
 import { askOf } from './placement.ts';
@@ -141,8 +142,12 @@ export class FirstReservations {
     this.#proposedAgents = new Set(waiting.map(({ id }) => id));
     const seats = reservationsFor(state, changed, nodeOf);
     this.#hasReservations ||= seats.some(({ node }) => node !== '');
-    this.#decisions.propose({ kind: 'agentsSeat', seats }, () => {
+    this.#decisions.propose({ kind: 'agentsSeat', seats }, (result) => {
       this.#proposedAgents = new Set();
+      if (isTransientRefusal(result)) {
+        this.#isRoomRequested = true;
+        return;
+      }
       // The log may have refused a reservation. Its agent is no reason for another batch until something changes.
       const isRefused = ({ agent, node }: (typeof seats)[number]): boolean =>
         node !== '' && state.agents.get(agent)?.seat !== node;

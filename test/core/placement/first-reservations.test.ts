@@ -14,14 +14,14 @@ import { noLoads as loads } from '../no-loads.ts';
 class Log {
   readonly state = new ClusterState();
   readonly #placer = new Placer(this.state, loads);
-  readonly #proposed: [Draft, () => void][] = [];
+  readonly #proposed: [Draft, (result: object) => void][] = [];
   stepMs = 1_000;
   readonly #context = { nowMs: 0 } as Context;
   readonly #reservations = new FirstReservations(
     this.#context,
     {
       state: this.state,
-      propose: (draft: Draft, done: () => void) => void this.#proposed.push([draft, done]),
+      propose: (draft: Draft, done: (result: object) => void) => void this.#proposed.push([draft, done]),
     } as unknown as Decisions,
     this.#placer,
   );
@@ -108,10 +108,15 @@ class Log {
       }
       for (const [draft, done] of this.#proposed.splice(0)) {
         this.#apply(draft);
-        done();
+        done({ ok: true });
       }
     }
     return this.hosts;
+  }
+
+  /** The backlog is full. */
+  putOff(): void {
+    for (const [, done] of this.#proposed.splice(0)) done({ ok: false, error: { code: 'backlogFull' } });
   }
 
   get hosts(): string {
@@ -128,6 +133,16 @@ describe('agents that wait for their first node at the same time', () => {
     expect(log.place()).not.toContain('nowhere');
     const small = [1, 2, 3, 4].map((n) => log.state.agents.get(`small-${n}`)?.placement?.host);
     expect(new Set(small).size).toBe(1);
+  });
+
+  test('small agents leave room for large ones although the backlog was full', () => {
+    const log = new Log(1_000, 1_000);
+    log.create('small', 200, 4);
+    log.create('large', 900);
+    log.decide(0);
+    log.putOff();
+    log.stepMs = 1;
+    expect(log.place()).not.toContain('nowhere');
   });
 
   test('the room stays reserved when few agents are placed at a time and others arrive', () => {
