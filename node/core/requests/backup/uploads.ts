@@ -6,6 +6,7 @@ import { restoreLimits } from '../../model/backup/restore.ts';
 import { errors, refusal } from '../../model/errors.ts';
 import type { Holder } from '../../replication/holder.ts';
 import { Replication, type Source } from '../../replication/replication.ts';
+import { isTransientRefusal } from '../../state-machine/applied.ts';
 import { awaitsState } from '../../state-machine/backup/restore-apply.ts';
 import type { AgentRecord } from '../../state-machine/cluster-state.ts';
 import type { MessageOf, NodeId } from '../../wire/message.ts';
@@ -110,7 +111,9 @@ export class Uploads {
     if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
-      return this.#decisions.proposeOnce('arrival', id, draft, () => this.#drop(upload));
+      return this.#decisions.proposeOnce('arrival', id, draft, (result) => {
+        if (!isTransientRefusal(result)) this.#drop(upload);
+      });
     }
     const { nowMs } = this.#context;
     if (copy !== undefined && nowMs < copy.retryMs) return;

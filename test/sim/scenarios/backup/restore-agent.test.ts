@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Raft } from '../../../../consensus/raft.ts';
 import type { AgentView, Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/core/model/errors.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
@@ -100,6 +101,24 @@ describe('an agent that is created from a checkpoint', () => {
     scene.cluster.world.runFor(20_000);
     expect(scene.view()).toMatchObject({ status: 'pending', reason: 'it waits for its checkpoint' });
     expect(scene.restore()).toBeUndefined();
+    expect(scene.total()).toBe(501);
+  });
+
+  test('keeps its uploaded checkpoint while the backlog of the log is full', () => {
+    const scene = new Scene('restore-backlog');
+    const { world } = scene.cluster;
+    scene.result(declaration());
+    const { propose } = Raft.prototype;
+    const untilMs = world.nowMs + 300;
+    const full = vi.spyOn(Raft.prototype, 'propose').mockImplementation(function (this: Raft, ...proposal) {
+      return world.nowMs < untilMs ? { ok: false, reason: 'backlogFull' } : propose.apply(this, proposal);
+    });
+    onTestFinished(() => full.mockRestore());
+    const bytes = checkpointOf();
+    const total = bytes.byteLength;
+    const answer = scene.result({ type: 'restoreState', agent, id: 'first', offset: 0, total, bytes });
+    expect(answer).toEqual({ next: total, isStored: true });
+    expect(full.mock.results).toContainEqual({ type: 'return', value: { ok: false, reason: 'backlogFull' } });
     expect(scene.total()).toBe(501);
   });
 
