@@ -81,8 +81,11 @@ export class MigrationController {
    * on a slow network.
    */
   readonly #timeouts = new Map<string, number>();
-  /** Delay before the next move of an agent whose last move failed. Moves that an operator asks for do not wait. */
-  readonly #pauses = new Backoff({ msMin: 1_000, msMax: 60_000, calmMs: Number.POSITIVE_INFINITY });
+  /**
+   * Delay before the next move of an agent whose last move failed. Moves that an operator asks for do not wait. A series
+   * outlasts the longest timeout of a move.
+   */
+  readonly #pauses = new Backoff({ msMin: 1_000, msMax: 60_000, calmMs: 1_800_000 });
 
   constructor(context: Context, decisions: Decisions, placer: Placer, view: MoveView) {
     this.#context = context;
@@ -257,7 +260,7 @@ export class MigrationController {
     const { agents } = this.#decisions.state;
     for (const [id, { since }] of this.#followedMoves)
       if (agents.get(id)?.migration?.since !== since) this.#followedMoves.delete(id);
-    for (const id of this.#pauses.names()) {
+    for (const id of [...this.#pauses.names(), ...this.#timeouts.keys()]) {
       const agent = agents.get(id);
       if (agent === undefined || (agent.migration === undefined && agent.migrationEnd === undefined)) {
         this.forget(id);

@@ -65,6 +65,11 @@ class Scene {
   /** The log accepts the proposal, and the agent moves again. */
   again(): void {
     this.#done({ ok: true });
+    this.begin();
+  }
+
+  /** The log has the next move of the agent. */
+  begin(): void {
     this.#since += 1;
     Object.assign(this.#agent, { migration: moveSince(this.#since) });
     this.#migrations.tick();
@@ -139,6 +144,25 @@ describe('a planned move', () => {
     scene.prepared('its code cannot be loaded');
     scene.end();
     scene.pass(999);
+    expect(scene.mayBegin).toBe(false);
+    scene.pass(1);
+    expect(scene.mayBegin).toBe(true);
+  });
+
+  test.each([
+    { calmMs: 60_000, pauseMs: 60_000 },
+    { calmMs: 3_600_000, pauseMs: 1_000 },
+  ])('a move that fails $calmMs ms after a series of failures pauses for $pauseMs ms', ({ calmMs, pauseMs }) => {
+    const scene = new Scene();
+    for (const passMs of [0, 0, 0, 0, 0, 0, calmMs]) {
+      scene.prepared('its code cannot be loaded');
+      scene.end();
+      scene.pass(passMs);
+      scene.begin();
+    }
+    scene.prepared('its code cannot be loaded');
+    scene.end();
+    scene.pass(pauseMs - 1);
     expect(scene.mayBegin).toBe(false);
     scene.pass(1);
     expect(scene.mayBegin).toBe(true);
