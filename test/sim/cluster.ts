@@ -47,10 +47,15 @@ export class Cluster {
 
   /** Drops messages on their arrival, by type. It holds for the nodes that start from now on. */
   loseMessages(isLost: (type: string) => boolean): void {
+    this.loseEvents((event) => event.type === 'message' && isLost(event.message.type));
+  }
+
+  /** Drops events before a node handles them. It holds for the nodes that start from now on. */
+  loseEvents(isLost: (event: Event, node: string) => boolean): void {
     this.simulation.aroundNode = (init, create) => {
       const node = create(init);
       const handleAll = node.handleAll.bind(node);
-      const isKept = (event: Event): boolean => event.type !== 'message' || !isLost(event.message.type);
+      const isKept = (event: Event): boolean => !isLost(event, init.id);
       node.handleAll = (events, at) => handleAll(events.filter(isKept), at);
       return node;
     };

@@ -10,7 +10,7 @@ import { byPriority } from '../state-machine/priority.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { BarredFor } from './drain-progress.ts';
-import type { MigrationController } from './migration-controller.ts';
+import { byLastTimeout, type MigrationController } from './migration-controller.ts';
 
 /** Agents for which one tick looks for another node. */
 const triesMax = 8;
@@ -62,7 +62,7 @@ export class DegradedNodeEvacuation {
     const ready = there.filter(
       ({ id }) => !isBusy(id) && this.#migrations.mayBegin(id) && this.#stay.isOver(id, nowMs),
     );
-    for (const agent of byPriority(ready).slice(0, triesMax)) {
+    for (const agent of byLastTimeout(byPriority(ready)).slice(0, triesMax)) {
       const host = agent.active?.host ?? '';
       const decision = this.#decide(agent, host, barredFor(agent));
       if (decision?.node === undefined) {

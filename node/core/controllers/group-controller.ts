@@ -13,7 +13,7 @@ import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
 import type { BarredFor } from './drain-progress.ts';
-import type { MigrationController } from './migration-controller.ts';
+import { byLastTimeout, type MigrationController } from './migration-controller.ts';
 
 /** Decisions about agents of a group that may be on their way to the log at the same time. */
 const inFlightMax = 64;
@@ -121,7 +121,7 @@ export class GroupController {
     let tries = 0;
     const expected: string[] = [];
     if (outdated.some((agent) => hasLostHost(state, agent))) this.#placer.look();
-    for (const agent of outdated) {
+    for (const agent of byLastTimeout(outdated)) {
       if (inFlight >= inFlightMax) break;
       if (this.#decisions.isProposed('group', agent.id)) continue;
       if (whyNotHere(state, agent, group) === undefined) {

@@ -307,3 +307,13 @@ export class MigrationController {
 
 /** The reason of a move or an upgrade that timed out. */
 export const tooLate = 'its target was not prepared in time';
+
+const timedOutAt = ({ migrationEnd }: AgentRecord): number =>
+  migrationEnd?.reason === tooLate ? migrationEnd.since : 0;
+
+/**
+ * The agents in their order, but those whose last move timed out at the end, where they take turns. Where agents move
+ * one at a time, such an agent would hold up the others again, each time for twice as long.
+ */
+export const byLastTimeout = (agents: readonly AgentRecord[]): AgentRecord[] =>
+  agents.toSorted((a, b) => timedOutAt(a) - timedOutAt(b));

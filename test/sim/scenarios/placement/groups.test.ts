@@ -201,6 +201,27 @@ describe('a group', () => {
     cluster.finish();
   });
 
+  test('an agent whose move times out delays the other agents of its group only once', () => {
+    const cluster = new Cluster(
+      'late',
+      { nodes: 3, settings: { migrationTimeoutMs: 5_000 } },
+      { agents: 1, clients: 0 },
+    );
+    cluster.loseEvents((event) => event.type === 'agentPrepared' && event.agent === 'web-1');
+    const { world } = cluster.begin();
+    const on = (to: string) => {
+      const affinities = [{ kind: 'node', to, weight: 100, required: true }];
+      return { ...declared, replicas: 30, constraints: { affinities } } as Operation;
+    };
+    insist(cluster, on('n2'));
+    expectAgents(cluster, 30);
+    world.network.slow('n2', 'n3', 30);
+    insist(cluster, on('n3'));
+    const isDone = (): boolean =>
+      world.instances().filter(({ node, agent }) => node === 'n2' && agent.startsWith('web')).length === 1;
+    expect(world.runUntil(isDone, 200_000, 'the moves of the others')).toBeLessThan(35_000);
+  });
+
   test('the agents of a group move with their states to the site that it requires now', () => {
     const cluster = new Cluster('sites', { nodes: 6, sites: 2 }).begin();
     const { world } = cluster;

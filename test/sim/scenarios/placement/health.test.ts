@@ -130,3 +130,20 @@ test('a node on which agents fail to start gets none for a while, then one, and 
   expect(viewOf(cluster, broken)?.agents).toBeGreaterThan(0);
   cluster.finish();
 });
+
+test('an agent whose move times out delays the evacuation of a degraded node only once', () => {
+  const plan = { disk: { stallChance: 0 }, settings: { migrationTimeoutMs: 10_000 } };
+  const cluster = new Cluster('late move', plan, quiet);
+  let stuck = '';
+  cluster.loseEvents((event) => event.type === 'agentPrepared' && (stuck ||= event.agent) === event.agent);
+  const { world, leader } = cluster.begin();
+  cluster.ask(leader, deploy('more', 30));
+  const everybody = statusOf(cluster).agents.map(({ id }) => id);
+  awaitSettled(world, everybody, 30_000);
+  const slow = world.nodes.find((node) => node !== leader) ?? '';
+  world.host(slow).disk.slowness = 400;
+  until(cluster, 'the first move', () => stuck !== '', 60_000);
+  const fromMs = world.nowMs;
+  until(cluster, 'the others have left', () => viewOf(cluster, slow)?.agents === 1, 200_000);
+  expect(world.nowMs - fromMs).toBeLessThan(25_000);
+});
