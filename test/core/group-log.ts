@@ -24,6 +24,8 @@ export class GroupLog {
   readonly degraded = new Set<string>();
   /** Nodes without room for any state. */
   readonly full = new Set<string>();
+  /** The agents for which the leader has looked for another node. */
+  readonly searched: string[] = [];
   groups!: GroupController;
   migrations!: MigrationController;
   #nowMs = 0;
@@ -71,7 +73,11 @@ export class GroupLog {
     this.migrations = new MigrationController(context, decisions, placer, view);
     const health = { isAvoided: isDegraded, isLastResort: isDegraded } as unknown as Health;
     const lastResort = new LastResort(context, this.state, health, placer, () => false);
-    const parts = { placer, lastResort, migrations: this.migrations, barredFor: () => this.full };
+    const barredFor = ({ id }: { id: string }): Set<string> => {
+      this.searched.push(id);
+      return this.full;
+    };
+    const parts = { placer, lastResort, migrations: this.migrations, barredFor };
     this.groups = new GroupController(context, decisions, parts);
   }
 
@@ -102,6 +108,12 @@ export class GroupLog {
       this.end();
     }
     return this.agents;
+  }
+
+  /** The leader's next pass, after this time, ms. */
+  pass(afterMs: number): void {
+    this.#nowMs += afterMs;
+    this.groups.tick();
   }
 
   /** The log accepts or refuses the proposals. */

@@ -7,6 +7,7 @@ import { isKnownToWait } from '../placement/explanation.ts';
 import type { LastResort } from '../placement/last-resort.ts';
 import { needToPlace, type Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
+import type { AgentChanges } from '../state-machine/agent-table.ts';
 import { isTransientRefusal } from '../state-machine/applied.ts';
 import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
@@ -22,6 +23,7 @@ const inFlightMax = 64;
  * with agents that were not tried yet.
  */
 const triesMax = 16;
+const pauseLimits = { msMin: 1_000, msMax: 30_000, calmMs: 60_000 };
 
 interface GroupsInit {
   placer: Placer;
@@ -42,8 +44,12 @@ export class GroupController {
   readonly #lastResort: GroupsInit['lastResort'];
   readonly #migrations: MigrationController;
   readonly #barredFor: BarredFor;
-  /** Retry delays of groups and agents whose proposal was refused, or that found no node. */
-  readonly #pauses = new Backoff({ msMin: 1_000, msMax: 30_000, calmMs: 60_000 });
+  /** Retry delays of groups and agents whose proposal was refused. */
+  readonly #pauses = new Backoff(pauseLimits);
+  /** Retry delays of agents that found no node, and the time of the last such search. */
+  readonly #searchPauses = new Backoff(pauseLimits);
+  #missedMs = 0;
+  readonly #changes: AgentChanges;
   #membersVersion = -1;
 
   constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, barredFor }: GroupsInit) {
@@ -53,17 +59,24 @@ export class GroupController {
     this.#lastResort = lastResort;
     this.#migrations = migrations;
     this.#barredFor = barredFor;
+    this.#changes = decisions.state.agents.watch();
   }
 
   reset(): void {
     this.#pauses.clear();
+    this.#searchPauses.clear();
+    this.#changes.forget();
   }
 
   tick(): void {
     // A node that has joined or returned may be the one that was searched for.
     const { version } = this.#decisions.state.members;
-    if (version !== this.#membersVersion) this.#pauses.clear();
+    if (version !== this.#membersVersion) this.reset();
     this.#membersVersion = version;
+    // An agent that was deleted or has moved may have left room. Searches that are under way come first, so that
+    // frequent changes do not keep the last agents of a large group from being tried.
+    const isResting = this.#context.nowMs >= this.#missedMs + pauseLimits.msMin;
+    if (isResting && this.#changes.take()?.size !== 0) this.#searchPauses.clear();
     // A group would fill the places of agents that are still to be restored with new ones.
     if (this.#decisions.state.restore?.isDone === false) return;
     for (const group of this.#decisions.state.groups.values()) this.#correct(group);
@@ -163,7 +176,9 @@ export class GroupController {
     const { state } = this.#decisions;
     if (placement === undefined || active?.epoch !== placement.epoch || !state.stands(placement)) return false;
     if (state.plannedMoves.has(id) || !this.#migrations.mayBegin(id)) return false;
-    return this.#pauses.isOver(searchName(group, id), this.#context.nowMs);
+    const { nowMs } = this.#context;
+    const name = searchName(group, id);
+    return this.#pauses.isOver(name, nowMs) && this.#searchPauses.isOver(name, nowMs);
   }
 
   #move(group: GroupRecord, agent: AgentRecord): boolean {
@@ -172,10 +187,12 @@ export class GroupController {
     this.#placer.look();
     const best = this.#placer.decide(agent, { wanted });
     const decision = this.#placer.unlessBarred(agent, best, this.#barredFor(agent), wanted);
-    const refused = (): void => this.#pauses.fail(searchName(group, agent.id), this.#context.nowMs);
+    const name = searchName(group, agent.id);
+    const refused = (): void => this.#pauses.fail(name, this.#context.nowMs);
     const { host, registrant } = agent.placement ?? {};
     if (decision?.node === undefined || (decision.node === host && decision.containers?.node === registrant)) {
-      refused();
+      this.#missedMs = this.#context.nowMs;
+      this.#searchPauses.fail(name, this.#missedMs);
       return false;
     }
     const reason = `the requirements of group ${group.group} have changed`;

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { GroupSpec } from '../../../node/core/model/group.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { createAgent } from '../create-agent.ts';
 import { decision, GroupLog } from '../group-log.ts';
 
 describe('a group', () => {
@@ -179,4 +180,18 @@ test('an outdated agent moves only to a node with room for its state', () => {
   log.full.clear();
   log.correct();
   expect(log.moving).toEqual(['web-1 to n2']);
+});
+
+test('constant changes of other agents repeat the searches of a large group only after all of them', () => {
+  const log = new GroupLog();
+  const profile = { name: 'n3', addresses: [], site: 'a', capabilities: [], admin: '', agentsMax: 200 };
+  log.apply({ kind: 'memberJoin', node: 'n3', boot: 1, start: 'n3', profile });
+  log.set({ replicas: 70 });
+  for (const agent of log.correct().split(' ')) log.place(agent, 'n3');
+  log.set({ replicas: 70, capabilities: ['quantum'] });
+  for (let n = 0; n < 5; n++) {
+    log.apply(createAgent(`other${n}`));
+    log.pass(200);
+  }
+  expect([log.searched.length, new Set(log.searched).size]).toEqual([70, 70]);
 });

@@ -185,6 +185,23 @@ describe('a group', () => {
     world.runUntil(isThere, 3_000, 'the first move');
   });
 
+  test('the agents move soon after a deletion has made room for their new requirements', () => {
+    const cluster = smallCluster('freed').begin();
+    const { world, leader } = cluster;
+    const node = world.nodes.find((one) => one !== leader) ?? '';
+    const there = { kind: 'node', to: node, weight: 100, required: true } as const;
+    cluster.ask(leader, deployment('rival', { constraints: { affinities: [there] } }));
+    insist(cluster, declared);
+    world.runFor(2_000);
+    const affinities = [there, { kind: 'agent', to: 'rival', weight: -100, required: true }];
+    insist(cluster, { ...declared, constraints: { affinities } } as Operation);
+    world.runFor(35_000);
+    const hasBegun = (): boolean => world.reports.get(leader)?.some(({ kind }) => kind === 'migrationBegun') === true;
+    expect(hasBegun()).toBe(false);
+    cluster.ask(leader, { type: 'delete', agent: 'rival' });
+    expect(world.runUntil(hasBegun, 60_000, 'the first move')).toBeLessThan(2_000);
+  });
+
   test('the agents of a group get the declared number of holders', () => {
     const cluster = new Cluster('holders', { nodes: 5 }).begin();
     insist(cluster, declared);
