@@ -506,7 +506,7 @@ export class Manager {
     this.rollouts.onNoPlace(agent);
     // A rollout can leave out only an agent that is not active, and a silent host activates no new epoch.
     const host = agent.placement?.host ?? '';
-    if (this.#deadMembers.isSilent(host) && this.rollouts.waitsToChange(agent))
+    if (this.#deadMembers.isSilent(host) && this.rollouts.isWaitingFor(agent))
       return this.#carryOut(agent, { type: 'renew', host, reason }, pass);
     if (!keepsRunning && !this.#firstReservations.requestRoom(agent)) this.#leavePending(agent, found.decision, pass);
   }

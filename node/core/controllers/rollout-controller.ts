@@ -214,12 +214,11 @@ export class RolloutController {
     return rollout !== undefined && isOnItsWayBack(agent, { ...rollout, failed: undefined });
   }
 
-  /** Whether a rollout has yet to change the version of an agent that is active by the log. */
-  waitsToChange(agent: AgentRecord): boolean {
+  /** Whether a rollout has yet to change or to judge the version of an agent that is active by the log. */
+  isWaitingFor(agent: AgentRecord): boolean {
     const { state } = this.#decisions;
     const rollout = state.types.get(agent.type)?.rollout;
-    if (rollout === undefined || isAway(state, agent) || isDone(state, agent, rollout)) return false;
-    return rollout.phase === 'back' || !isWatched(agent, rollout);
+    return rollout !== undefined && !isAway(state, agent) && !isDone(state, agent, rollout);
   }
 
   /** Notes that no node can take an agent now, in the version that it is to have. */

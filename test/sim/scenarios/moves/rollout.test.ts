@@ -325,6 +325,28 @@ describe('a new version of the code', () => {
     expect(answer).toMatchObject({ ok: true });
   });
 
+  test.each(['busy', 'idle'])('a rollout neither settles nor waits for ever on a silent host: %s agent', (kind) => {
+    const cluster = new Cluster('silent host', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const host = world.nodes.findLast((node) => node !== leader) ?? '';
+    const affinities = [{ kind: 'node', to: host, weight: 100, required: true } as const];
+    cluster.ask(leader, { type: 'delete', agent: 'counter' });
+    cluster.ask(leader, deployment('bound', { constraints: { affinities } }));
+    world.runFor(3_000);
+    cluster.ask(leader, { type: 'upgrade', agentType, source: sourceOf({ ...good, breaks: 'hangs' }) });
+    world.runFor(500);
+    const payload = new TextEncoder().encode('{"serial":9000001}');
+    if (kind === 'busy') world.request(leader, { type: 'task', agent: 'bound', task: 'long', payload, ttlMs: 20_000 });
+    world.runFor(1_500);
+    world.cut(host, leader);
+    world.cut(leader, host);
+    const waitedMs = world.runUntil(() => cluster.simulation.ledger.rollouts.size === 0, 120_000, 'the end');
+    expect(cluster.ask(leader, { type: 'agentType', agentType })).toMatchObject({
+      result: { rolloutEnd: { left: [{ agent: 'bound' }] } },
+    });
+    expect(waitedMs).toBeLessThan(40_000);
+  });
+
   test('an agent that is recovered while it is watched keeps the new version', () => {
     const { cluster, world, upgrade, over, versions } = begin('host lost');
     upgrade({}, { settleMs: 3_000 } as Partial<Operation>);
