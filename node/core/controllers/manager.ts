@@ -486,8 +486,10 @@ export class Manager {
    */
   #isVersionLate(agent: AgentRecord): boolean {
     if (this.holders.stuck(agent) === undefined) this.#blame(agent);
-    // Once the holders are sealed, the placement waits for the agent's code.
-    return this.holders.of(agent)?.holders.sealing === false && this.rollouts.onLate(agent);
+    // Once the holders are sealed, the placement waits for the agent's code, and for the copies of its state.
+    const { sealing, holders = [] } = this.holders.of(agent)?.holders ?? {};
+    const isCopied = 2 * holders.filter(({ known }) => known).length > holders.length;
+    return sealing === false && this.rollouts.onLate(agent, isCopied);
   }
 
   #place(agent: AgentRecord, step: Extract<NextStep, { type: 'place' }>, pass: Pass): void {

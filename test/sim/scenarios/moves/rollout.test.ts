@@ -213,6 +213,40 @@ describe('a new version of the code', () => {
     cluster.progress(20, 20_000);
   });
 
+  test.each([1, 3])('a version that never starts is rolled back although its first host dies: %d agents', (agents) => {
+    const cluster = new Cluster('dies', {}, { agents, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    const [first = ''] = cluster.agents;
+    const host = world.nodes.find((node) => node !== leader) ?? '';
+    cluster.ask(leader, { type: 'migrate', agent: first, target: host });
+    cluster.ask(leader, { type: 'upgrade', agentType, source: sourceOf({ ...good, breaks: 'stalls' }) });
+    world.runFor(1_000);
+    world.crash(host);
+    const waitedMs = world.runUntil(() => cluster.simulation.ledger.rollouts.size === 0, 60_000, 'the end');
+    expect(cluster.ask(leader, { type: 'agentType', agentType })).toMatchObject({
+      result: { rolloutEnd: { outcome: 'rolledBack', failed: first, reason: 'it did not start in time' } },
+    });
+    expect(waitedMs).toBeLessThan(20_000);
+  });
+
+  test('a version that has started is not rolled back because the next host of its agent starts nothing', () => {
+    const cluster = new Cluster('next host', {}, { agents: 1, clients: 0 });
+    let [isStalling, stalled] = [false, ''];
+    cluster.loseEvents((event, node) => isStalling && event.type === 'agentStarted' && (stalled ||= node) === node);
+    const { world, leader } = cluster.begin();
+    const host = world.nodes.find((node) => node !== leader) ?? '';
+    cluster.ask(leader, { type: 'migrate', agent: 'counter', target: host });
+    cluster.ask(leader, { type: 'upgrade', agentType, source: sourceOf(good) });
+    world.runFor(1_000);
+    isStalling = true;
+    world.crash(host);
+    world.runUntil(() => cluster.simulation.ledger.rollouts.size === 0, 60_000, 'the end');
+    expect(stalled).not.toBe('');
+    expect(cluster.ask(leader, { type: 'agentType', agentType })).toMatchObject({
+      result: { rolloutEnd: { outcome: 'complete' } },
+    });
+  });
+
   test('a version without a way back stays where it has worked, and is reported', () => {
     const { cluster, upgrade, over, versions } = begin('no way back');
     upgrade({ breaks: 'later', reverses: false }, { settleMs: 20_000, maxFailures: 0 } as Partial<Operation>);
