@@ -145,11 +145,17 @@ export class Uploads {
     return nowMs + Math.min(2 * settings.holderRetryMs + nowMs - sinceMs, settings.copyIdleMs / 2);
   }
 
-  /** The holders that have taken nothing for long. */
+  /** The holders that have taken nothing for long, or have not even answered a heartbeat since the copy began. */
   #unfitHolders({ replication, sinceMs }: NonNullable<Upload['copy']>): Set<NodeId> {
-    const { nowMs, settings } = this.#context;
-    const steps = nowMs - sinceMs < settings.holderGraceMs ? [] : replication.holderSteps();
-    const unfit = steps.filter(({ known, isFull, ageMs }) => !known && (isFull || ageMs >= settings.holderGraceMs));
+    const { self, nowMs, settings } = this.#context;
+    const progress = this.#decisions.raft.progress();
+    const isSilent = (node: NodeId): boolean => node !== self && (progress.get(node)?.lastAckMs ?? nowMs) <= sinceMs;
+    const isLate = nowMs - sinceMs >= settings.holderGraceMs;
+    const steps = replication.holderSteps();
+    const unfit = steps.filter(
+      ({ node, known, isFull, ageMs }) =>
+        !known && (isSilent(node) || (isLate && (isFull || ageMs >= settings.holderGraceMs))),
+    );
     // A holder that is still fetching a large state may complete the majority.
     const isHopeless = 2 * unfit.length >= steps.length;
     return new Set(isHopeless ? unfit.map(({ node }) => node) : []);

@@ -3,6 +3,7 @@ import { Raft } from '../../../../consensus/raft.ts';
 import type { AgentView, Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/core/model/errors.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
+import { defaultSettings } from '../../../../node/core/model/settings.ts';
 import { joined } from '../../../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Declaration } from '../../../../node/core/state-machine/backup/restore-plan.ts';
@@ -120,6 +121,24 @@ describe('an agent that is created from a checkpoint', () => {
     expect(answer).toEqual({ next: total, isStored: true });
     expect(full.mock.results).toContainEqual({ type: 'return', value: { ok: false, reason: 'backlogFull' } });
     expect(scene.total()).toBe(501);
+  });
+
+  test('gets another holder soon if the first one falls silent at that moment', () => {
+    const scene = new Scene('restore-silent', { nodes: 5 });
+    const { world, leader } = scene.cluster;
+    const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };
+    const silent: string[] = [];
+    world.watch({
+      sent: (_node, _cluster, { type }, to) => {
+        if (type !== 'replicate' || to === undefined || silent.length > 0) return;
+        silent.push(to);
+        world.cut(to, leader);
+      },
+    });
+    const beganMs = world.nowMs;
+    expect(scene.restore(declaration({ agents: [one] }))).toBeUndefined();
+    expect(silent).toHaveLength(1);
+    expect(world.nowMs - beganMs).toBeLessThan(defaultSettings.holderGraceMs);
   });
 
   test('is refused an epoch that would use up the integers', () => {
