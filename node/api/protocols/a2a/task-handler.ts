@@ -17,7 +17,6 @@ import {
   UnsupportedOperationError,
 } from '@a2a-js/sdk/errors';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
-import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { FoundFlow } from '../../../flows/model/directory.ts';
 import { contextLabel } from '../../../flows/model/run-tracer.ts';
 import type { RunSummary } from '../../../flows/model/views.ts';
@@ -48,12 +47,6 @@ async function refuseCard(): Promise<never> {
   throw new UnsupportedOperationError('There is no extended card. Use the card at /.well-known/agent-card.json.');
 }
 
-/** A read after a change. Its own error would say that nothing was changed. */
-const afterChange = <T>(read: Promise<T>): Promise<T> =>
-  read.catch((error) => {
-    throw error instanceof ConclaveError ? errors.outcomeUnknown({ what: 'request' }) : error;
-  });
-
 const nameOf = ({ type, flow }: FoundFlow): string => `${type}:${flow.name}`;
 const first = (value: Task): StreamResponse => ({ payload: { $case: 'task', value } });
 
@@ -76,18 +69,19 @@ export class TaskHandler implements A2ARequestHandler {
 
   sendMessage(request: SendMessageRequest): Promise<Task> {
     return this.#translating(async () => {
-      if (request.configuration?.returnImmediately) return afterChange((await this.#take(request)).task());
+      if (request.configuration?.returnImmediately)
+        return this.#exchange.afterChange((await this.#take(request)).task());
       this.#hold();
       const reader = await this.#take(request);
       await drain(reader.updates(() => reader.isAtRest));
-      return afterChange(reader.task());
+      return this.#exchange.afterChange(reader.task());
     });
   }
 
   async *sendMessageStream(request: SendMessageRequest): AsyncGenerator<StreamResponse> {
     this.#hold();
     const reader = await this.#take(request);
-    yield first(await afterChange(reader.task()));
+    yield first(await this.#exchange.afterChange(reader.task()));
     yield* reader.updates(() => reader.isAtRest);
   }
 
@@ -113,7 +107,7 @@ export class TaskHandler implements A2ARequestHandler {
       check('cancel');
       const { agent } = await this.#locate(await this.#flow(tenant), id);
       const { run } = await flows.cancel({ agent, run: id }, by);
-      return afterChange(this.#read(run).then((reader) => reader.task()));
+      return this.#exchange.afterChange(this.#read(run).then((reader) => reader.task()));
     });
   }
 
@@ -179,7 +173,7 @@ export class TaskHandler implements A2ARequestHandler {
     const approval = earlier ?? sum.questions.find((open) => open.approval === (meant ?? open.approval))?.approval;
     if (approval === undefined) throw malformed(`The task does not wait for the approval "${meant}".`);
     await flows.answer(approval, { ...answer, by, request });
-    return afterChange(reader.catchUp());
+    return this.#exchange.afterChange(reader.catchUp());
   }
 }
 

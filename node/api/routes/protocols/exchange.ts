@@ -38,6 +38,8 @@ export interface A2aExchange extends Exchange {
   ready(): { ready: boolean; reason: string };
   /** The error for a client beyond the limit of those that wait. */
   tooMany(max: number): Error;
+  /** Wraps a read that follows a change: its own error would say that nothing was changed. */
+  afterChange<T>(read: Promise<T>): Promise<T>;
 }
 
 /** What a tool takes from its route. */

@@ -86,6 +86,10 @@ async function answerA2a(api: Api, request: FastifyRequest, reply: FastifyReply)
     },
     endOfToken: () => endOfToken(api, request),
     ready: () => api.ready(),
+    afterChange: (read) =>
+      read.catch((error) => {
+        throw error instanceof ConclaveError ? errors.outcomeUnknown({ what: 'request' }) : error;
+      }),
     tooMany: (max) => errors.backlogFull({ what: 'A2A requests that wait at this node', max }),
   });
 }
