@@ -78,6 +78,7 @@ export class RemovedNodes {
     const stays = ({ node }: { node: NodeId }): boolean => !this.has(node);
     const { type, body } = message;
     if (type === 'join' || type === 'ended') return stays(body) ? message : undefined;
+    if (type === 'routed') return this.has(body.origin ?? from) ? undefined : message;
     if (type === 'hello') return { type, body: { ...body, known: body.known.filter(stays) } };
     return type === 'view' ? { type, body: { ...body, loads: body.loads.filter(stays) } } : message;
   }

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { encodeOperation } from '../../../../node/core/interface/operation-codec.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const remove = (node: string, force = false): Operation => ({ type: 'removeNode', node, removedBy: 'alice', force });
@@ -167,6 +168,28 @@ describe('the removal of a node', () => {
     world.runUntil(() => shutOutBy.has(absent), 20_000, 'that the absent node learns of the removal');
     expect(world.reports.get(absent)?.map(({ kind }) => kind)).toContain('logPassedOver');
     expect(world.host(thief).state).toBe('running');
+  });
+
+  test('a request of a removed node has no effect when a member that missed the removal passes it on', () => {
+    const cluster = new Cluster('routed', { nodes: 5, ...stolen }, idle).begin();
+    const { world, leader } = cluster;
+    const [removed = '', behind = '', other = ''] = world.nodes.filter((node) => node !== leader);
+    const call = { method: 'GET', url: '/', headers: {}, body: new Uint8Array(), address: '' } as const;
+    const operation = encodeOperation({ type: 'nodeCall', node: leader, call, ttlMs: 1_000 });
+    const served: string[] = [];
+    let clusterId = '';
+    world.watch({
+      sent: (_node, id) => void (clusterId = id),
+      did: (_node, effect) => void (effect.type === 'serveCall' && served.push(effect.request)),
+    });
+    world.runFor(3_000);
+    world.drop([[leader, behind]], 'a member misses the removal');
+    expect(cluster.ask(leader, remove(removed, true)).ok).toBe(true);
+    const body = { target: leader, forward: { request: 'r', operation, session: '', serial: 0, lowest: 0 } };
+    for (const from of [removed, other])
+      world.host(behind).feed({ type: 'message', from, cluster: clusterId, message: { type: 'routed', body } });
+    world.runUntil(() => served.includes(`${other}/r`), 1_000, "the member's request");
+    expect(served).toEqual([`${other}/r`]);
   });
 
   test('a node that has lost its store ignores the removed nodes in its key ring', () => {
