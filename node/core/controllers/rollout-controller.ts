@@ -136,13 +136,13 @@ export class RolloutController {
 
   /**
    * An agent did not become active in time. Returns whether the new version counts as the cause; the rollout goes back
-   * then. It does if the agent was active on that host before, or if it was never seen to answer in that version and
-   * waits only for its code. `isCopied`: a majority of the holders has the state.
+   * then. It does if the agent was active on that host before, or if it has not been active in any epoch since the
+   * rollout began and waits only for its code. `isCopied`: a majority of the holders has the state.
    */
   onLate(agent: AgentRecord, isCopied: boolean): boolean {
     const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || versionOf(agent) !== rollout.to || !isWatched(agent, rollout)) return false;
-    const hasAnswered = (this.#watches.get(agent.id)?.epoch ?? 0) > rollout.since;
+    const hasAnswered = (agent.active?.epoch ?? 0) > rollout.since;
     if (agent.active?.host !== agent.placement?.host && (hasAnswered || !isCopied)) return false;
     this.#turnBack(agent.type, rollout, agent.id, 'it did not start in time');
     return true;

@@ -229,7 +229,7 @@ describe('a new version of the code', () => {
     expect(waitedMs).toBeLessThan(20_000);
   });
 
-  test('a version that has started is not rolled back because the next host of its agent starts nothing', () => {
+  test.each(['same', 'new'])('a version that has started stays if the next host starts nothing: %s leader', (kind) => {
     const cluster = new Cluster('next host', {}, { agents: 1, clients: 0 });
     let [isStalling, stalled] = [false, ''];
     cluster.loseEvents((event, node) => isStalling && event.type === 'agentStarted' && (stalled ||= node) === node);
@@ -240,9 +240,11 @@ describe('a new version of the code', () => {
     world.runFor(1_000);
     isStalling = true;
     world.crash(host);
+    world.runUntil(() => stalled !== '', 5_000, 'the next start');
+    const next = world.running.find((node) => node !== leader) ?? '';
+    if (kind === 'new') cluster.ask(leader, { type: 'lead', node: next });
     world.runUntil(() => cluster.simulation.ledger.rollouts.size === 0, 60_000, 'the end');
-    expect(stalled).not.toBe('');
-    expect(cluster.ask(leader, { type: 'agentType', agentType })).toMatchObject({
+    expect(cluster.ask(cluster.leader, { type: 'agentType', agentType })).toMatchObject({
       result: { rolloutEnd: { outcome: 'complete' } },
     });
   });
