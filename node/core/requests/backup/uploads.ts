@@ -26,7 +26,7 @@ interface Upload {
   next: number;
   askedMs: number;
   /** `retryMs`: when the holders that have not answered get the state again. */
-  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number; retryMs: number };
+  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number; retryMs: number; isFirst: boolean };
   waiting?: Done<'restoreState'> | undefined;
 }
 
@@ -135,7 +135,7 @@ export class Uploads {
       onProgress: () => this.#advance(upload),
       onDeposed: () => this.#drop(upload),
     });
-    upload.copy = { replication, holders, sinceMs: nowMs, retryMs: this.#retryMsSince(nowMs) };
+    upload.copy = { replication, holders, sinceMs: nowMs, retryMs: this.#retryMsSince(nowMs), isFirst: !copy };
     replication.pump();
   }
 
@@ -145,11 +145,15 @@ export class Uploads {
     return nowMs + Math.min(2 * settings.holderRetryMs + nowMs - sinceMs, settings.copyIdleMs / 2);
   }
 
-  /** The holders that have taken nothing for long, or have not even answered a heartbeat since the copy began. */
-  #unfitHolders({ replication, sinceMs }: NonNullable<Upload['copy']>): Set<NodeId> {
+  /**
+   * The holders that have taken nothing for long, or have not even answered a heartbeat since the first copy began. Later
+   * copies get the whole grace period: on a slow line, heartbeats wait behind the state, whichever holder is chosen.
+   */
+  #unfitHolders({ replication, sinceMs, isFirst }: NonNullable<Upload['copy']>): Set<NodeId> {
     const { self, nowMs, settings } = this.#context;
     const progress = this.#decisions.raft.progress();
-    const isSilent = (node: NodeId): boolean => node !== self && (progress.get(node)?.lastAckMs ?? nowMs) <= sinceMs;
+    const isSilent = (node: NodeId): boolean =>
+      isFirst && node !== self && (progress.get(node)?.lastAckMs ?? nowMs) <= sinceMs;
     const isLate = nowMs - sinceMs >= settings.holderGraceMs;
     const steps = replication.holderSteps();
     const unfit = steps.filter(

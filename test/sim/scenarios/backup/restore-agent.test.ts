@@ -19,8 +19,9 @@ const above = 5_000_000_000;
 const counts = Object.fromEntries(Array.from({ length: 500 }, (_, serial) => [serial, 1]));
 const remembered = { task: 'old', sequence: 500, ok: true, value: toBytes('{"total":500}'), valueDropped: false };
 
-const checkpointOf = (version = 1): Uint8Array => {
-  const state = joined([toBytes(JSON.stringify({ counts, total: 500 })), encodeMailbox(emptyMailbox, version)]);
+const checkpointOf = (version = 1, bytesMin = 0): Uint8Array => {
+  const text = JSON.stringify({ counts, total: 500 }).padEnd(bytesMin);
+  const state = joined([toBytes(text), encodeMailbox(emptyMailbox, version)]);
   return Checkpoint.encode({ ...step, state, results: [remembered] });
 };
 
@@ -139,6 +140,24 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.restore(declaration({ agents: [one] }))).toBeUndefined();
     expect(silent).toHaveLength(1);
     expect(world.nowMs - beganMs).toBeLessThan(defaultSettings.holderGraceMs);
+  });
+
+  test('does not get one holder after the other because heartbeats wait behind its state on a slow line', () => {
+    const scene = new Scene('restore-slow120000', { nodes: 14 });
+    const { world, leader } = scene.cluster;
+    const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };
+    const holders = new Set<string | undefined>();
+    world.runFor(3_000);
+    world.watch({
+      sent: (node, _cluster, { type }, to) => void (node === leader && type === 'replicate' && holders.add(to)),
+    });
+    scene.result(declaration({ agents: [one] }));
+    world.network.throttle(leader, { bytesPerMs: 90, backlogBytesMin: 65_536 });
+    const bytes = checkpointOf(1, 120_000);
+    const part = { type: 'restoreState', agent, id: 'first', offset: 0, total: bytes.byteLength, bytes } as const;
+    const isStored = (outcome: Outcome): boolean => outcome.ok && (outcome.result as Results['restoreState']).isStored;
+    for (let tries = 0; !isStored(scene.cluster.ask(leader, part)); tries++) expect(tries).toBeLessThan(60);
+    expect(holders.size).toBeLessThanOrEqual(2);
   });
 
   test('is refused an epoch that would use up the integers', () => {
