@@ -86,7 +86,7 @@ function checkParts(type: MessageType, body: object): void {
 /** `bytes`: the encoded message. A text has at most as many characters as bytes, so most messages need no look. */
 function checkTexts({ type, body }: Message, bytes: Uint8Array): void {
   if (bytes.byteLength <= textLengthMax) return;
-  const parts = body as Record<string, unknown>;
+  const parts = (type === 'routed' ? { ...body, ...body.forward, ...body.answer } : body) as Record<string, unknown>;
   for (const name in parts) {
     const value = parts[name];
     if (typeof value === 'string' && value.length > textLengthMax) checkLength(`${type}.${name}`, value, textLengthMax);

@@ -67,6 +67,19 @@ describe('the wire codec', () => {
     expect(() => decode(encode('x'.repeat(200), probe))).toThrow(/characters/);
   });
 
+  test.each(['forward', 'answer'] as const)(
+    'the codec limits the texts of a routed %s like those of a direct one',
+    (type) => {
+      const [request, bytes] = ['x'.repeat(2_000), new Uint8Array()];
+      const body = { request, operation: bytes, session: '', serial: 0, lowest: 0, ok: true, body: bytes };
+      for (const message of [
+        { type, body },
+        { type: 'routed', body: { target: 'n1', [type]: body } },
+      ] as Message[])
+        expect(() => encode('c', message)).toThrow(/request has 2000 characters/);
+    },
+  );
+
   test('the codec answers arbitrary bytes with an error from the table', () => {
     const frame = encode('c', probe);
     fc.assert(
