@@ -15,7 +15,7 @@ export function routedMessage(message: Routable, target: NodeId, hop: NodeId): M
 
 /**
  * Routes requests around a broken link between two followers. The leader passes each message on and keeps nothing, so the
- * entry node repeats a lost request as it would on a direct connection.
+ * entry node learns of no loss behind the leader: it repeats the request after a timeout.
  */
 export class Routes {
   readonly #context: Context;
