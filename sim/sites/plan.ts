@@ -89,6 +89,9 @@ export const leftOutWithSites = [
   'faultsFromStart',
 ] as const satisfies readonly (keyof Plan)[];
 
+/** Tasks share no ids: with a short window the checkers identify tasks by their ids. */
+const lightWorkload = { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 2_000, sharedIdChance: 0 };
+
 /** Draws a run of home and two sites. Each strike of a single cluster hits one of the three. */
 export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('remote sites');
@@ -150,16 +153,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     // In half of the runs the clusters are left in peace, so that many moves get to their last steps.
     strikes: random.chance(0.5) ? withFaults.strikes : [],
     settings: { ...ordinary.settings, ...limits, ...(quotas && { quotas }) },
-    // With a short window the checkers identify tasks by their ids.
-    workload: {
-      ...ordinary.workload,
-      ...poison,
-      agents: 1,
-      clients: 1,
-      thinkMsMin: 500,
-      thinkMsMax: 2_000,
-      sharedIdChance: 0,
-    },
+    workload: { ...ordinary.workload, ...poison, ...lightWorkload },
     remoteSites,
   });
 }
