@@ -448,7 +448,8 @@ export class SitesSimulation {
     const { world, all, callers } = this;
     this.#awaitOperators(settleWithinMs);
     this.#reconcile();
-    all.home.prompt.end();
+    // An agent whose only other holder is across the link waits until the leader replaces that holder.
+    for (const { prompt } of all.clusters) prompt.end();
     const random = world.random.fork('broken links');
     const carriers = all.sites.map(({ line }) => line.homeNode);
     const mends = all.clusters.flatMap(({ world: own, ledger }) => {
