@@ -175,6 +175,8 @@ export class Promises implements Checker, LoadEvents {
       throw new Violation(checker, `${node} reports ${agent} as placed, though a survivor has its successor's state`);
     if (kind === 'agentActive' && (fate === 'waits' || fate === 'is lost') && !this.#mayReturn.has(agent))
       throw new Violation(checker, `${node} reports ${agent} as active, which ${fate}: most of its holders are gone`);
+    // The operator deletes a lost agent even if it has returned, and its new tasks go with it.
+    if (kind === 'agentDeleted' && fate === 'is lost' && this.#mayReturn.has(agent)) this.#owed.delete(agent);
     if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');
     if (kind !== 'agentRecovered' || fate !== 'waits') return;
     this.fates.set(agent, 'continues from an older state');
