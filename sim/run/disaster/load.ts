@@ -1,5 +1,7 @@
+import type { EffectOf } from '../../../node/core/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { noBytes } from '../../../node/core/primitives/bytes.ts';
+import { fromBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Attempt, type Demand, type Demanding, demandOf, type Majority } from '../../clients/demand.ts';
 import type { Random } from '../../engine/random.ts';
@@ -23,6 +25,12 @@ export interface CountedTask {
 export interface LoadEvents {
   counted(task: CountedTask): void;
   written(key: string, index: number): void;
+}
+
+/** The serial of the message that a task of these clients sends; undefined for any other task. */
+export function messageSentBy({ task, payload }: EffectOf<'runTask'>): number | undefined {
+  const isOfLoad = Number(/^task-(\d+)$/.exec(task)?.[1]) > firstSerial;
+  return isOfLoad ? (JSON.parse(fromBytes(payload)) as CountedTask).send?.serial : undefined;
 }
 
 /** Clients that send tasks to counters and write keys. They send each request once, and report those that succeed. */

@@ -1,4 +1,4 @@
-import type { Report } from '../../../node/core/interface/effect.ts';
+import type { EffectOf, Report } from '../../../node/core/interface/effect.ts';
 import { isBranch } from '../../../node/core/model/branch.ts';
 import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
@@ -10,7 +10,7 @@ import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { type Checker, type Observer, Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
-import { type CountedTask, firstSerial, type LoadEvents } from './load.ts';
+import { type CountedTask, firstSerial, type LoadEvents, messageSentBy } from './load.ts';
 
 export const checker = 'eventually-recovered';
 
@@ -34,6 +34,9 @@ export class LostHistory implements Observer, LoadEvents {
   readonly applied = new Map<NodeId, number>();
   /** The log indexes at which agents of each name were created. */
   readonly creations = new Map<string, Set<number>>();
+  /** The messages of tasks that ran in several epochs, by serial, with the sender and the last of these epochs. */
+  readonly sentAgain = new Map<number, { agent: string; epoch: number }>();
+  readonly #sentInEpoch = new Map<number, number>();
   readonly #ledger: Ledger;
 
   constructor(ledger: Ledger) {
@@ -48,6 +51,15 @@ export class LostHistory implements Observer, LoadEvents {
   reported(node: NodeId, { index, kind, details }: Report): void {
     if (kind === 'agentsCreated') for (const agent of (details.agents ?? []) as string[]) this.#created(agent, index);
     this.applied.set(node, Math.max(index, this.applied.get(node) ?? 0));
+  }
+
+  decided(_node: NodeId, run: EffectOf<'runTask'>): void {
+    const serial = messageSentBy(run);
+    if (serial === undefined) return;
+    const before = this.#sentInEpoch.get(serial) ?? run.epoch;
+    const epoch = Math.max(before, run.epoch);
+    this.#sentInEpoch.set(serial, epoch);
+    if (before !== run.epoch) this.sentAgain.set(serial, { agent: run.agent, epoch });
   }
 
   counted(task: CountedTask): void {
@@ -84,6 +96,8 @@ export class Promises implements Checker, LoadEvents {
   readonly #held = new Set<string>();
   /** Lost agents that may continue from an older state all the same, if they are placed on a former holder with a replica. */
   readonly #mayReturn = new Set<string>();
+  /** Messages that may arrive twice: a survivor may have an unacknowledged step that sent one, and a later host has sent it, too. */
+  readonly #mayArriveTwice = new Set<number>();
   /** The highest epoch of each agent's replicas on the survivors. */
   readonly #newest = new Map<string, number>();
   /** No epoch of the lost cluster is higher, whether a survivor knows of it or not. */
@@ -125,6 +139,10 @@ export class Promises implements Checker, LoadEvents {
       const serials = known.map(({ serial }) => serial);
       if (fate === 'continues') this.#owe(id, serials);
       if (fate === 'continues from an older state') this.#owe(id, serials.filter(isLeft));
+    }
+    for (const [serial, { agent, epoch }] of history.sentAgain) {
+      const isWhole = this.fates.get(agent) === 'continues' && epoch <= (agents.get(agent)?.active?.epoch ?? 0);
+      if (!isWhole) this.#mayArriveTwice.add(serial);
     }
   }
 
@@ -198,7 +216,9 @@ export class Promises implements Checker, LoadEvents {
     const lacking = [...(this.#owed.get(agent) ?? [])].filter((serial) => counts[serial] === undefined);
     if (lacking.length > 0)
       return `${agent}, which ${this.fates.get(agent)}, lacks ${lacking.length} acknowledged serials, such as ${lacking[0]}`;
-    const twice = Object.keys(counts).find((serial) => Number(serial) > firstSerial && counts[serial] !== 1);
+    const twice = Object.keys(counts)
+      .map(Number)
+      .find((serial) => serial > firstSerial && (counts[serial] ?? 0) > (this.#mayArriveTwice.has(serial) ? 2 : 1));
     return twice === undefined || mayRepeat ? undefined : `${agent} counted serial ${twice} ${counts[twice]} times`;
   }
 }
