@@ -68,8 +68,10 @@ export class RunningTasks {
 
   /** Removes tasks that the code returned without starting them: they were recalled, or their deadline had passed. */
   giveBack(ids: readonly string[], nowMs: number): RunningTask[] {
-    this.#isRecalled = false;
-    return ids.flatMap((id) => this.#take(id, nowMs) ?? []);
+    const returned = ids.flatMap((id) => this.#take(id, nowMs) ?? []);
+    // An expired task may cross a recall, whose answer is still to come then: it leaves no task behind the first.
+    if (ids.length === 0 || this.count <= 1) this.#isRecalled = false;
+    return returned;
   }
 
   #take(id: string, nowMs: number): RunningTask | undefined {

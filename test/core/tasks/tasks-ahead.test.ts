@@ -258,6 +258,17 @@ describe('recalled tasks', () => {
     expect(stage.told).toEqual(['a done', 'b taskCancelled']);
   });
 
+  test('no task is given when an expired one returns ahead of the recalled ones', () => {
+    const stage = stageOf(1);
+    submit(stage, 'a', 'b', 'c');
+    stage.tasks.cancel('c', () => {});
+    stage.submit('d');
+    stage.tasks.onReturned(['a']);
+    expect(names(stage)).toEqual(['a', 'b', 'c']);
+    stage.tasks.onReturned(['c']);
+    expect(names(stage)).toContain('d');
+  });
+
   test('a recall may return no task, and others are then given behind a short one', () => {
     const stage = stageOf(1);
     submit(stage, 'a', 'b');

@@ -56,6 +56,14 @@ test('a task that is given while others are recalled is a violation', () => {
   expect(() => give('t4')).toThrow('n1 gives a t4 while it waits for what it asked back of t2, t3');
 });
 
+test('the return of an expired task is no answer to a recall', () => {
+  const { give, recall, returned } = watching();
+  for (const task of ['t1', 't2', 't3']) give(task);
+  recall();
+  returned('t1');
+  expect(() => give('t4')).toThrow('what it asked back of t2, t3');
+});
+
 test('nothing returns from code that has ended', () => {
   const { give, recall, stop, failed, checker } = watching();
   for (const end of [stop, failed, () => checker.ended('n1')]) {
