@@ -1,3 +1,4 @@
+import { entryKinds } from '../../../consensus/entry.ts';
 import { isRaftMessage } from '../../../consensus/message.ts';
 import type { Context } from '../interface/context.ts';
 import type { Effect, EffectOf } from '../interface/effect.ts';
@@ -19,11 +20,14 @@ const background: ReadonlySet<MessageType> = new Set([
 ]);
 
 /**
- * Messages that their sender repeats soon, so they need not wait for a connection. A suspicion for the leader waits: its
- * repetition comes after a second, and until then nobody knows of a death.
+ * Whether the sender repeats a message soon, so that it need not wait for a connection. A suspicion for the leader waits: its
+ * repetition comes after a second, and until then nobody knows of a death. So does a leader's first entry, without which
+ * the receiver would send its requests to the former leader until the next heartbeat.
  */
-const repeats = (message: Message): boolean =>
-  isRaftMessage(message) || (background.has(message.type) && message.type !== 'rumor');
+function repeats(message: Message): boolean {
+  if (message.type === 'appendRequest') return message.body.entries[0]?.kind !== entryKinds.noop;
+  return isRaftMessage(message) || (background.has(message.type) && message.type !== 'rumor');
+}
 
 /** Time for the answer of a node that was asked to close a connection, ms. */
 const answerWithinMs = 2_000;
