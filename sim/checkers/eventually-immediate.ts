@@ -29,8 +29,6 @@ const nothing = toBytes('null');
 export interface Timing {
   ledger: Ledger;
   leader(): NodeId | undefined;
-  /** Whether the leadership is transferred. */
-  transfers: boolean;
   /** Whether the last round crashes a host. */
   crashes: boolean;
   /** Whether that host is made the leader first. */
@@ -166,9 +164,8 @@ export class Immediate {
     const target = watch.anyMember();
     this.#time('a move', [{ type: 'migrate', agent, target }, this.#task(agent)]);
     this.#time('a reply', [this.#task(partner, { send: [{ to: agent, task: null, reply: 1 }] })], 2);
-    const transfer: Operation = { type: 'lead', node: random.pick(timing.ledger.voters) };
     this.#time('a series of commands', [
-      ...(timing.transfers ? [transfer] : []),
+      { type: 'lead', node: random.pick(timing.ledger.voters) },
       { type: 'kvPut', key: type, value: nothing },
       { type: 'kvGet', key: type, consistency: 'linearizable' },
       { type: 'kvDelete', key: type },

@@ -17,7 +17,6 @@ function time(lost?: string, crashesLeader = false): Cluster {
   new Immediate(world, {
     ledger: simulation.ledger,
     leader: () => cluster.leader,
-    transfers: true,
     crashes: true,
     crashesLeader,
     withinMs: 10_000,

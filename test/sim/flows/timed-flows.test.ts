@@ -12,7 +12,6 @@ function time(seed: string, gatherMsMax: number, bundle = code): void {
   const timing = {
     ledger,
     leader: () => leaders.leader?.node,
-    transfers: true,
     crashes: true,
     crashesLeader: false,
     withinMs: 10_000,
