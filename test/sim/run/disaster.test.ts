@@ -7,6 +7,7 @@ import { calmPlan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
 import { Ledger } from '../../../sim/oracle/ledger.ts';
 import { Disaster } from '../../../sim/run/disaster/disaster.ts';
+import { firstSerial } from '../../../sim/run/disaster/load.ts';
 import { LostHistory, Promises } from '../../../sim/run/disaster/promises.ts';
 import { Simulation, settleWithinMs } from '../../../sim/run/simulation.ts';
 import { World } from '../../../sim/world/world.ts';
@@ -64,4 +65,21 @@ test('a new cluster that begins below an index which only the lost nodes had rea
     new Promises(world, remains).reported('n1', { index, atMs: 0, kind: 'clusterRecovered', text: '', details: {} });
   expect(recoverAt(500)).toThrow('the lost one had reached 500');
   expect(recoverAt(501)).not.toThrow();
+});
+
+test('a message may arrive twice only if its task ran in two epochs, and never three times', () => {
+  const serial = firstSerial + 2;
+  const payload = toBytes(JSON.stringify({ send: { to: 'receiver', serial } }));
+  const problemWith = (epochs: number[], arrivals: number): string | undefined => {
+    const world = new World({ seed: 'sent again', nodes: 1, expect: 1 });
+    const history = new LostHistory(new Ledger());
+    const task = `task-${firstSerial + 1}`;
+    for (const epoch of epochs)
+      history.decided('n1', { type: 'runTask', agent: 'sender', epoch, task, payload, deadlineMs: Infinity });
+    const remains = { history, best: 'n1', survivors: ['n1'], counters: [], acceptsOlderState: true };
+    return new Promises(world, remains).whatIsWrongWith('receiver', { [serial]: arrivals }, false);
+  };
+  expect(problemWith([5, 9], 2)).toBeUndefined();
+  expect(problemWith([5, 9], 3)).toBe(`receiver counted serial ${serial} 3 times`);
+  expect(problemWith([5, 5], 2)).toBe(`receiver counted serial ${serial} 2 times`);
 });
