@@ -105,7 +105,7 @@ export class LiveHost {
       started: (agent, epoch, state) => this.dispatch({ type: 'agentStarted', agent, epoch, state }),
       ran: (agent, epoch, task, ok, value, state, outputs) =>
         this.#gather({ type: 'taskRan', agent, epoch, task, ok, value, state, outputs }),
-      returned: (agent, epoch, tasks) => this.#gather({ type: 'tasksReturned', agent, epoch, tasks }),
+      returned: (agent, epoch, tasks, cause) => this.#gather({ type: 'tasksReturned', agent, epoch, tasks, cause }),
       progress: (agent, epoch, task, value) => this.#gather({ type: 'taskProgress', agent, epoch, task, value }),
       queried: (request, answer) => this.#gather({ type: 'agentQueried', request, answer }),
       prepared: (agent, migration, reason) => this.dispatch({ type: 'agentPrepared', agent, migration, reason }),

@@ -1,5 +1,5 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
+import type { Event, ReturnCause } from '../../node/core/interface/event.ts';
 import { changeBetween } from '../../node/core/model/state-change.ts';
 import { noWayBack, type VersionChange } from '../../node/core/model/version-change.ts';
 import type { Instant } from '../../node/core/node.ts';
@@ -273,14 +273,15 @@ export class SimRunner {
     this.#return(
       instance,
       waiting.map(({ task }) => task),
+      'recall',
     );
   }
 
-  #return(instance: Instance, tasks: string[]): void {
+  #return(instance: Instance, tasks: string[], cause: ReturnCause): void {
     this.#process.later(0, () => {
       const { agent, epoch } = instance;
       if (this.#instances.get(keyOf(agent, epoch)) !== instance) return;
-      this.#process.feed({ type: 'tasksReturned', agent, epoch, tasks });
+      this.#process.feed({ type: 'tasksReturned', agent, epoch, tasks, cause });
     });
   }
 
@@ -394,7 +395,7 @@ export class SimRunner {
     const late: string[] = [];
     let next = instance.waiting.shift();
     for (; next !== undefined && next.deadlineMs <= nowMs; next = instance.waiting.shift()) late.push(next.task);
-    if (late.length > 0) this.#return(instance, late);
+    if (late.length > 0) this.#return(instance, late, 'deadline');
     if (next === undefined) return;
     this.#begin(instance, next);
   }

@@ -248,7 +248,12 @@ export function contract({ create, code, counter, cents, broken, slow, sharesPro
       await stage.first('progress');
       for (const task of ['t1', 't2']) stage.runner.run('a', 1, task, bytes({ add: 1 }));
       stage.runner.recall('a', 1);
-      expect(await stage.first('returned')).toMatchObject({ agent: 'a', epoch: 1, tasks: ['t1', 't2'] });
+      expect(await stage.first('returned')).toMatchObject({
+        agent: 'a',
+        epoch: 1,
+        tasks: ['t1', 't2'],
+        cause: 'recall',
+      });
       stage.runner.cancel('a', 1, 'long');
       await stage.first('ran', ({ task }) => task === 'long');
       expect(await stage.run('a', 't3', { add: 1 })).toMatchObject({ ok: true, value: 1 });
@@ -263,7 +268,7 @@ export function contract({ create, code, counter, cents, broken, slow, sharesPro
       stage.runner.run('a', 1, 't1', bytes({ add: 2 }), { deadlineMs: performance.now() + 60_000 });
       stage.runner.cancel('a', 1, 'long');
       expect(await stage.first('ran', ({ task }) => task === 't1')).toMatchObject({ ok: true, value: 2 });
-      expect(await stage.first('returned')).toMatchObject({ tasks: ['late'] });
+      expect(await stage.first('returned')).toMatchObject({ tasks: ['late'], cause: 'deadline' });
     });
 
     test('tasks, results and states may have any keys', async () => {

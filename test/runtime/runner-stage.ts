@@ -15,7 +15,7 @@ export type Happened =
       outputs?: unknown;
     }
   | { kind: 'progress'; agent: string; epoch: number; task: string; value: unknown }
-  | { kind: 'returned'; agent: string; epoch: number; tasks: string[] }
+  | { kind: 'returned'; agent: string; epoch: number; tasks: string[]; cause: string }
   | { kind: 'failed'; agent: string; epoch: number; reason: string; innocent: boolean; atRest: boolean }
   | { kind: 'prepared'; agent: string; migration: number; reason: string }
   | { kind: 'printed'; agent: string | undefined; line: string };
@@ -44,7 +44,7 @@ export class RunnerStage {
     this.runner = create(
       {
         chunk() {},
-        returned: (agent, epoch, tasks) => add({ kind: 'returned', agent, epoch, tasks }),
+        returned: (agent, epoch, tasks, cause) => add({ kind: 'returned', agent, epoch, tasks, cause }),
         started: (agent, epoch, state) => {
           states.set(agent, state);
           add({ kind: 'started', agent, epoch, state: text(state) });

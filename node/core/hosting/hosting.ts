@@ -294,8 +294,8 @@ export class Hosting {
     this.#by(agent, epoch)?.onRan({ task, ok, value, update, outputs, trace });
   }
 
-  onReturned({ agent, epoch, tasks }: EventOf<'tasksReturned'>): void {
-    this.#by(agent, epoch)?.onReturned(tasks);
+  onReturned({ agent, epoch, tasks, cause }: EventOf<'tasksReturned'>): void {
+    this.#by(agent, epoch)?.onReturned(tasks, cause);
   }
 
   onProgress({ agent, epoch, task, value }: EventOf<'taskProgress'>): void {

@@ -1,4 +1,5 @@
 import { type Context, reportLocally } from '../interface/context.ts';
+import type { ReturnCause } from '../interface/event.ts';
 import type { AgentTasksView } from '../interface/operation.ts';
 import type { StateSize } from '../model/holder-views.ts';
 import type { Delivery } from '../model/inspection.ts';
@@ -566,7 +567,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return problem ?? { own, mailbox, version, trace };
   }
 
-  readonly onReturned = (tasks: readonly string[]): void => this.#tasks.onReturned(tasks);
+  readonly onReturned = (tasks: readonly string[], cause: ReturnCause): void => this.#tasks.onReturned(tasks, cause);
 
   onProgress(task: string, value: Uint8Array): void {
     if (value.byteLength <= limits.resultBytesMax) this.#tasks.onProgress(task, value);

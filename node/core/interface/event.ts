@@ -23,6 +23,9 @@ export interface LoadSample {
  */
 export type DialFailure = 'unreachable' | 'self' | 'unresolved';
 
+/** Why an agent's code returns tasks. Each recall gets one answer, which may have no task. */
+export type ReturnCause = 'recall' | 'deadline';
+
 /** An event that the host feeds to the node. The host stamps the time on each: `node.handle(event, at)`. */
 export type Event =
   /** The time that `wakeAt` requested has come; the event may also come early. */
@@ -85,8 +88,8 @@ export type Event =
       /** Context of the span in which the code ran; the task's messages and timers carry it on. */
       trace?: TraceContext | undefined;
     }
-  /** Tasks that were passed to the code and will not begin: the node recalled them, or their deadline passed. */
-  | { type: 'tasksReturned'; agent: string; epoch: number; tasks: string[] }
+  /** Tasks that were passed to the code and will not begin. */
+  | { type: 'tasksReturned'; agent: string; epoch: number; tasks: string[]; cause: ReturnCause }
   /** Intermediate output of a running task, JSON. */
   | { type: 'taskProgress'; agent: string; epoch: number; task: string; value: Uint8Array }
   /** A line that an agent printed. `atMs`: wall clock, since the host may pass the event on later. */

@@ -1,4 +1,5 @@
 import { type Context, reportLocally } from '../interface/context.ts';
+import type { ReturnCause } from '../interface/event.ts';
 import type { AgentTasksView } from '../interface/operation.ts';
 import { errors } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
@@ -344,10 +345,10 @@ export class AgentTasks {
   }
 
   /** The code returned these tasks without starting them. */
-  onReturned(ids: readonly string[]): void {
+  onReturned(ids: readonly string[], cause: ReturnCause): void {
     const { first } = this.#runningTasks;
     this.#guard.take(() => {
-      this.#putBack(this.#runningTasks.giveBack(ids, this.#context.nowMs));
+      this.#putBack(this.#runningTasks.giveBack(ids, cause, this.#context.nowMs));
       this.#cancelReturned();
       this.#cancelFirst(first);
     });

@@ -1,3 +1,4 @@
+import type { ReturnCause } from '../interface/event.ts';
 import type { RunningTask } from './task-host.ts';
 import type { QueuedTask } from './task-queue.ts';
 import { hasOwnTime } from './task-time.ts';
@@ -66,12 +67,10 @@ export class RunningTasks {
     return ended;
   }
 
-  /** Removes tasks that the code returned without starting them: they were recalled, or their deadline had passed. */
-  giveBack(ids: readonly string[], nowMs: number): RunningTask[] {
-    const returned = ids.flatMap((id) => this.#take(id, nowMs) ?? []);
-    // An expired task may cross a recall, whose answer is still to come then: it leaves no task behind the first.
-    if (ids.length === 0 || this.count <= 1) this.#isRecalled = false;
-    return returned;
+  /** Removes tasks that the code returned without starting them. Expired ones may come while a recall is unanswered. */
+  giveBack(ids: readonly string[], cause: ReturnCause, nowMs: number): RunningTask[] {
+    if (cause === 'recall') this.#isRecalled = false;
+    return ids.flatMap((id) => this.#take(id, nowMs) ?? []);
   }
 
   #take(id: string, nowMs: number): RunningTask | undefined {

@@ -67,7 +67,8 @@ export class BlobRunner implements Runner {
     this.#inner = init.create({
       ...events,
       chunk: (agent, epoch, bytes) => this.#report(agent, epoch, () => events.chunk(agent, epoch, bytes)),
-      returned: (agent, epoch, tasks) => this.#report(agent, epoch, () => events.returned(agent, epoch, tasks)),
+      returned: (agent, epoch, tasks, cause) =>
+        this.#report(agent, epoch, () => events.returned(agent, epoch, tasks, cause)),
       progress: (agent, epoch, ...what) => this.#report(agent, epoch, () => events.progress(agent, epoch, ...what)),
       ran: (...ran) => this.#report(ran[0], ran[1], (instance) => this.#onRan(instance, ran)),
       failed: (agent, epoch, ...why) =>

@@ -71,7 +71,7 @@ export function createNodeCodeRunner(
       at(agent, epoch)?.code?.query(question, (answer) => events.queried?.(request, answer));
     },
     // A task is done when `run` returns.
-    recall: (agent, epoch) => events.returned(agent, epoch, []),
+    recall: (agent, epoch) => events.returned(agent, epoch, [], 'recall'),
     cancel() {},
     stop: (agent, epoch) => stop(at(agent, epoch)),
     renew(agent, from, epoch) {

@@ -1,5 +1,5 @@
 import type { Write } from '../../core/interface/effect.ts';
-import type { DialFailure } from '../../core/interface/event.ts';
+import type { DialFailure, ReturnCause } from '../../core/interface/event.ts';
 import type { RemoteTarget } from '../../core/model/registrants/remote-spec.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import type { RunnableCode, VersionChange } from '../../core/model/version-change.ts';
@@ -75,7 +75,7 @@ export interface RunnerEvents {
     outputs?: Uint8Array,
   ): void;
   /** The instance has not begun these tasks and will not begin them. */
-  returned(agent: string, epoch: number, tasks: string[]): void;
+  returned(agent: string, epoch: number, tasks: string[], cause: ReturnCause): void;
   /** `value`: what the running task reports before it is done, JSON. */
   progress(agent: string, epoch: number, task: string, value: Uint8Array): void;
   /**

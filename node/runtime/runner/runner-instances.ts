@@ -1,3 +1,4 @@
+import type { ReturnCause } from '../../core/interface/event.ts';
 import { type TaskTimes, taskTimeMs, timeIsOver, whyLate } from '../../core/tasks/task-time.ts';
 import type { RunnerEvents, RunOptions } from './ports.ts';
 
@@ -99,7 +100,7 @@ export class RunnerInstances<I extends RunnerInstance> {
     for (; next?.deadlineMs !== undefined && next.deadlineMs <= performance.now(); next = instance.waiting.shift()) {
       late.push(next.task);
     }
-    if (late.length > 0) this.#return(instance, late);
+    if (late.length > 0) this.#return(instance, late, 'deadline');
     if (next !== undefined) instance.running = next.task;
     return next;
   }
@@ -120,13 +121,14 @@ export class RunnerInstances<I extends RunnerInstance> {
     this.#return(
       instance,
       waiting.map(({ task }) => task),
+      'recall',
     );
   }
 
   /** Reports in a later turn, because the caller is in the middle of its own work. */
-  #return(instance: I, tasks: string[]): void {
+  #return(instance: I, tasks: string[], cause: ReturnCause): void {
     setImmediate(() => {
-      if (this.has(instance)) this.#init.returned(instance.agent, instance.epoch, tasks);
+      if (this.has(instance)) this.#init.returned(instance.agent, instance.epoch, tasks, cause);
     });
   }
 

@@ -1,4 +1,5 @@
 import { mkdirSync } from 'node:fs';
+import type { ReturnCause } from '../../core/interface/event.ts';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { localeOf } from '../runner/agent-locale.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
@@ -296,7 +297,7 @@ export class WorkerProcessRunner implements Runner {
       resident.isStarting = false;
       resident.from = undefined;
       events.started(agent, epoch, state);
-    } else if (message.type === 'returned') this.#onReturned(resident, message.tasks);
+    } else if (message.type === 'returned') this.#onReturned(resident, message.tasks, message.cause);
     else if (resident.tasks.has(message.task)) {
       if (message.type === 'progress') return events.progress(agent, epoch, message.task, first);
       const { task, ok, change, leads } = message;
@@ -310,7 +311,7 @@ export class WorkerProcessRunner implements Runner {
    * Accepts a returned task only if it was recalled or its deadline has passed. Otherwise the process could return the
    * same task without end.
    */
-  #onReturned(resident: Resident, tasks: readonly string[]): void {
+  #onReturned(resident: Resident, tasks: readonly string[], cause: ReturnCause): void {
     const nowMs = performance.now() + clocksApartMs;
     const returned = [...new Set(tasks)].filter((task) => resident.tasks.has(task));
     for (const task of returned) {
@@ -318,7 +319,7 @@ export class WorkerProcessRunner implements Runner {
       if (!isRecalled && deadlineMs > nowMs) return this.#process?.end('it returned a task that was not recalled');
     }
     for (const task of returned) resident.tasks.delete(task);
-    this.#init.events.returned(resident.agent, resident.epoch, returned);
+    this.#init.events.returned(resident.agent, resident.epoch, returned, cause);
   }
 
   /** Asks for the next chunk in a later turn, when the node has processed this one. */

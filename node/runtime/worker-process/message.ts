@@ -1,3 +1,4 @@
+import type { ReturnCause } from '../../core/interface/event.ts';
 import type { VersionChange } from '../../core/model/version-change.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
@@ -51,7 +52,7 @@ export type FromWorkerProcess =
    * true.
    */
   | { type: 'ran'; id: number; task: string; ok: boolean; change?: Change | undefined; leads: boolean }
-  | { type: 'returned'; id: number; tasks: string[] }
+  | { type: 'returned'; id: number; tasks: string[]; cause: ReturnCause }
   /** Bytes: the progress value. */
   | { type: 'progress'; id: number; task: string }
   | { type: 'failed'; id: number; reason: string; innocent: boolean; atRest: boolean }
@@ -98,8 +99,9 @@ export function checkedFromAgents({ head, bytes }: ChannelMessage): FromWorkerPr
     return isWhole ? { type, id, reason, innocent, atRest } : undefined;
   }
   if (type === 'returned') {
-    const { tasks } = fields;
-    return Array.isArray(tasks) && tasks.length <= returnedMax && tasks.every(isText) ? { type, id, tasks } : undefined;
+    const { tasks, cause } = fields;
+    const isWhole = Array.isArray(tasks) && tasks.length <= returnedMax && tasks.every(isText);
+    return isWhole && (cause === 'recall' || cause === 'deadline') ? { type, id, tasks, cause } : undefined;
   }
   if (type === 'chunk') {
     const [piece] = bytes;

@@ -195,8 +195,8 @@ class WorkerProcessProgram {
         }),
       ran: (agent, epoch, task, ok, value, state, outputs) =>
         this.#withId(agent, epoch, (id) => this.#sendRan(id, task, ok, value, state, outputs)),
-      returned: (agent, epoch, tasks) =>
-        this.#withId(agent, epoch, (id) => this.#send({ type: 'returned', id, tasks })),
+      returned: (agent, epoch, tasks, cause) =>
+        this.#withId(agent, epoch, (id) => this.#send({ type: 'returned', id, tasks, cause })),
       progress: (agent, epoch, task, value) =>
         this.#withId(agent, epoch, (id) => this.#sendIfRead({ type: 'progress', id, task }, value)),
       failed: (agent, epoch, reason, innocent, atRest) =>

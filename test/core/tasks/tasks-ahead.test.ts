@@ -120,7 +120,7 @@ describe('tasks that are given to the code ahead', () => {
     stage.tasks.look();
     expect(stage.recalls).toBe(1);
     stage.submit('urgent', { priority: 9 });
-    stage.tasks.onReturned(['b', 'c']);
+    stage.tasks.onReturned(['b', 'c'], 'recall');
     expect(stage.tasks.view()).toMatchObject({ running: { task: 'slow' }, waiting: 3 });
     expect(names(stage)).toEqual(['slow', 'b', 'c']);
     for (let i = 0; i < 4; i++) stage.done();
@@ -133,7 +133,7 @@ describe('tasks that are given to the code ahead', () => {
     stage.context.nowMs += 60;
     stage.tasks.look();
     stage.done();
-    stage.tasks.onReturned(['c']);
+    stage.tasks.onReturned(['c'], 'recall');
     stage.done();
     stage.done();
     expect(stage.told).toEqual(['slow done', 'b done', 'c done']);
@@ -146,7 +146,7 @@ describe('tasks that are given to the code ahead', () => {
     stage.tasks.cancel('b', (cancelled) => void (was = cancelled.ok ? cancelled.was : cancelled.error.code));
     expect(stage.recalls).toBe(1);
     expect(stage.cancelled).toEqual([]);
-    stage.tasks.onReturned(['b']);
+    stage.tasks.onReturned(['b'], 'recall');
     stage.settle();
     expect(was).toBe('waiting');
     expect(stage.told).toEqual(['b taskCancelled']);
@@ -159,7 +159,7 @@ describe('tasks that are given to the code ahead', () => {
     stage.tasks.cancel('b', (cancelled) => void (was = cancelled.ok ? cancelled.was : cancelled.error.code));
     stage.done();
     expect(stage.cancelled).toEqual(['b']);
-    stage.tasks.onReturned([]);
+    stage.tasks.onReturned([], 'recall');
     stage.tasks.onRan('b', false, new Uint8Array(0));
     stage.settle();
     expect(was).toBe('running');
@@ -170,7 +170,7 @@ describe('tasks that are given to the code ahead', () => {
     const stage = stageOf();
     submit(stage, 'a', 'b');
     stage.context.nowMs = 1_100;
-    stage.tasks.onReturned(['b']);
+    stage.tasks.onReturned(['b'], 'deadline');
     stage.done();
     expect(stage.tasks.length).toBe(0);
     expect(stage.told).toEqual(['a done']);
@@ -212,7 +212,7 @@ describe('recalled tasks', () => {
     expect(stage.recalls).toBe(1);
     stage.done();
     // The code had begun the next one when it was recalled.
-    stage.tasks.onReturned(ids(17).slice(2));
+    stage.tasks.onReturned(ids(17).slice(2), 'recall');
     stage.done();
     expect(stage.tasks.view()).toMatchObject({ running: { task: 'urgent' } });
   });
@@ -228,7 +228,7 @@ describe('recalled tasks', () => {
     stage.context.nowMs += 1;
     stage.submit('more');
     expect(stage.recalls).toBe(1);
-    stage.tasks.onReturned(['b', 'urgent']);
+    stage.tasks.onReturned(['b', 'urgent'], 'recall');
     expect(names(stage).slice(3)).toEqual(['urgent', 'b', 'more']);
   });
 
@@ -252,7 +252,7 @@ describe('recalled tasks', () => {
     stage.context.nowMs += 1;
     stage.done();
     expect(stage.begun).toHaveLength(before);
-    stage.tasks.onReturned(['b', 'c', 'c9', 't0', 't1']);
+    stage.tasks.onReturned(['b', 'c', 'c9', 't0', 't1'], 'recall');
     expect(names(stage).slice(before)).toEqual(['c9', 'c', ...ids(4)]);
     stage.settle();
     expect(stage.told).toEqual(['a done', 'b taskCancelled']);
@@ -263,10 +263,20 @@ describe('recalled tasks', () => {
     submit(stage, 'a', 'b', 'c');
     stage.tasks.cancel('c', () => {});
     stage.submit('d');
-    stage.tasks.onReturned(['a']);
+    stage.tasks.onReturned(['a'], 'deadline');
     expect(names(stage)).toEqual(['a', 'b', 'c']);
-    stage.tasks.onReturned(['c']);
+    stage.tasks.onReturned(['c'], 'recall');
     expect(names(stage)).toContain('d');
+  });
+
+  test('no task is given when the only one left is recalled, and an expired one returns after a result', () => {
+    const stage = stageOf(1);
+    submit(stage, 'a', 'b', 'c');
+    stage.tasks.cancel('c', () => {});
+    stage.submit('d');
+    stage.tasks.onRan('b', true, new Uint8Array(0));
+    stage.tasks.onReturned(['a'], 'deadline');
+    expect(names(stage)).toEqual(['a', 'b', 'c']);
   });
 
   test('a recall may return no task, and others are then given behind a short one', () => {
@@ -278,7 +288,7 @@ describe('recalled tasks', () => {
     stage.submit('c');
     stage.submit('d');
     expect(names(stage)).toEqual(['a', 'b', 'c']);
-    stage.tasks.onReturned([]);
+    stage.tasks.onReturned([], 'recall');
     expect(names(stage)).toEqual(['a', 'b', 'c', 'd']);
   });
 
@@ -301,9 +311,9 @@ describe('recalled tasks', () => {
     stage.tasks.cancel('c', () => {});
     stage.context.nowMs = 6;
     stage.tasks.onRan('a', true, new Uint8Array(0));
-    stage.tasks.onReturned(['late']);
+    stage.tasks.onReturned(['late'], 'deadline');
     expect(stage.cancelled).toEqual(['c']);
-    stage.tasks.onReturned([]);
+    stage.tasks.onReturned([], 'recall');
     expect(stage.cancelled).toEqual(['c']);
   });
 
@@ -312,7 +322,7 @@ describe('recalled tasks', () => {
     stage.submit('late', { deadlineMs: 5 });
     submit(stage, 'b', 'c');
     stage.context.nowMs += 60;
-    stage.tasks.onReturned(['late']);
+    stage.tasks.onReturned(['late'], 'deadline');
     expect(stage.tasks.view().running).toEqual({ task: 'b', forMs: 0 });
     stage.tasks.look();
     expect(stage.recalls).toBe(0);
@@ -328,7 +338,7 @@ describe('callers of an instance that is replaced while it records a step', () =
       stage.tasks.cancel(task, (cancelled) => wishes.push(cancelled.ok ? cancelled.was : cancelled.error.code));
     }
     const given = deposeAtNextStep(stage);
-    stage.tasks.onReturned(['b', 'c', 'd']);
+    stage.tasks.onReturned(['b', 'c', 'd'], 'recall');
     expect(refused(stage, given)).toEqual(['a', 'b', 'c', 'd']);
     expect(wishes).toEqual(['agentNotReady', 'agentNotReady']);
     expect(stage.tasks.length).toBe(0);

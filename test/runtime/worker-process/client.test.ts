@@ -155,7 +155,7 @@ describe('the process that worker agents share', () => {
     // Like code of an agent, which has the rights of the process: it is the first that was started.
     tell(
       'a',
-      `const said = Buffer.from(JSON.stringify([[{ type: 'returned', id: 1, tasks: ['told'] }]]));
+      `const said = Buffer.from(JSON.stringify([[{ type: 'returned', id: 1, tasks: ['told'], cause: 'recall' }]]));
       const lengths = Buffer.alloc(8);
       lengths.writeUInt32BE(said.length + 4, 0);
       lengths.writeUInt32BE(said.length, 4);

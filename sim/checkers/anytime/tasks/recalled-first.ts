@@ -24,8 +24,7 @@ export class RecalledFirst implements Checker {
       const given = this.#givenTasks.get(keyOf(node, event.agent));
       if (given === undefined) return;
       for (const task of event.tasks) given.tasks.delete(task);
-      // A task whose deadline has passed is returned by itself, and the recalled ones are still behind the first.
-      if (event.tasks.length === 0 || given.tasks.size <= 1) given.isRecalled = false;
+      if (event.cause === 'recall') given.isRecalled = false;
     }
   }
 

@@ -20,7 +20,8 @@ function watching() {
         state: undefined,
         outputs: undefined,
       }),
-    returned: (...tasks: string[]) => checker.happened('n1', { type: 'tasksReturned', ...of, tasks }),
+    returned: (...tasks: string[]) => checker.happened('n1', { type: 'tasksReturned', ...of, tasks, cause: 'recall' }),
+    expired: (...tasks: string[]) => checker.happened('n1', { type: 'tasksReturned', ...of, tasks, cause: 'deadline' }),
     failed: () => checker.happened('n1', { type: 'agentFailed', ...of, reason: 'it crashed' }),
     checker,
   };
@@ -57,11 +58,12 @@ test('a task that is given while others are recalled is a violation', () => {
 });
 
 test('the return of an expired task is no answer to a recall', () => {
-  const { give, recall, returned } = watching();
+  const { give, recall, ran, expired } = watching();
   for (const task of ['t1', 't2', 't3']) give(task);
   recall();
-  returned('t1');
-  expect(() => give('t4')).toThrow('what it asked back of t2, t3');
+  ran('t2');
+  expired('t1');
+  expect(() => give('t4')).toThrow('what it asked back of t3');
 });
 
 test('nothing returns from code that has ended', () => {
