@@ -113,11 +113,13 @@ class TimedRuns {
     this.#awaitOpened(run);
     const awaitEnd = this.#follow(run, watch.anyMember(doomed));
     watch.world.runFor(watch.random.between(0, 10));
-    watch.time(what, () => {
+    const work = (): void => {
       disturb();
       this.#command({ kind: 'signal', run, name, id: name, value: 'null' });
       awaitEnd();
-    });
+    };
+    if (doomed === undefined) watch.time(what, work);
+    else watch.timeFailover(what, work);
   }
 
   #step(): StepAction {
@@ -193,7 +195,7 @@ class TimedBlobs {
     const host = this.#watch.hostToCrash(shardName(0));
     if (host === undefined) return;
     this.#watch.world.crash(host);
-    this.#watch.time('a failover of a shard', () => this.#writeAndRead());
+    this.#watch.timeFailover('a failover of a shard', () => this.#writeAndRead());
   }
 
   #writeAndRead(size = 100): void {

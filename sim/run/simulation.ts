@@ -822,17 +822,16 @@ export class Simulation {
     const settings = { ...defaultSettings, ...plan.settings };
     // In an overlay, nodes without a connection learn of a crash only with a probe.
     const isMesh = ledger.members.size <= settings.fullMeshMax;
-    // A node copies a limited number of parts in each tick, and the agent may be queued behind one with hundreds of them.
     const isQueued =
       Math.min(settings.placementsInFlightMax, settings.startsPerNodeMax) < defaultSettings.startsPerNodeMax;
     const waitsForParts = isQueued && settings.statePartBytes < 100;
     // With constraints, no other node may suit the agent.
-    const crashes = isMesh && !waitsForParts && !plan.picky;
+    const crashes = isMesh && !plan.picky;
     // Leases and the other profiles make an election wait.
     const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.slowestFactor('election') === 1;
     const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
     const leader = (): NodeId | undefined => leaders.leader?.node;
-    const timing = { ledger, leader, crashes, crashesLeader, withinMs: patienceMs };
+    const timing = { ledger, leader, crashes, crashesLeader, waitsForParts, withinMs: patienceMs };
     if (this.flows === undefined) new Immediate(world, timing).run();
     else this.flows.time(timing);
     this.#settleAfterRestart();
