@@ -141,8 +141,10 @@ export class Promises implements Checker, LoadEvents {
       if (fate === 'continues from an older state') this.#owe(id, serials.filter(isLeft));
     }
     for (const [serial, { agent, epoch }] of history.sentAgain) {
-      const isWhole = this.fates.get(agent) === 'continues' && epoch <= (agents.get(agent)?.active?.epoch ?? 0);
-      if (!isWhole) this.#mayArriveTwice.add(serial);
+      const fate = this.fates.get(agent);
+      const isWhole = fate === 'continues' && epoch <= (agents.get(agent)?.active?.epoch ?? 0);
+      const neverRuns = fate === 'was redeployed' || (fate === 'is lost' && !this.#mayReturn.has(agent));
+      if (!isWhole && !neverRuns) this.#mayArriveTwice.add(serial);
     }
   }
 
