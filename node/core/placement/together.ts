@@ -16,6 +16,9 @@ import { plannerInputOf, profileSeen } from './planner-input.ts';
 const triesMax = 500;
 /** Pause of all searches after a transient refusal, ms. */
 const retryMs = 500;
+/** Time for which a living node keeps a reservation that its agent cannot use, ms: the reason may pass. */
+const unusableMs = 10_000;
+const checkEveryMs = 1_000;
 
 /** The leader's observations of the nodes. */
 interface NodeView {
@@ -44,6 +47,9 @@ export class Together {
   /** When a set has found room: all sets of at least its priority, the highest first. They are tried without a delay. */
   #round: string[] = [];
   #notBeforeMs = 0;
+  /** Since when each agent cannot use its reservation, ms. */
+  #unusableSince = new Map<string, number>();
+  #nextCheckMs = 0;
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, nodes: NodeView) {
     this.#context = context;
@@ -55,6 +61,7 @@ export class Together {
   reset(): void {
     this.#pauses.clear();
     this.#lastSearches.clear();
+    this.#unusableSince.clear();
     this.#round = [];
   }
 
@@ -62,9 +69,11 @@ export class Together {
     if (this.#context.nowMs < this.#notBeforeMs) return;
     const { state } = this.#decisions;
     const waiting = new Map<string, AgentRecord[]>();
-    for (const agent of state.agents.unsettled()) {
+    const unsettled = state.agents.unsettled();
+    this.#releaseUnusable(unsettled);
+    for (const agent of unsettled) {
       if (!waitsForOthers(agent)) continue;
-      const key = agent.group === undefined ? `created/${agent.created}` : `group/${agent.group.name}`;
+      const key = setOf(agent);
       const others = waiting.get(key);
       if (others === undefined) waiting.set(key, [agent]);
       else others.push(agent);
@@ -80,6 +89,24 @@ export class Together {
     this.#count += 1;
     this.#lastSearches.set(key, this.#count);
     this.#reserve(key, waiting.get(key) ?? [], inRound === undefined ? roundFor(key, waiting) : []);
+  }
+
+  /**
+   * Releases the reservations of one set that no longer suit their agents, which find no other node either. They would
+   * block that room for good. The agents then wait for room together again.
+   */
+  #releaseUnusable(unsettled: readonly AgentRecord[]): void {
+    const { nowMs } = this.#context;
+    const { state } = this.#decisions;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + checkEveryMs;
+    const blocked = unsettled.filter((agent) => blocksRoom(state, agent));
+    this.#unusableSince = new Map(blocked.map(({ id }) => [id, this.#unusableSince.get(id) ?? nowMs]));
+    const due = blocked.find(({ id }) => nowMs - (this.#unusableSince.get(id) ?? nowMs) >= unusableMs);
+    if (due === undefined) return;
+    const agents = blocked.filter((agent) => setOf(agent) === setOf(due));
+    const seats = reservationsFor(state, agents, () => undefined);
+    this.#decisions.proposeOnce('together', setOf(due), { kind: 'agentsSeat', seats });
   }
 
   /** The set that was tried longest ago. Otherwise many sets without room would keep later ones from being tried. */
@@ -142,6 +169,16 @@ export class Together {
       });
     }
   }
+}
+
+const setOf = ({ group, created }: AgentRecord): string =>
+  group === undefined ? `created/${created}` : `group/${group.name}`;
+
+/** Whether an agent of a set has found no node, and has room on a living node that it cannot use. */
+function blocksRoom(state: ClusterState, agent: AgentRecord): boolean {
+  const { together, placement, seat, decision } = agent;
+  if (together !== true || placement !== undefined || seat === undefined || decision === undefined) return false;
+  return state.isAlive(seat) && reservedNodeOf(state, agent) === undefined;
 }
 
 /** The reservations in the form of the log command. */
