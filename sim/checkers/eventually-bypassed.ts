@@ -17,6 +17,8 @@ export interface Bypass {
   agents: readonly string[];
   /** Whether one of these nodes could take an agent. */
   isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean;
+  /** Whether one end restarts behind the broken link, so that no connection between the two ever closes. */
+  restartsEnd: boolean;
   withinMs: number;
 }
 
@@ -32,7 +34,8 @@ export function breakLink(world: World, one: NodeId, other: NodeId): () => void 
  * Breaks the link between two followers of a healthy cluster, and drains one of them. No node is dead or silent, so only
  * the suspicions of the two ends tell the leader why an operation makes no progress.
  */
-export function expectBypassed(world: World, { ledger, leader, agents, isEligible, withinMs }: Bypass): void {
+export function expectBypassed(world: World, bypass: Bypass): void {
+  const { ledger, leader, agents, isEligible, restartsEnd, withinMs } = bypass;
   const random = world.random.fork(name);
   const members = world.running.filter((node) => ledger.members.has(node));
   const followers = members.filter((node) => node !== leader());
@@ -56,6 +59,10 @@ export function expectBypassed(world: World, { ledger, leader, agents, isEligibl
   const { ask } = requestsTo(world, random, { nodes: [other], canRun: () => true });
 
   const mend = breakLink(world, host, other);
+  if (restartsEnd) {
+    world.crash(other);
+    world.restart(other);
+  }
   meet(...agents.map((agent) => demandOf(`${other} reads ${agent}`, ask({ type: 'state', agent, ttlMs: readMs }))));
   // The host has to ask every entry node, since the task may wait at one.
   const isUnknown = (outcome: Outcome): boolean => errorCodeOf(outcome) === 'taskUnknown';

@@ -278,6 +278,8 @@ export interface Plan {
   timesOperations?: true;
   /** Whether a link between two followers of the recovered cluster is broken. */
   breaksLink?: true;
+  /** Whether one end of that link then restarts, so that it never has a connection to the other. */
+  restartsLinkEnd?: true;
   /** Whether a node of the recovered cluster is asked to stop. */
   stopsAtEnd?: true;
   /** Large requests on narrow lines at the end; none when omitted. */
@@ -460,7 +462,8 @@ function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
 function withBrokenLink(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
   const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
   const isFit = plan.settings?.fullMeshMax === undefined && !plan.fillers?.states;
-  return isOrdinary && isFit && random.chance(0.3) ? { ...plan, breaksLink: true } : plan;
+  if (!(isOrdinary && isFit && random.chance(0.3))) return plan;
+  return { ...plan, breaksLink: true, ...(random.chance(0.4) && { restartsLinkEnd: true }) };
 }
 
 /** Times operations in some of the ordinary runs whose nodes have room for further agents, types and keys. */

@@ -98,7 +98,8 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
   if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
   if (![undefined, 'best', 'any'].includes(plan.disaster?.findsLate)) return 'plan.disaster.findsLate';
-  for (const flag of ['rareOperations', 'hasNames', 'isTraced', 'isKeyless', 'timesOperations', 'breaksLink'] as const)
+  const flags = ['rareOperations', 'hasNames', 'isTraced', 'isKeyless', 'timesOperations'] as const;
+  for (const flag of [...flags, 'breaksLink', 'restartsLinkEnd'] as const)
     if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
   if (typeof (plan.administrator?.sharesDefaultSecret ?? false) !== 'boolean') return 'plan.administrator';
   if (typeof (plan.gateways?.hasMixedCalls ?? false) !== 'boolean') return 'plan.gateways';

@@ -105,6 +105,7 @@ const simpler: readonly Candidate[] = [
   ({ burst, ...plan }) => burst && plan,
   ({ timesOperations, ...plan }) => timesOperations && plan,
   ({ breaksLink, ...plan }) => breaksLink && plan,
+  ({ restartsLinkEnd, ...plan }) => restartsLinkEnd && plan,
   ({ disaster, ...plan }) => disaster && plan,
   (plan) => {
     if (plan.disaster?.findsLate === undefined) return undefined;

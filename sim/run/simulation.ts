@@ -844,6 +844,7 @@ export class Simulation {
       leader: () => leaders.leader?.node,
       agents: workload.agents.filter((agent) => !this.#isLost(agent) && !ledger.waits(agent)),
       isEligible: (agent, nodes) => this.isEligible(agent, nodes),
+      restartsEnd: this.plan.restartsLinkEnd === true,
       withinMs: patienceMs,
     });
     this.#undoDrains();

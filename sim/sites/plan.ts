@@ -77,6 +77,7 @@ export const leftOutWithSites = [
   'spreadAgents',
   'timesOperations',
   'breaksLink',
+  'restartsLinkEnd',
   'stopsAtEnd',
   'burst',
   // The clusters would have to be given other addresses or keys before they could be linked again.

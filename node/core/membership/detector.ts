@@ -326,7 +326,11 @@ export class Detector {
     if (watched.vouchedMs <= watched.heardMs) watched.firstVouchedMs = nowMs;
     watched.vouchedMs = nowMs;
     // Requests avoid a broken link only once its connection is closed. It may be merely busy, so it gets twice the time.
-    if (nowMs - watched.firstVouchedMs < 2 * this.#staleMs || nowMs < watched.sparedUntilMs) return;
+    if (nowMs - watched.firstVouchedMs < 2 * this.#staleMs) return;
+    // A link that was broken from the start has no connection to close. Under load, a handshake may only be late.
+    if (!this.#peers.isConnected(subject) && this.#events.patience() === 1)
+      return this.#suspect(watched, 'no connection opens, although other nodes reach it');
+    if (nowMs < watched.sparedUntilMs) return;
     watched.sparedUntilMs = nowMs + sparedMs;
     this.#hangUpIfStale(watched);
   }

@@ -3,7 +3,7 @@ import { expectBypassed } from '../../../sim/checkers/eventually-bypassed.ts';
 import { Cluster } from '../cluster.ts';
 
 /** Breaks a link in a cluster whose nodes no longer receive the messages of this type. */
-function breakLink(lost?: string): void {
+function breakLink(lost?: string, restartsEnd = false): void {
   const cluster = new Cluster('bypassed', { nodes: 5 }, { agents: 10, clients: 0 });
   const { world, simulation } = cluster;
   let hasBegun = false;
@@ -11,11 +11,16 @@ function breakLink(lost?: string): void {
   const { agents } = cluster.begin();
   hasBegun = true;
   const { ledger } = simulation;
-  expectBypassed(world, { ledger, leader: () => cluster.leader, agents, isEligible: () => true, withinMs: 20_000 });
+  const leader = () => cluster.leader;
+  expectBypassed(world, { ledger, leader, agents, isEligible: () => true, restartsEnd, withinMs: 20_000 });
 }
 
 test('a healthy cluster works around a broken link', () => {
   expect(() => breakLink()).not.toThrow();
+});
+
+test('a healthy cluster works around a link that was broken before one end started', () => {
+  expect(() => breakLink(undefined, true)).not.toThrow();
 });
 
 test.each([
