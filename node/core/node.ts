@@ -57,6 +57,7 @@ import type { Applied } from './state-machine/applied.ts';
 import { kvChanged } from './state-machine/appliers/kv-apply.ts';
 import { changesMembers } from './state-machine/apply.ts';
 import type { ClusterState } from './state-machine/cluster-state.ts';
+import { nameOf } from './state-machine/member-name.ts';
 import { MailWakeups } from './tasks/mail-wakeups.ts';
 import { queuedTask } from './tasks/task-queue.ts';
 import {
@@ -720,6 +721,7 @@ export class Node {
     accusationsChanged: () => this.#manager.touch(),
     voters: () => this.#decisions.raft.configuration().voters,
     leader: () => this.#decisions.leader,
+    nameOf: (node) => nameOf(this.#decisions.state, node),
     patience: () => this.#decisions.raft.sharedPatience,
   };
 

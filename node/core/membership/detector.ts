@@ -72,6 +72,8 @@ export interface DetectorEvents {
   voters(): readonly NodeId[];
   /** The leader, as far as it is known; empty when there is none. */
   leader(): NodeId;
+  /** The name of a member in the log: this node may never have had a connection to it. */
+  nameOf(node: NodeId): string;
   /** Factor for the intervals and timeouts of probes: above 1 while a large cluster's leader, or this node, is late. */
   patience(): number;
 }
@@ -473,7 +475,7 @@ export class Detector {
     watched.askers.clear();
     watched.probe = undefined;
     watched.indirectDeadlineMs = undefined;
-    const name = this.#peers.nameOf(watched.node);
+    const name = this.#events.nameOf(watched.node);
     const text = `${this.#context.profile.name} cannot reach ${name}: ${reason}`;
     reportLocally(this.#context, 'nodeSuspected', text, { node: watched.node, name, reason });
     this.#spread(watched, true);

@@ -10,10 +10,10 @@ function watching(context: object, nodes: readonly string[], isConnected: boolea
   const peers = {
     isConnected: () => isConnected,
     canReach: () => isConnected,
-    nameOf: (node: string) => node,
   } as unknown as Peers;
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
+    nameOf: (node) => node,
     patience: () => 1,
     voters: () => [],
     leader: () => leader,
@@ -72,9 +72,10 @@ test('in a large cluster a suspicion goes to those that act on it, and by gossip
   const context = { self: 'm00', profile: { name: 'm00' }, boot: 1, nowMs: 0, settings: defaultSettings, out };
   let leader = 'm10';
   const isConnected = (node: string): boolean => node !== 'm12';
-  const peers = { isConnected, canReach: isConnected, nameOf: (node: string) => node } as unknown as Peers;
+  const peers = { isConnected, canReach: isConnected } as unknown as Peers;
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
+    nameOf: (node) => node,
     patience: () => 1,
     voters: () => ['m00', 'm10', 'm11', 'm12'],
     leader: () => leader,
@@ -123,9 +124,10 @@ test('a suspicion that lasts is gossiped although the leader seems to be in reac
 test('a new member in a large cluster has time to connect before it is probed', () => {
   const out = new Outbox();
   const context = { self: 'm00', profile: { name: 'm00' }, boot: 1, nowMs: 0, settings: defaultSettings, out };
-  const peers = { isConnected: () => false, canReach: () => true, nameOf: (node: string) => node } as unknown as Peers;
+  const peers = { isConnected: () => false, canReach: () => true } as unknown as Peers;
   const detector = new Detector(context as unknown as Context, peers, {
     accusationsChanged: () => {},
+    nameOf: (node) => node,
     patience: () => 1,
     voters: () => [],
     leader: () => '',

@@ -10,9 +10,15 @@ test('a patient leader suspects hundreds of silent nodes without watchers after 
   const [self = ''] = members;
   const silent = members.slice(300, 700);
   const context = { self, profile: { name: self }, nowMs: 0, random: () => 0, settings: defaultSettings };
-  const peers = { isConnected: () => false, canReach: () => true, nameOf: (node: string) => node };
+  const peers = { isConnected: () => false, canReach: () => true };
   const patience = 4;
-  const events = { accusationsChanged() {}, voters: () => [self], leader: () => self, patience: () => patience };
+  const events = {
+    accusationsChanged() {},
+    voters: () => [self],
+    leader: () => self,
+    nameOf: String,
+    patience: () => patience,
+  };
   Object.assign(context, { out: new Outbox() });
   const detector = new Detector(context as unknown as Context, peers as unknown as Peers, events);
   detector.watch(new Map(members.map((node) => [node, 1])));
