@@ -190,6 +190,8 @@ export class StateCopy {
   dropSource(node: NodeId): boolean {
     this.#window.silent.heard(node);
     this.#sources = this.#sources.filter((source) => source !== node);
+    this.#mismatch = undefined;
+    this.#mismatches = 0;
     this.#withdrawRequests();
     this.#window.serve();
     return this.#sources.length > 0;
@@ -280,6 +282,11 @@ export class StateCopy {
     if (wrongPlace !== undefined && this.#sources.includes(from) && ++this.#mismatches === mismatchesReported)
       this.#mismatch = { node: from, place: wrongPlace };
     return taken;
+  }
+
+  /** Whether a source has kept sending wrong parts. No part is requested until it is reported or dropped. */
+  get hasMismatch(): boolean {
+    return this.#mismatch !== undefined;
   }
 
   /**

@@ -70,6 +70,8 @@ export class StateRecovery {
   readonly #givenUp = new Map<NodeId, KeptStep>();
   /** The last request to each holder whose answer is awaited. A probe is a seal that asks for no state. */
   readonly #requests = new Map<NodeId, 'state' | 'probe'>();
+  /** The last offer of each holder that the holder's own parts did not match. */
+  readonly #mismatchedOffers = new Map<NodeId, Checkpoint>();
   /** The state of the instance on this node contradicts what a holder got from it. */
   #isRunningStateWrong = false;
   readonly #ownStep: Kept | undefined;
@@ -274,18 +276,27 @@ export class StateRecovery {
   }
 
   onPieces(from: NodeId, pieces: MessageOf<'statePieces'>): void {
-    const { copy } = this.#currentFetch ?? {};
-    if (this.#isOver || copy === undefined || copy.isComplete || !isSameVersion(copy.version, pieces)) return;
-    if (!pieces.gone) {
-      copy.kept(copy.take(from, pieces));
-      copy.reportMismatch();
-      this.#advance();
-    } else if (copy.sources.includes(from) && !copy.dropSource(from)) {
-      // No holder has that step any more. They are asked again for what they have now.
-      copy.end();
-      this.#currentFetch = undefined;
-      this.#sealedCheckpoints.clear();
-    }
+    if (this.#isOver || this.#currentFetch === undefined) return;
+    const { copy, best } = this.#currentFetch;
+    if (copy.isComplete || !isSameVersion(copy.version, pieces)) return;
+    if (pieces.gone) return this.#dropSource(copy, from);
+    copy.kept(copy.take(from, pieces));
+    // A holder that has restarted since its offer may have cut the state anew. Only the same offer again proves a fault.
+    if (copy.hasMismatch && !hasSameParts(this.#mismatchedOffers.get(from), best)) {
+      this.#mismatchedOffers.set(from, best);
+      this.#sealedCheckpoints.delete(from);
+      this.#dropSource(copy, from);
+      this.#ask(from, 'state');
+    } else copy.reportMismatch();
+    this.#advance();
+  }
+
+  #dropSource(copy: StateCopy, node: NodeId): void {
+    if (!copy.sources.includes(node) || copy.dropSource(node)) return;
+    // No holder has that step any more. They are asked again for what they have now.
+    copy.end();
+    this.#currentFetch = undefined;
+    this.#sealedCheckpoints.clear();
   }
 
   #advance(): void {

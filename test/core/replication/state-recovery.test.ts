@@ -195,6 +195,43 @@ describe('holders that have cut the same state into different parts', () => {
   });
 });
 
+describe('a holder whose parts do not match its offer', () => {
+  const bytes = toBytes('the state of step 8');
+  const [first, second] = [StateBytes.of(bytes, 4), StateBytes.of(bytes, 7)];
+
+  /** The only holder has offered its first cut. From then on it offers one cut, and sends the parts of the second. */
+  function recoverWith(offered: StateBytes) {
+    const { context, holder, found, recovery } = recoveryFrom(['n1']);
+    const reports: string[] = [];
+    const offer = (state: StateBytes): void => {
+      const kept = { epoch: 4, sequence: 8, checksum: state.checksum };
+      const checkpoint = { ...kept, state: new Uint8Array(), parts: encodeManifest(state), results: [] };
+      recovery.onSealed('n1', { agent: 'a', epoch: 6, granted: true, sealedEpoch: 6, kept, checkpoint });
+    };
+    offer(first);
+    for (let round = 0; round < 30; round++) {
+      for (const effect of context.out.take()) {
+        if (effect.type === 'report') reports.push(effect.report.kind);
+        if (effect.type !== 'send') continue;
+        if (effect.message.type === 'seal') offer(offered);
+        if (effect.message.type === 'stateFetch') recovery.onPieces('n1', piecesFor(effect.message.body, second, 100));
+      }
+      context.nowMs += context.settings.holderRetryMs / 2;
+      holder.runLater();
+      if (recovery.isUnderWay) recovery.tick();
+    }
+    return { found, reports };
+  }
+
+  test('is asked again, since a restart may have changed its parts', () => {
+    expect(recoverWith(second)).toEqual({ found: [8], reports: [] });
+  });
+
+  test('is reported if it repeats the offer', () => {
+    expect(recoverWith(first)).toEqual({ found: [], reports: ['stateMismatch'] });
+  });
+});
+
 test.each([1_200, 3_000])(
   'a recovery ends although holders with different parts answer only after %i ms',
   (delayMs) => {
