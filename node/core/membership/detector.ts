@@ -329,8 +329,8 @@ export class Detector {
     watched.vouchedMs = nowMs;
     // Requests avoid a broken link only once its connection is closed. It may be merely busy, so it gets twice the time.
     if (nowMs - watched.firstVouchedMs < 2 * this.#staleMs) return;
-    // A link that was broken from the start has no connection to close. Under load, a handshake may only be late.
-    if (!this.#peers.isConnected(subject) && this.#events.patience() === 1)
+    // A link that was broken from the start has no connection to close. In a large cluster under load, handshakes are late.
+    if (!this.#peers.isConnected(subject) && (!this.#isLarge || this.#events.patience() === 1))
       return this.#suspect(watched, 'no connection opens, although other nodes reach it');
     if (nowMs < watched.sparedUntilMs) return;
     watched.sparedUntilMs = nowMs + sparedMs;
@@ -340,7 +340,9 @@ export class Detector {
   onRumor(rumor: Rumor): void {
     const { self, boot, nowMs, settings } = this.#context;
     if (rumor.subject === self) {
-      if (rumor.suspect && rumor.boot === boot && rumor.incarnation >= this.#incarnation) this.#refute(rumor);
+      // An accuser without a connection that missed the last refutation would otherwise be ignored by all for good.
+      const isNews = rumor.incarnation >= this.#incarnation || !this.#peers.isConnected(rumor.accuser);
+      if (rumor.suspect && rumor.boot === boot && isNews) this.#refute(rumor);
       return;
     }
     if (!this.#boots.has(rumor.subject) || !this.#boots.has(rumor.accuser)) return;
@@ -523,7 +525,7 @@ export class Detector {
 
   #refute(accusation: Rumor): void {
     const { self, boot, settings } = this.#context;
-    this.#incarnation = accusation.incarnation + 1;
+    this.#incarnation = Math.max(this.#incarnation, accusation.incarnation + 1);
     const rumor: Rumor = {
       accuser: self,
       subject: self,

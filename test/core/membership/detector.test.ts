@@ -121,6 +121,21 @@ test('a suspicion that lasts is gossiped although the leader seems to be in reac
   expect(gossipedUntil(2_600)).toMatchObject([{ subject: 'm02', suspect: false }]);
 });
 
+test.each([
+  { isConnected: false, repeated: [{ suspect: false, incarnation: 4 }] },
+  { isConnected: true, repeated: [] },
+])('a refutation is repeated by gossip for an accuser without a connection: %o', ({ isConnected, repeated }) => {
+  const out = new Outbox();
+  const context = { self: 'm00', profile: { name: 'm00' }, boot: 1, nowMs: 0, settings: defaultSettings, out };
+  const detector = watching(context, nodes.slice(0, 3), isConnected, 'm01');
+  const answersTo = (incarnation: number): unknown[] => {
+    detector.onRumor({ accuser: 'm02', subject: 'm00', boot: 1, incarnation, suspect: true, ttlMs: 5_000 });
+    return out.take().flatMap((effect) => ('message' in effect ? [effect.message.body] : []));
+  };
+  answersTo(3);
+  expect(answersTo(0)).toMatchObject(repeated);
+});
+
 test('a new member in a large cluster has time to connect before it is probed', () => {
   const out = new Outbox();
   const context = { self: 'm00', profile: { name: 'm00' }, boot: 1, nowMs: 0, settings: defaultSettings, out };
