@@ -198,7 +198,8 @@ export class Promises implements Checker, LoadEvents {
     // The operator deletes a lost agent even if it has returned, and its new tasks go with it.
     if (kind === 'agentDeleted' && fate === 'is lost' && this.#mayReturn.has(agent)) this.#owed.delete(agent);
     if (kind === 'agentDeleted') this.fates.set(agent, 'is deleted');
-    if (kind !== 'agentRecovered' || fate !== 'waits') return;
+    // A survivor that is no holder any more may have kept a replica, which the operator is offered as well.
+    if (kind !== 'agentRecovered' || (fate !== 'waits' && fate !== 'is lost')) return;
     this.fates.set(agent, 'continues from an older state');
     this.#owe(agent, this.#replicas.get(String(details.from))?.get(agent) ?? []);
   }
