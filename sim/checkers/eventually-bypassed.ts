@@ -8,7 +8,8 @@ import type { World } from '../world/world.ts';
 
 const name = 'eventually-bypassed';
 const lookEveryMs = 100;
-const readMs = 5_000;
+/** The command line's time limit, ms. In an overlay, a request takes the detour only after a dial has timed out. */
+const readMs = 15_000;
 
 export interface Bypass {
   ledger: Ledger;
