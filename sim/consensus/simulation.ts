@@ -122,7 +122,7 @@ export class ConsensusSimulation {
       ...(plan.pressure && { underWayMax: plan.pressure.underWayMax }),
       hasRoamingReader: plan.mixedSettings?.leaseReads !== undefined,
     });
-    this.losses = new Losses(world, ledger, () => this.members.inQuestion);
+    this.losses = new Losses(world, ledger, { requestedVoters: () => this.members.inQuestion });
     this.director = new Director(world, this.losses, new Operators(world));
   }
 

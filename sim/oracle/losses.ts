@@ -1,3 +1,4 @@
+import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { World } from '../world/world.ts';
 import type { Ledger, LedgerAgent } from './ledger.ts';
@@ -5,6 +6,12 @@ import type { Ledger, LedgerAgent } from './ledger.ts';
 const isMajority = (part: number, whole: number): boolean => part > whole / 2;
 /** Half of an agent's holders includes a member of every majority that acknowledged a step. */
 const isHalf = (part: number, whole: number): boolean => part >= whole / 2;
+
+interface LossesOptions {
+  /** Sets of voters that are on no disk yet, but may be at any moment. */
+  requestedVoters?: () => readonly (readonly NodeId[])[];
+  fullMeshMax?: number | undefined;
+}
 
 /**
  * Decides which disks may be lost, by the world's own knowledge. The guarantees hold while at most half of each agent's
@@ -16,9 +23,10 @@ export class Losses {
   /** Machines whose disk has damaged records, which counts as lost. */
   readonly #damagedMachines = new Set<NodeId>();
   readonly #requestedVoters: () => readonly (readonly NodeId[])[];
+  readonly #fullMeshMax: number;
 
-  /** `requestedVoters`: sets of voters that are on no disk yet, but may be at any moment. */
-  constructor(world: World, ledger: Ledger, requestedVoters: () => readonly (readonly NodeId[])[] = () => []) {
+  constructor(world: World, ledger: Ledger, { requestedVoters = () => [], fullMeshMax }: LossesOptions = {}) {
+    this.#fullMeshMax = fullMeshMax ?? defaultSettings.fullMeshMax;
     this.#world = world;
     this.#ledger = ledger;
     this.#requestedVoters = requestedVoters;
@@ -27,6 +35,10 @@ export class Losses {
   /** Decisions of the log. */
   get ledger(): Ledger {
     return this.#ledger;
+  }
+
+  get isFullMesh(): boolean {
+    return this.#ledger.members.size <= this.#fullMeshMax;
   }
 
   damage(node: NodeId): void {

@@ -193,7 +193,7 @@ export class Simulation {
     this.acknowledgements = new AcknowledgedByMajority(ledger, limits.values.resultsMax);
     this.reads = new DurableRead(ledger, () => world.nowMs);
     this.linearizable = new Linearizable(() => world.nowMs);
-    this.losses = new Losses(world, ledger);
+    this.losses = new Losses(world, ledger, { fullMeshMax: plan.settings?.fullMeshMax });
     this.acceptedLosses = new AcceptedLosses(world, {
       goBack: (agent, to) => {
         const again = this.oracle.goBack(agent, to?.state);

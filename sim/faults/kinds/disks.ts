@@ -42,7 +42,8 @@ function changeHoldersSlowly(scene: Scene): void {
 function isKnownToBeOlder({ losses }: Scene, node: NodeId, canTell: (other: NodeId) => boolean): boolean {
   const knows = (other: NodeId): boolean => !losses.isLost(other) && canTell(other);
   return losses.ledger.configurations.every((voters) => {
-    const partnersMin = Math.floor(voters.length / 2) + (voters.includes(node) ? 0 : 1);
+    // In an overlay a join request waits for no voter, so whichever of them leads has to know (docs/adr/0043).
+    const partnersMin = losses.isFullMesh ? Math.floor(voters.length / 2) + (voters.includes(node) ? 0 : 1) : 1;
     return voters.filter((voter) => voter !== node && !knows(voter)).length < partnersMin;
   });
 }

@@ -8,7 +8,7 @@ const helloKeptMs = 500;
 export const messageKeptMs = 1.3 * defaultSettings.disksWrittenMs;
 
 /** Faults of a node that can delay its writes. */
-const slowsDown = /pause|suspended|overloaded|slow|clock/;
+const slowsDown = /pause|suspended|overloaded|slow|clock|its disk (hangs|is full)/;
 
 /**
  * Follows, by the messages that arrive, which nodes can tell that another node's disk was ahead of a copy with this last
@@ -23,7 +23,7 @@ export function witnesses({ world, losses, isOver }: Scene, copied: NodeId, batc
   world.watch({
     happened(node, event) {
       if (event.type !== 'message' || event.from !== copied || event.cluster === '' || isOver()) return;
-      if ((event.disk?.batch ?? 0) <= batch) return;
+      if ((event.disk?.batch ?? 0) <= batch || world.host(node).disk.trouble !== undefined) return;
       const fromMs = world.nowMs + (event.message.type === 'hello' ? helloKeptMs : messageKeptMs);
       keptMs.set(node, Math.min(fromMs, keptMs.get(node) ?? fromMs));
     },
