@@ -281,8 +281,9 @@ export class StateRecovery {
     if (copy.isComplete || !isSameVersion(copy.version, pieces)) return;
     if (pieces.gone) return this.#dropSource(copy, from);
     copy.kept(copy.take(from, pieces));
+    const isWrong = copy.hasMismatch || (pieces.places.length === 0 && copy.sources.includes(from));
     // A holder that has restarted since its offer may have cut the state anew. Only the same offer again proves a fault.
-    if (copy.hasMismatch && !hasSameParts(this.#mismatchedOffers.get(from), best)) {
+    if (isWrong && !hasSameParts(this.#mismatchedOffers.get(from), best)) {
       this.#mismatchedOffers.set(from, best);
       this.#sealedCheckpoints.delete(from);
       this.#dropSource(copy, from);

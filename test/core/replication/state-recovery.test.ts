@@ -8,7 +8,7 @@ import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/core/replication/state-copy.ts';
 import { encodeManifest } from '../../../node/core/replication/state-manifest.ts';
 import { type RecoveredState, StateRecovery } from '../../../node/core/replication/state-recovery.ts';
-import type { Message } from '../../../node/core/wire/message.ts';
+import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
 import { nodeContext } from '../node-context.ts';
 
 interface Step {
@@ -198,9 +198,10 @@ describe('holders that have cut the same state into different parts', () => {
 describe('a holder whose parts do not match its offer', () => {
   const bytes = toBytes('the state of step 8');
   const [first, second] = [StateBytes.of(bytes, 4), StateBytes.of(bytes, 7)];
+  const sendsSecond = (request: MessageOf<'stateFetch'>) => piecesFor(request, second, 100);
 
-  /** The only holder has offered its first cut. From then on it offers one cut, and sends the parts of the second. */
-  function recoverWith(offered: StateBytes) {
+  /** The only holder has offered its first cut. From then on it makes this offer, and answers in this way. */
+  function recoverWith(offered: StateBytes, answer = sendsSecond) {
     const { context, holder, found, recovery } = recoveryFrom(['n1']);
     const reports: string[] = [];
     const offer = (state: StateBytes): void => {
@@ -214,7 +215,7 @@ describe('a holder whose parts do not match its offer', () => {
         if (effect.type === 'report') reports.push(effect.report.kind);
         if (effect.type !== 'send') continue;
         if (effect.message.type === 'seal') offer(offered);
-        if (effect.message.type === 'stateFetch') recovery.onPieces('n1', piecesFor(effect.message.body, second, 100));
+        if (effect.message.type === 'stateFetch') recovery.onPieces('n1', answer(effect.message.body));
       }
       context.nowMs += context.settings.holderRetryMs / 2;
       holder.runLater();
@@ -225,6 +226,13 @@ describe('a holder whose parts do not match its offer', () => {
 
   test('is asked again, since a restart may have changed its parts', () => {
     expect(recoverWith(second)).toEqual({ found: [8], reports: [] });
+  });
+
+  test('is asked again if it no longer has parts with the requested numbers', () => {
+    let answers = 0;
+    const restartsMidway = (request: MessageOf<'stateFetch'>) =>
+      answers++ === 0 ? piecesFor(request, first, 12) : sendsSecond(request);
+    expect(recoverWith(second, restartsMidway)).toEqual({ found: [8], reports: [] });
   });
 
   test('is reported if it repeats the offer', () => {
