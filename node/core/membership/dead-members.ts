@@ -85,15 +85,15 @@ export class DeadMembers {
   }
 
   /**
-   * The members that can tell whether a node is dead: in a small cluster all others that are not suspected, in a large one
-   * those that watch it.
+   * The members that can tell whether a node is dead: in a large cluster those that watch it, in a small one all others that
+   * this leader does not suspect. The ends of a broken link suspect each other for good, and can still tell.
    */
   #observersOf(node: NodeId, suspected: ReadonlySet<NodeId>): NodeId[] {
     const watchers = this.#detector.watchersOf(node);
     const { self } = this.#context;
     if (watchers.length > 0) return this.#detector.watches(node) ? [...new Set([...watchers, self])] : watchers;
     const alive = this.#decisions.state.alive().map((member) => member.node);
-    return alive.filter((other) => other !== node && !suspected.has(other));
+    return alive.filter((other) => other !== node && !(suspected.has(other) && this.#detector.isSuspect(other)));
   }
 
   /** How long this leader has known that a node is not alive, ms. */
