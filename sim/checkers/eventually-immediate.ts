@@ -172,7 +172,7 @@ export class Immediate {
     this.#time('a move', [{ type: 'migrate', agent, target }, this.#task(agent)]);
     this.#time('a reply', [this.#task(partner, { send: [{ to: agent, task: null, reply: 1 }] })], 2);
     this.#time('a series of commands', [
-      { type: 'lead', node: random.pick(timing.ledger.voters) },
+      { type: 'lead', node: random.pick(timing.ledger.voters.filter((voter) => watch.world.running.includes(voter))) },
       { type: 'kvPut', key: type, value: nothing },
       { type: 'kvGet', key: type, consistency: 'linearizable' },
       { type: 'kvDelete', key: type },
