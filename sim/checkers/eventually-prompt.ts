@@ -38,6 +38,12 @@ function moveWaitMsOf(plan: Plan): number {
   return mayWait ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
 }
 
+/** The threads that a drain starts can occupy a slow processor for longer than a drawn request timeout, ms. */
+function shortTimeoutMsOf({ settings, processor }: Plan): number | undefined {
+  const timeoutMs = settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs;
+  return (processor?.slowness ?? 1) > 1 && timeoutMs < promptMs ? timeoutMs : undefined;
+}
+
 const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'deadlineExceeded', 'outcomeUnknown']);
 
 /** The delays and errors that a plan's settings make legitimate. */
@@ -52,6 +58,8 @@ export interface PromptAllowances {
   hasShortBacklog?: boolean;
   /** Time after which a move to or from a site is answered while it waits for room or for a link, ms. */
   moveWaitMs?: number;
+  /** See `shortTimeoutMsOf`. */
+  shortTimeoutMs?: number | undefined;
 }
 
 export const allowancesOf = (plan: Plan): PromptAllowances => ({
@@ -59,6 +67,7 @@ export const allowancesOf = (plan: Plan): PromptAllowances => ({
   mayBeOverloaded: isLogSlow(plan),
   hasShortBacklog: (plan.settings?.consensusLimits?.backlogEntriesMax ?? Number.POSITIVE_INFINITY) <= shortBacklogMax,
   moveWaitMs: moveWaitMsOf(plan),
+  shortTimeoutMs: shortTimeoutMsOf(plan),
 });
 
 /**
@@ -101,7 +110,13 @@ export class Prompt implements Checker {
     const askedMs = this.#askedMs.get(request);
     if (askedMs === undefined) return;
     this.#askedMs.delete(request);
-    const { slowness = 1, mayBeOverloaded, hasShortBacklog, moveWaitMs = 0 } = this.#allowances;
+    const {
+      slowness = 1,
+      mayBeOverloaded,
+      hasShortBacklog,
+      moveWaitMs = 0,
+      shortTimeoutMs = Infinity,
+    } = this.#allowances;
     const tookMs = this.#nowMs() - askedMs;
     const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
     const waitsMs = type === 'siteMove' ? moveWaitMs : 0;
@@ -109,7 +124,7 @@ export class Prompt implements Checker {
     const isExcused = ({ code, details }: ErrorBody): boolean =>
       (hasShortBacklog === true && code === 'backlogFull' && details['what'] === 'decisions') ||
       (waitsMs > 0 && code === 'outcomeUnknown') ||
-      (mayBeOverloaded === true && overload.has(code));
+      ((mayBeOverloaded === true || tookMs >= shortTimeoutMs) && overload.has(code));
     if (!outcome.ok && retried.has(outcome.error.code) && !isExcused(outcome.error))
       throw new Violation(this.name, `${text} with ${outcome.error.code}`);
     if (tookMs > waitsMs + promptMs * slowness)

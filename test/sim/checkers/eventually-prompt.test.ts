@@ -10,10 +10,17 @@ const done: Outcome = { ok: true, result: [] };
 function ask(
   tookMs: number,
   outcome = done,
-  { isHealthy = true, operation = status, slowness = 1, isLogSlow = false, moveWaitMs = 0 } = {},
+  {
+    isHealthy = true,
+    operation = status,
+    slowness = 1,
+    isLogSlow = false,
+    moveWaitMs = 0,
+    shortTimeoutMs = Infinity,
+  } = {},
 ): void {
   let nowMs = 0;
-  const checker = new Prompt(() => nowMs, { slowness, mayBeOverloaded: isLogSlow, moveWaitMs });
+  const checker = new Prompt(() => nowMs, { slowness, mayBeOverloaded: isLogSlow, moveWaitMs, shortTimeoutMs });
   if (isHealthy) checker.begin();
   checker.asked('n1', 'q1', operation);
   nowMs = tookMs;
@@ -40,6 +47,12 @@ test('only a move that may wait for room may have an unknown outcome', () => {
   const unknown = refusal(errors.outcomeUnknown({ what: 'migration' }));
   ask(2_000, unknown, { operation, moveWaitMs: 1_000 });
   expect(() => ask(2_000, unknown, { operation })).toThrow('with outcomeUnknown');
+});
+
+test('a short timeout on a slow processor excuses an unknown outcome only once it has passed', () => {
+  const unknown = refusal(errors.outcomeUnknown({ what: 'command' }));
+  ask(2_100, unknown, { shortTimeoutMs: 2_000 });
+  expect(() => ask(100, unknown, { shortTimeoutMs: 2_000 })).toThrow('with outcomeUnknown');
 });
 
 test('a healthy cluster answers soon', () => {
