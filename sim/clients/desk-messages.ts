@@ -74,6 +74,8 @@ export class DeskMessages {
   readonly #before = new Map<string, number>();
   /** Dead-lettered tasks, by agent. */
   readonly #setAside = new Map<string, Set<string>>();
+  /** Those that made room for others. A retry does not run them, and their result may be dropped by then. */
+  readonly #evicted = new Set<string>();
   /**
    * Number of instance starts, by agent, and number of clock faults. Each of them may make one occurrence of a timer
    * come early.
@@ -87,6 +89,7 @@ export class DeskMessages {
     this.#desks = desks;
     world.watch({
       reported: (_node, { kind, details }) => {
+        if (kind === 'setAsideDisplaced') this.#evicted.add(`${details['agent']} ${details['task']}`);
         if (kind !== 'taskSetAside') return;
         const agent = String(details['agent']);
         this.#setAside.set(agent, (this.#setAside.get(agent) ?? new Set()).add(String(details['task'])));
@@ -122,7 +125,7 @@ export class DeskMessages {
 
   /** Records that a dead-lettered task was retried by an operator and has ended. */
   retried(agent: string, task: string): void {
-    this.#setAside.get(agent)?.delete(task);
+    if (!this.#evicted.has(`${agent} ${task}`)) this.#setAside.get(agent)?.delete(task);
   }
 
   set(by: string, agent: string, timer: DeskTimer): DeskTimer {
