@@ -59,7 +59,7 @@ export class Stopwatch {
     const { world } = this;
     world.act('phase', 'world', 'ordinary operations are timed on hardware that takes almost no time');
     world.timeline.hardwareFactor = hardwareFactor;
-    world.runFor(settleMs);
+    world.runFor(world.processorWaitMs + settleMs);
     work();
     world.timeline.hardwareFactor = 1;
   }

@@ -320,6 +320,11 @@ export class World {
     return processor;
   }
 
+  /** The longest time for which new work has to wait on any machine, ms. */
+  get processorWaitMs(): number {
+    return Math.max(0, ...this.#processors.values().map(({ waitMs }) => waitMs));
+  }
+
   /**
    * Ends the process of a node; its kernel closes the connections. `silent`: the machine loses power and no peer is
    * notified.
