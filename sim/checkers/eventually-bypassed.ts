@@ -1,5 +1,6 @@
 import type { Outcome } from '../../node/core/interface/operation.ts';
 import { errorCodeOf } from '../../node/core/interface/span.ts';
+import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { type Demand, demandOf, noneWaits, requestsTo } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
@@ -71,6 +72,8 @@ export function expectBypassed(world: World, bypass: Bypass): void {
     const cancel = ask({ type: 'taskCancel', agent, task: 'never-sent', ttlMs: readMs }, isUnknown);
     meet(demandOf(`${agent} finds no task to cancel`, cancel));
   }
+  // In a cluster that has grown into an overlay, the two may not watch each other, and the leader never hears of the link.
+  if (ledger.members.size > defaultSettings.fullMeshMax) return mend();
   const holdsAcross = (agent: string): boolean => {
     const { host: at = '', holders = [] } = placementOf(agent) ?? {};
     return ends.includes(at) && ends.every((end) => holders.includes(end)) && holders.length < members.length;
