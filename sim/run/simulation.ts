@@ -641,8 +641,7 @@ export class Simulation {
     }
     this.#strikeLast();
     world.network.calm();
-    const { fullMeshMax } = { ...defaultSettings, ...this.plan.settings };
-    this.#connected.await(world, this.ledger.members.size <= fullMeshMax, settleWithinMs);
+    this.#connected.await(world, this.losses.isFullMesh, settleWithinMs);
     // The leader may declare a node dead until a connection that the last strike has reset is back.
     if (this.plan.lastStrike !== undefined) this.#settleAll();
     if (this.tallies !== undefined) this.#cutOffTallies(this.tallies);
@@ -820,13 +819,11 @@ export class Simulation {
   #timeOperations(): void {
     const { world, ledger, leaders, plan, patienceMs } = this;
     const settings = { ...defaultSettings, ...plan.settings };
-    // In an overlay, nodes without a connection learn of a crash only with a probe.
-    const isMesh = ledger.members.size <= settings.fullMeshMax;
     const isQueued =
       Math.min(settings.placementsInFlightMax, settings.startsPerNodeMax) < defaultSettings.startsPerNodeMax;
     const waitsForParts = isQueued && settings.statePartBytes < 100;
-    // With constraints, no other node may suit the agent.
-    const crashes = isMesh && !plan.picky;
+    // In an overlay, only a probe reveals a crash. With constraints, no other node may suit the agent.
+    const crashes = this.losses.isFullMesh && !plan.picky;
     // Leases and the other profiles make an election wait.
     const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.slowestFactor('election') === 1;
     const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
