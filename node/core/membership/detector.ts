@@ -340,9 +340,9 @@ export class Detector {
   onRumor(rumor: Rumor): void {
     const { self, boot, nowMs, settings } = this.#context;
     if (rumor.subject === self) {
-      // An accuser without a connection that missed the last refutation would otherwise be ignored by all for good.
-      const isNews = rumor.incarnation >= this.#incarnation || !this.#peers.isConnected(rumor.accuser);
-      if (rumor.suspect && rumor.boot === boot && isNews) this.#refute(rumor);
+      // An unconnected accuser may have missed the last refutation. Without a repetition, its suspicions stay outdated.
+      const needsAnswer = rumor.incarnation >= this.#incarnation || !this.#peers.isConnected(rumor.accuser);
+      if (rumor.suspect && rumor.boot === boot && needsAnswer) this.#refute(rumor);
       return;
     }
     if (!this.#boots.has(rumor.subject) || !this.#boots.has(rumor.accuser)) return;

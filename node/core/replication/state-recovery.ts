@@ -282,7 +282,7 @@ export class StateRecovery {
     if (pieces.gone) return this.#dropSource(copy, from);
     copy.kept(copy.take(from, pieces));
     const isWrong = copy.hasMismatch || (pieces.places.length === 0 && copy.sources.includes(from));
-    // A holder that has restarted since its offer may have cut the state anew. Only the same offer again proves a fault.
+    // A holder that restarted after its offer may split the state differently now. It is faulty only if it repeats the offer.
     if (isWrong && !hasSameParts(this.#mismatchedOffers.get(from), best)) {
       this.#mismatchedOffers.set(from, best);
       this.#sealedCheckpoints.delete(from);
