@@ -468,6 +468,7 @@ export class Node {
     this.#peers.patience = this.#decisions.raft.sharedPatience;
     this.#loads.skipsGossip = this.#peers.patience >= 2 || this.#decisions.timeouts.profile === 'busy';
     this.#peers.tick();
+    this.#peers.unreached.report(this.#decisions.leader, this.#detectorEvents.nameOf);
     this.#connections.tick();
     this.#disks.tick();
     this.#watchdog.tick(this.#hasQuorum && this.#decisions.leader !== this.#context.self);
@@ -647,6 +648,7 @@ export class Node {
     probeAck: (from, body) => this.#detector.onProbeAck(from, body),
     probeAsk: (from, body) => this.#detector.onProbeAsk(from, body),
     rumor: (from, body) => body.accuser === from && this.#detector.onRumor(body),
+    unreached: (from, { nodes }) => this.#manager.onUnreached(from, nodes),
     load: (from, body) => this.#loads.onLoad(from, body, this.#decisions.state.members.has(from)),
     digest: (from, body) => this.#membership.onDigest(from, body),
     view: (from, body) => this.#membership.onView(from, body),

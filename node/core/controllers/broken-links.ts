@@ -13,8 +13,9 @@ const missedRepeats = 3;
 export type Suspicion = readonly [accuser: NodeId, subject: NodeId];
 
 /**
- * Pairs of nodes that do not reach each other, although this leader reaches both: one keeps suspecting the other, or did
- * not hear it in a recovery. Without this list, the leader would choose the same nodes again and again.
+ * Pairs of nodes that do not reach each other, although this leader reaches both: one keeps suspecting the other, opens
+ * no connection to it, or did not hear it in a recovery. Without this list, the leader would choose the same nodes again
+ * and again.
  */
 export class BrokenLinks {
   readonly #context: Pick<Context, 'nowMs' | 'settings'>;
@@ -37,15 +38,19 @@ export class BrokenLinks {
     this.#suspected.clear();
   }
 
+  /** Records that a member does not reach another one now. */
+  suspect(ends: Suspicion): void {
+    const { nowMs } = this.#context;
+    const key = ends.toSorted().join();
+    const known = this.#suspicions.get(key);
+    if (known !== undefined) known.seenMs = nowMs;
+    else if (this.#suspicions.size < linksMax) this.#suspicions.set(key, { ends, sinceMs: nowMs, seenMs: nowMs });
+  }
+
   /** Takes the present suspicions. Returns whether one of them has now lasted for `lastingMs`. */
   observe(suspicions: Iterable<Suspicion>, lastingMs: number): boolean {
     const { nowMs, settings } = this.#context;
-    for (const ends of suspicions) {
-      const key = ends.toSorted().join();
-      const known = this.#suspicions.get(key);
-      if (known !== undefined) known.seenMs = nowMs;
-      else if (this.#suspicions.size < linksMax) this.#suspicions.set(key, { ends, sinceMs: nowMs, seenMs: nowMs });
-    }
+    for (const ends of suspicions) this.suspect(ends);
     const before = this.#suspected;
     this.#suspected = new Map();
     let isNew = false;

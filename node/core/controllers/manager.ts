@@ -348,6 +348,13 @@ export class Manager {
     this.drains.observe();
   }
 
+  /** A member of a large cluster reports the members to which it can open no connection. */
+  onUnreached(from: NodeId, nodes: readonly NodeId[]): void {
+    if (!this.#decisions.isReady() || !this.#deadMembers.isAnswering(from)) return;
+    for (const node of nodes)
+      if (node !== from && this.#deadMembers.isAnswering(node)) this.#links.suspect([from, node]);
+  }
+
   // ---- agents ----
 
   /** The host of an agent gives up its epoch. */

@@ -116,17 +116,19 @@ export class DeadMembers {
     return node !== this.#context.self && this.silentForMs(node) >= Math.min(ledMs, this.silentAfterMs);
   }
 
+  /** Whether a node is another living member that has answered this leader lately. */
+  isAnswering(node: NodeId): boolean {
+    const { self, settings } = this.#context;
+    if (node === self || !this.#decisions.state.isAlive(node)) return false;
+    return !this.#detector.isSuspect(node) && this.silentForMs(node) < settings.rumorRepeatMs;
+  }
+
   /** The recent suspicions between two other members that both answer this leader, each as accuser and subject. */
   *wrongSuspicions(): Generator<[NodeId, NodeId]> {
-    const { self, nowMs, settings } = this.#context;
-    const answers = (node: NodeId): boolean =>
-      node !== self &&
-      this.#decisions.state.isAlive(node) &&
-      !this.#detector.isSuspect(node) &&
-      this.silentForMs(node) < settings.rumorRepeatMs;
-    for (const node of this.#detector.suspected().filter(answers))
+    const { nowMs, settings } = this.#context;
+    for (const node of this.#detector.suspected().filter((each) => this.isAnswering(each)))
       for (const accuser of this.#detector.accusers(node, nowMs - settings.rumorRepeatMs))
-        if (answers(accuser)) yield [accuser, node];
+        if (this.isAnswering(accuser)) yield [accuser, node];
   }
 
   get silentAfterMs(): number {

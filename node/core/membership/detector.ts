@@ -330,7 +330,7 @@ export class Detector {
     // Requests avoid a broken link only once its connection is closed. It may be merely busy, so it gets twice the time.
     if (nowMs - watched.firstVouchedMs < 2 * this.#staleMs) return;
     // A link that was broken from the start has no connection to close. In a large cluster under load, handshakes are late.
-    if (!this.#peers.isConnected(subject) && (!this.#isLarge || this.#events.patience() === 1))
+    if (!this.#peers.isConnected(subject) && !(this.#isLarge && this.#peers.isOverloaded))
       return this.#suspect(watched, 'no connection opens, although other nodes reach it');
     if (nowMs < watched.sparedUntilMs) return;
     watched.sparedUntilMs = nowMs + sparedMs;

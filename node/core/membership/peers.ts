@@ -6,6 +6,7 @@ import type { Contact, MessageOf, NodeId, Profile } from '../wire/message.ts';
 import { heldMsMax } from './admission-batches.ts';
 import { DialBackoff } from './dial-backoff.ts';
 import { Overlay } from './overlay.ts';
+import { UnreachedMembers } from './unreached-members.ts';
 
 const strangerKeptMs = 60_000;
 const contactsSentMax = 256;
@@ -112,6 +113,7 @@ export class Peers {
   #growsTo: number;
   readonly #facts: PeerFacts;
   readonly overlay: Overlay;
+  readonly unreached: UnreachedMembers;
   readonly #backoff: DialBackoff;
   readonly #knownPeers = new Map<NodeId, KnownPeer>();
   readonly #connectedNodes = new Set<NodeId>();
@@ -161,6 +163,7 @@ export class Peers {
     ];
     this.#joinsOnly = joinsOnly;
     this.overlay = new Overlay(context.self, context.settings);
+    this.unreached = new UnreachedMembers(context);
     this.#backoff = new DialBackoff(context);
   }
 
@@ -173,7 +176,8 @@ export class Peers {
    * a connection can be opened.
    */
   canReach(node: NodeId): boolean {
-    return this.#connectedNodes.has(node) || (this.canCall(node) && !this.#facts.isSuspected(node));
+    if (this.#connectedNodes.has(node)) return true;
+    return this.canCall(node) && !this.unreached.has(node) && !this.#facts.isSuspected(node);
   }
 
   /** Time since the connection to a node was lost, or since this node first heard of it, ms. */
@@ -265,10 +269,19 @@ export class Peers {
     const known = this.#knownPeers.get(node);
     if (known === undefined) return;
     if (nowMs - known.calledMs >= settings.connectWithinMs) {
+      if (known.calls > 0) this.unreached.add(node, settings.connectWithinMs * this.patience);
       known.calls += 1;
       known.calledMs = nowMs;
       this.#dial(node);
     } else if (known.calls === 1 && nowMs - known.triedMs >= settings.rejoinIntervalMs) this.#dial(node);
+  }
+
+  /**
+   * Whether handshakes may fail for lack of processor time. A factor slightly above 1 says nothing: it lasts for a minute
+   * after any short delay, and for good where members share few cores.
+   */
+  get isOverloaded(): boolean {
+    return this.patience > 2;
   }
 
   /** How many nodes are connected. */
@@ -324,6 +337,7 @@ export class Peers {
   resetBackoff(node: NodeId): void {
     const known = this.#knownPeers.get(node);
     if (known !== undefined) Object.assign(known, { calls: 0, calledMs: Number.NEGATIVE_INFINITY });
+    this.unreached.delete(node);
   }
 
   /** Resets all dial backoffs when this node regains the majority: the partition caused those failures. */
@@ -482,11 +496,23 @@ export class Peers {
     if (this.isMember && this.#growsTo > 0) this.#onAdmittedWithMany();
     this.#backoff.onTick(this.#isReturning);
     this.#dialKnown();
+    this.#dialUnreached();
     if (this.overlay.isCutOff) this.#dialNextMember();
     const lacks = this.#lacks;
     if (lacks > 0) this.callSome([...this.#knownPeers.keys()], lacks);
     this.#introduceAgain();
     if (this.#connectedNodes.size === 0 || !this.isMember) this.#dialJoinAddresses();
+  }
+
+  /**
+   * Dials the unreached members: requests avoid them, so nothing else would notice the repair of their links. Under load
+   * and in a minority, dials fail although the links work.
+   */
+  #dialUnreached(): void {
+    const { overlay, unreached } = this;
+    unreached.retain((node) => overlay.isLarge && !overlay.isCutOff && !this.isOverloaded && overlay.isMember(node));
+    const nodes = unreached.nodes();
+    this.callSome(nodes, nodes.length);
   }
 
   /** The leader first has to reach all nodes of the batch, so they do not all dial their neighbours at this moment. */

@@ -256,3 +256,43 @@ describe('dials in a large cluster', () => {
     expect(dials.length).toBeLessThan(40 * 8 * 2);
   });
 });
+
+describe('a member to which two dials opened no connection', () => {
+  let stage: Stage;
+  const tick = (ms: number): string[] => {
+    stage.context.nowMs += ms;
+    stage.peers.tick();
+    stage.peers.unreached.report('m01', (node) => node);
+    return stage.effects().filter((effect) => [`dial ${far}`, 'm01: unreached'].includes(effect));
+  };
+  beforeEach(() => {
+    stage = new Stage();
+    for (const node of stage.peers.overlay.keptNodes) stage.connect(node);
+    stage.send(far);
+    expect(tick(2 * connectWithinMs)).toEqual([]);
+    stage.send(far);
+  });
+
+  test('the member is reported to the leader, and dialled until a connection opens', () => {
+    expect(tick(connectWithinMs - 1)).toEqual([]);
+    expect(tick(1)).toEqual([`dial ${far}`, 'm01: unreached']);
+    expect(tick(60_000)).toEqual([`dial ${far}`, 'm01: unreached']);
+    expect(stage.peers.canReach(far)).toBe(false);
+    stage.connect(far);
+    expect(tick(60_000)).toEqual([]);
+  });
+
+  test('the member is reported where the timeout factor stays slightly above 1', () => {
+    stage.peers.patience = 1.25;
+    expect(tick(connectWithinMs)).toContain('m01: unreached');
+  });
+
+  test.each([
+    ['the leader is late', () => (stage.peers.patience = 3)],
+    ['the member has died', () => (stage.peers.overlay.members = members.filter((node) => node !== far))],
+    ['the member has joined again', () => stage.peers.resetBackoff(far)],
+  ])('the member is forgotten when %s', (_, change) => {
+    change();
+    expect(tick(connectWithinMs)).toEqual([]);
+  });
+});

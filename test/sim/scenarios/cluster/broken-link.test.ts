@@ -243,6 +243,45 @@ describe('a broken link between two followers', () => {
   });
 });
 
+describe('a broken link between two nodes of a large cluster that do not watch each other', () => {
+  /** Agent `a` runs on `host`, and prefers `far` to all other nodes but that one. */
+  function withFarNodes() {
+    const parts = withFollowers({ nodes: 10 });
+    const { cluster, leader, activeOf, read } = parts;
+    const [host, far] = ['n3', 'n8'];
+    const affinities = [host, far].map((to, at) => ({ kind: 'node', to, weight: 100 - 40 * at }) as const);
+    cluster.ask(leader, deployment('a', { strategy: 'affinity_based', constraints: { affinities } }));
+    read('a');
+    expect([leader, activeOf('a')?.host]).toEqual(['n1', host]);
+    return { ...parts, host, far };
+  }
+
+  test('is no way for a drain', () => {
+    const { cluster, world, leader, host, far, activeOf } = withFarNodes();
+    breakLink(cluster, host, far);
+    cluster.ask(leader, { type: 'drain', node: host });
+    world.runUntil(() => activeOf('a')?.host !== host, 20_000, 'the move');
+    expect(activeOf('a')?.host).not.toBe(far);
+  });
+
+  test('is bypassed at once after two failed dials, until it is repaired', () => {
+    const { cluster, world, host, far, read, move } = withFarNodes();
+    breakLink(cluster, host, far);
+    for (let count = 0; count < 2; count++) {
+      expect(cluster.ask(far, { type: 'state', agent: 'a', ttlMs: 5_000 }).ok).toBe(true);
+      world.runFor(3_000);
+    }
+    for (let count = 0; count < 5; count++) {
+      read('a', far);
+      world.runFor(5_000);
+    }
+    world.heal();
+    world.runUntil(() => world.network.isConnected(host, far), 5_000, 'a new connection');
+    world.runFor(4_000);
+    move('a', far);
+  });
+});
+
 test('a connection that carries nothing is closed, although other nodes reach its peer and TCP does not give up', () => {
   const network = { silenceMsMin: 900_000, silenceMsMax: 900_000 };
   const { world, leader } = new Cluster('black hole', { network }, { agents: 1 }).begin();
