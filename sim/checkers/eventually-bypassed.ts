@@ -1,6 +1,5 @@
 import type { Outcome } from '../../node/core/interface/operation.ts';
 import { errorCodeOf } from '../../node/core/interface/span.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { type Demand, demandOf, noneWaits, requestsTo } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
@@ -21,6 +20,8 @@ export interface Bypass {
   isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean;
   /** Whether one end restarts behind the broken link, so that no connection between the two ever closes. */
   restartsEnd: boolean;
+  /** Whether every node watches all others. */
+  isFullMesh: boolean;
   withinMs: number;
 }
 
@@ -34,10 +35,10 @@ export function breakLink(world: World, one: NodeId, other: NodeId): () => void 
 
 /**
  * Breaks the link between two followers of a healthy cluster, and drains one of them. No node is dead or silent, so only
- * the suspicions of the two ends tell the leader why an operation makes no progress.
+ * the reports of the two ends tell the leader why an operation makes no progress.
  */
 export function expectBypassed(world: World, bypass: Bypass): void {
-  const { ledger, leader, agents, isEligible, restartsEnd, withinMs } = bypass;
+  const { ledger, leader, agents, isEligible, restartsEnd, isFullMesh, withinMs } = bypass;
   const random = world.random.fork(name);
   const members = world.running.filter((node) => ledger.members.has(node));
   const followers = members.filter((node) => node !== leader());
@@ -72,13 +73,16 @@ export function expectBypassed(world: World, bypass: Bypass): void {
     const cancel = ask({ type: 'taskCancel', agent, task: 'never-sent', ttlMs: readMs }, isUnknown);
     meet(demandOf(`${agent} finds no task to cancel`, cancel));
   }
-  // In a cluster that has grown into an overlay, the two may not watch each other, and the leader never hears of the link.
-  if (ledger.members.size > defaultSettings.fullMeshMax) return mend();
   const holdsAcross = (agent: string): boolean => {
     const { host: at = '', holders = [] } = placementOf(agent) ?? {};
     return ends.includes(at) && ends.every((end) => holders.includes(end)) && holders.length < members.length;
   };
-  meet(whichOf(holdsAcross, 'has only holders that its host reaches'));
+  // In an overlay, nodes notice a broken link only while they use it.
+  const uses = (isFullMesh ? [] : agents.filter(holdsAcross)).map((agent) => {
+    const read = ask({ type: 'state', agent, ttlMs: readMs }, () => !holdsAcross(agent));
+    return demandOf(`${agent} is read with other holders`, read);
+  });
+  meet(whichOf(holdsAcross, 'has only holders that its host reaches'), ...uses);
   const reached = new Set(members.filter((node) => !ends.includes(node)));
   meet(demandOf(`the drain of ${host} begins`, ask({ type: 'drain', node: host })));
   meet(whichOf((agent) => placementOf(agent)?.host === host && isEligible(agent, reached), `leaves ${host}`));

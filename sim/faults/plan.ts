@@ -458,11 +458,10 @@ function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
   return withShortSenderMemory(random.fork('senders'), wishes, timed);
 }
 
-/** Breaks a link in some of the ordinary runs in which all nodes are connected and have room for every state. */
+/** Breaks a link in some of the ordinary runs whose nodes have room for every state. */
 function withBrokenLink(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
   const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
-  const isFit = plan.settings?.fullMeshMax === undefined && !plan.fillers?.states;
-  if (!(isOrdinary && isFit && random.chance(0.3))) return plan;
+  if (!(isOrdinary && !plan.fillers?.states && random.chance(0.3))) return plan;
   return { ...plan, breaksLink: true, ...(random.chance(0.4) && { restartsLinkEnd: true }) };
 }
 

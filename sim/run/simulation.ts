@@ -842,6 +842,7 @@ export class Simulation {
       agents: workload.agents.filter((agent) => !this.#isLost(agent) && !ledger.waits(agent)),
       isEligible: (agent, nodes) => this.isEligible(agent, nodes),
       restartsEnd: this.plan.restartsLinkEnd === true,
+      isFullMesh: this.losses.isFullMesh,
       withinMs: patienceMs,
     });
     this.#undoDrains();

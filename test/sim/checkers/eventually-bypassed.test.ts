@@ -1,18 +1,21 @@
 import { expect, test } from 'vitest';
-import { expectBypassed } from '../../../sim/checkers/eventually-bypassed.ts';
+import { type Bypass, expectBypassed } from '../../../sim/checkers/eventually-bypassed.ts';
 import { Cluster } from '../cluster.ts';
 
 /** Breaks a link in a cluster whose nodes no longer receive the messages of this type. */
-function breakLink(lost?: string, restartsEnd = false): void {
-  const cluster = new Cluster('bypassed', { nodes: 5 }, { agents: 10, clients: 0 });
+function breakLink(lost?: string, fault: Partial<Bypass> = {}): void {
+  const { isFullMesh = true } = fault;
+  // With the second seed, the two ends do not watch each other.
+  const seed = isFullMesh ? 'bypassed' : 'a';
+  const settings = isFullMesh ? {} : { fullMeshMax: 2, watchersMax: 2, votersMax: 3 };
+  const cluster = new Cluster(seed, { nodes: isFullMesh ? 5 : 6, settings }, { agents: 10, clients: 0 });
   const { world, simulation } = cluster;
   let hasBegun = false;
   cluster.loseMessages((type) => hasBegun && type === lost);
   const { agents } = cluster.begin();
   hasBegun = true;
-  const { ledger } = simulation;
-  const leader = () => cluster.leader;
-  expectBypassed(world, { ledger, leader, agents, isEligible: () => true, restartsEnd, withinMs: 20_000 });
+  const run = { ledger: simulation.ledger, leader: () => cluster.leader, agents, isEligible: () => true };
+  expectBypassed(world, { ...run, restartsEnd: false, isFullMesh, withinMs: 20_000, ...fault });
 }
 
 test('a healthy cluster works around a broken link', () => {
@@ -20,7 +23,7 @@ test('a healthy cluster works around a broken link', () => {
 });
 
 test('a healthy cluster works around a link that was broken before one end started', () => {
-  expect(() => breakLink(undefined, true)).not.toThrow();
+  expect(() => breakLink(undefined, { restartsEnd: true })).not.toThrow();
 });
 
 test.each([
@@ -28,4 +31,9 @@ test.each([
   ['prepared', /did not hold within 20000 ms: .* leaves n./],
 ])('a cluster that loses each %s does not, which is a violation', (lost, violation) => {
   expect(() => breakLink(lost)).toThrow(violation);
+});
+
+test('an overlay works around a broken link only if the leader hears of it', () => {
+  expect(() => breakLink(undefined, { isFullMesh: false })).not.toThrow();
+  expect(() => breakLink('unreached', { isFullMesh: false })).toThrow(/only holders that its host reaches|leaves n./);
 });
