@@ -10,6 +10,8 @@ const name = 'eventually-bypassed';
 const lookEveryMs = 100;
 /** The command line's time limit, ms. In an overlay, a request takes the detour only after a dial has timed out. */
 const readMs = 15_000;
+/** Time in which a reset connection is open again, ms. */
+const reconnectMs = 2_000;
 
 export interface Bypass {
   ledger: Ledger;
@@ -22,6 +24,8 @@ export interface Bypass {
   restartsEnd: boolean;
   /** Whether every node watches all others. */
   isFullMesh: boolean;
+  /** Whether the leader then loses its connection to a third node for a moment. */
+  resetsThird: boolean;
   withinMs: number;
 }
 
@@ -33,12 +37,26 @@ export function breakLink(world: World, one: NodeId, other: NodeId): () => void 
   return () => cuts.forEach((cut) => void world.mend(cut));
 }
 
+/** The ends of a broken link still observe the other nodes, so the leader alone declares none of those dead. */
+function expectSurvived(world: World, { ledger, leader }: Bypass, others: readonly NodeId[]): void {
+  const leading = leader() ?? '';
+  const third = others.find((node) => node !== leading);
+  if (third === undefined || !others.includes(leading)) return;
+  world.act('fault', 'world', `the connection between ${leading} and ${third} is reset`);
+  world.network.reset(leading, third);
+  for (const untilMs = world.nowMs + reconnectMs; world.nowMs < untilMs; world.runFor(lookEveryMs / 10)) {
+    if (ledger.members.get(third)?.membership !== 'dead') continue;
+    const text = `beside a broken link, ${third} was declared dead after one reset of its connection to ${leading}`;
+    throw world.failure(text, new Violation(name, text));
+  }
+}
+
 /**
  * Breaks the link between two followers of a healthy cluster, and drains one of them. No node is dead or silent, so only
  * the reports of the two ends tell the leader why an operation makes no progress.
  */
 export function expectBypassed(world: World, bypass: Bypass): void {
-  const { ledger, leader, agents, isEligible, restartsEnd, isFullMesh, withinMs } = bypass;
+  const { ledger, leader, agents, isEligible, restartsEnd, isFullMesh, resetsThird, withinMs } = bypass;
   const random = world.random.fork(name);
   const members = world.running.filter((node) => ledger.members.has(node));
   const followers = members.filter((node) => node !== leader());
@@ -84,6 +102,7 @@ export function expectBypassed(world: World, bypass: Bypass): void {
   });
   meet(whichOf(holdsAcross, 'has only holders that its host reaches'), ...uses);
   const reached = new Set(members.filter((node) => !ends.includes(node)));
+  if (resetsThird) expectSurvived(world, bypass, [...reached]);
   meet(demandOf(`the drain of ${host} begins`, ask({ type: 'drain', node: host })));
   meet(whichOf((agent) => placementOf(agent)?.host === host && isEligible(agent, reached), `leaves ${host}`));
   mend();

@@ -843,6 +843,8 @@ export class Simulation {
       isEligible: (agent, nodes) => this.isEligible(agent, nodes),
       restartsEnd: this.plan.restartsLinkEnd === true,
       isFullMesh: this.losses.isFullMesh,
+      // With a single watcher, the suspicion of the leader is enough.
+      resetsThird: this.losses.isFullMesh && this.plan.settings?.watchersMax !== 1,
       withinMs: patienceMs,
     });
     this.#undoDrains();

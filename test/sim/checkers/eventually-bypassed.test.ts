@@ -15,7 +15,14 @@ function breakLink(lost?: string, fault: Partial<Bypass> = {}): void {
   const { agents } = cluster.begin();
   hasBegun = true;
   const run = { ledger: simulation.ledger, leader: () => cluster.leader, agents, isEligible: () => true };
-  expectBypassed(world, { ...run, restartsEnd: false, isFullMesh, withinMs: 20_000, ...fault });
+  expectBypassed(world, {
+    ...run,
+    restartsEnd: false,
+    isFullMesh,
+    resetsThird: isFullMesh,
+    withinMs: 20_000,
+    ...fault,
+  });
 }
 
 test('a healthy cluster works around a broken link', () => {
