@@ -57,6 +57,7 @@ export class HolderCopies {
   readonly #later = new Map<string, { run: () => void; parts: number; sinceMs: number; epoch: number }>();
   /** Parts that such work has processed since the last tick. */
   #partsDone = 0;
+  #tickedMs = 0;
   /** When the last copy was completed, which is a pass over its parts, too. */
   #copiedMs: number | undefined;
 
@@ -295,9 +296,10 @@ export class HolderCopies {
     this.#take(agent, incoming.stored.unstage());
   }
 
-  /** When `runLater` has work: in the next turn, unless that would be too much before the next tick. */
+  /** When `runLater` has work: in the next turn, or else with the next tick, for which a quiet node would not wake up. */
   get laterMs(): number {
-    if (this.#later.size === 0 || this.#partsDone >= tickPartsMax) return Number.POSITIVE_INFINITY;
+    if (this.#later.size === 0) return Number.POSITIVE_INFINITY;
+    if (this.#partsDone >= tickPartsMax) return this.#tickedMs + this.#context.settings.tickMs;
     return (this.#later.values().next().value?.sinceMs ?? 0) + 1;
   }
 
@@ -326,6 +328,7 @@ export class HolderCopies {
   tick(): void {
     const { nowMs, settings } = this.#context;
     this.#partsDone = 0;
+    this.#tickedMs = nowMs;
     if (this.#copiedMs !== nowMs) this.runLater();
     for (const incoming of [...this.#incomingCopies.values()]) {
       // A copy that is being written waits for the disk, and is not idle. A timeout here would end every retry, too.

@@ -259,3 +259,18 @@ describe('a holder', () => {
     expect(replicate(step(4, 'abc', 'abx', 1))).toMatchObject({ accepted: false, needsFull: false });
   });
 });
+
+test('work that exceeds the parts of one tick asks for the next tick', () => {
+  const context = nodeContext();
+  const holder = new Holder(context, restore(new Map()), () => false);
+  const done: string[] = [];
+  holder.tick();
+  const nextTickMs = context.nowMs + context.settings.tickMs;
+  for (const key of ['a', 'b']) holder.later(key, 400, () => done.push(key));
+  context.nowMs = holder.laterMs;
+  holder.runLater();
+  expect([done, holder.laterMs]).toEqual([['a'], nextTickMs]);
+  context.nowMs = nextTickMs;
+  holder.tick();
+  expect([done, holder.laterMs]).toEqual([['a', 'b'], Number.POSITIVE_INFINITY]);
+});
