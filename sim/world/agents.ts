@@ -119,6 +119,7 @@ export class SimRunner {
   readonly #random: Random;
   /** A generator of its own, so that the length of a reason changes nothing else in a run. */
   readonly #reasonRandom: Random;
+  readonly #returnRandom: Random;
   readonly #programs: ReadonlyMap<string, Program>;
   readonly #settings: RunnerSettings;
   readonly #instances = new Map<string, Instance>();
@@ -135,6 +136,7 @@ export class SimRunner {
     this.#process = process;
     this.#random = random;
     this.#reasonRandom = random.fork('reasons');
+    this.#returnRandom = random.fork('returns');
     this.#programs = programs;
     this.#settings = settings;
   }
@@ -395,12 +397,14 @@ export class SimRunner {
     const late: string[] = [];
     let next = instance.waiting.shift();
     for (; next !== undefined && next.deadlineMs <= nowMs; next = instance.waiting.shift()) late.push(next.task);
+    // As in production, the result of a quick task may pass the return of the expired tasks before it.
+    const passes = late.length > 0 && this.#returnRandom.chance(0.5);
+    if (next !== undefined && passes) this.#begin(instance, next, true);
     if (late.length > 0) this.#return(instance, late, 'deadline');
-    if (next === undefined) return;
-    this.#begin(instance, next);
+    if (next !== undefined && !passes) this.#begin(instance, next);
   }
 
-  #begin(instance: Instance, next: WaitingTask): void {
+  #begin(instance: Instance, next: WaitingTask, isInstant = false): void {
     this.#process.began(instance.agent, next.task);
     instance.task = next.task;
     instance.cancelled = false;
@@ -410,7 +414,7 @@ export class SimRunner {
     const { turn } = instance;
     const { task, merges, deadlineMs } = next;
     const withinMs = taskTimeMs({ task, merges, leftMs: deadlineMs - this.#process.instant().nowMs }, this.#settings);
-    const tookMs = this.#workMs(runMsMin, runMsMax) * instance.slowness;
+    const tookMs = isInstant ? 0 : this.#workMs(runMsMin, runMsMax) * instance.slowness;
     this.#process.later(Math.min(tookMs, withinMs), () => {
       if (instance.turn !== turn) return;
       if (!instance.hangs && tookMs < withinMs) return this.#answer(instance, next);

@@ -47,6 +47,25 @@ describe('agents of a world', () => {
     ]);
   });
 
+  test('the result of a task sometimes passes the return of an expired task before it', () => {
+    const pairs = Array.from({ length: 20 }, (_, at) => [run(`late${at}`, '1', 0), run(`t${at}`, '1')]);
+    const { world, seen } = scriptedWorld(
+      (event, _at, init) => {
+        if (event.type === 'agentStarted') return [run('first', '1'), ...pairs.flat()];
+        return event.type === 'wake' && init.id === 'n1' ? [start] : [];
+      },
+      { programs: { add } },
+    );
+    world.run(2_000);
+    const order = seen.flatMap(({ event }) => {
+      if (event.type === 'tasksReturned') return event.tasks;
+      return event.type === 'taskRan' ? [event.task] : [];
+    });
+    expect(order).toHaveLength(41);
+    const passed = pairs.map((_, at) => order.indexOf(`t${at}`) < order.indexOf(`late${at}`));
+    expect(new Set(passed)).toEqual(new Set([true, false]));
+  });
+
   test('a stopped instance is silent, a crashed one is reported, and all die with their node', () => {
     const { world, seen } = scriptedWorld(
       (event, _at, init) => {
