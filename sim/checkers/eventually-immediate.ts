@@ -19,7 +19,6 @@ const limitMs = defaultSettings.tickMs / 4;
 export const timerMs = 30;
 /** The limit for an operation with such a timer. A node's timers fire at most twice per tick, ms. */
 export const timerLimitMs = timerMs + defaultSettings.tickMs / 2 + limitMs;
-const limitBehindPartsMs = 10 * defaultSettings.tickMs;
 /** Time in which the work ends that began on the usual hardware, ms. */
 const settleMs = 500;
 const rounds = 2;
@@ -34,8 +33,6 @@ export interface Timing {
   crashes: boolean;
   /** Whether that host is made the leader first. */
   crashesLeader: boolean;
-  /** Whether a failover may be queued behind states of hundreds of parts, of which a node copies only some in each tick. */
-  waitsForParts?: boolean;
   withinMs: number;
 }
 
@@ -68,10 +65,6 @@ export class Stopwatch {
   time(what: string, work: () => void, msMax = limitMs): void {
     this.timeOnly(what, work, msMax);
     this.world.runFor(this.random.between(0, limitMs));
-  }
-
-  timeFailover(what: string, work: () => void): void {
-    this.time(what, work, this.timing.waitsForParts ? limitBehindPartsMs : limitMs);
   }
 
   /** Like `time`, without the pause afterwards. */
@@ -200,7 +193,7 @@ export class Immediate {
       // The voters campaign in turns, and one with a low priority waits for all others.
       watch.timeOnly('an election', elect, limitMs + 2 * ledger.voters.length * defaultOptions.fastElectionStaggerMs);
     }
-    watch.timeFailover('a failover', awaitAnswer);
+    watch.time('a failover', awaitAnswer);
     return true;
   }
 

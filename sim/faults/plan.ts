@@ -469,7 +469,14 @@ function withBrokenLink(random: Random, { faults: chosen, guests }: Wishes, plan
 function withTiming(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
   const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
   const hasRoom = plan.agentsMax >= 100 && !plan.fillers?.types && !plan.fillers?.keys;
-  return isOrdinary && hasRoom && random.chance(0.5) ? { ...plan, timesOperations: true } : plan;
+  if (!(isOrdinary && hasRoom && random.chance(0.5))) return plan;
+  // A node takes only so many parts in a tick. With tiny parts, one copy in the background would delay the timed ones.
+  const hasTinyParts = (plan.settings?.statePartBytes ?? 100) < 100;
+  return {
+    ...plan,
+    ...(hasTinyParts && { settings: { ...plan.settings, statePartBytes: 100 } }),
+    timesOperations: true,
+  };
 }
 
 /**

@@ -118,8 +118,7 @@ class TimedRuns {
       this.#command({ kind: 'signal', run, name, id: name, value: 'null' });
       awaitEnd();
     };
-    if (doomed === undefined) watch.time(what, work);
-    else watch.timeFailover(what, work);
+    watch.time(what, work);
   }
 
   #step(): StepAction {
@@ -195,7 +194,7 @@ class TimedBlobs {
     const host = this.#watch.hostToCrash(shardName(0));
     if (host === undefined) return;
     this.#watch.world.crash(host);
-    this.#watch.timeFailover('a failover of a shard', () => this.#writeAndRead());
+    this.#watch.time('a failover of a shard', () => this.#writeAndRead());
   }
 
   #writeAndRead(size = 100): void {

@@ -818,17 +818,13 @@ export class Simulation {
 
   #timeOperations(): void {
     const { world, ledger, leaders, plan, patienceMs } = this;
-    const settings = { ...defaultSettings, ...plan.settings };
-    const isQueued =
-      Math.min(settings.placementsInFlightMax, settings.startsPerNodeMax) < defaultSettings.startsPerNodeMax;
-    const waitsForParts = isQueued && settings.statePartBytes < 100;
     // In an overlay, only a probe reveals a crash. With constraints, no other node may suit the agent.
     const crashes = this.losses.isFullMesh && !plan.picky;
     // Leases and the other profiles make an election wait.
     const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.slowestFactor('election') === 1;
     const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
     const leader = (): NodeId | undefined => leaders.leader?.node;
-    const timing = { ledger, leader, crashes, crashesLeader, waitsForParts, withinMs: patienceMs };
+    const timing = { ledger, leader, crashes, crashesLeader, withinMs: patienceMs };
     if (this.flows === undefined) new Immediate(world, timing).run();
     else this.flows.time(timing);
     this.#settleAfterRestart();
