@@ -38,19 +38,23 @@ export class BrokenLinks {
     this.#suspected.clear();
   }
 
-  /** Records that a member does not reach another one now. */
-  suspect(ends: Suspicion): void {
+  /** Records that a member opens no connection to another one. Any member may report that, so it gets half of the room. */
+  onUnreached(ends: Suspicion): void {
+    this.#suspect(ends, linksMax / 2);
+  }
+
+  #suspect(ends: Suspicion, sizeMax: number): void {
     const { nowMs } = this.#context;
     const key = ends.toSorted().join();
     const known = this.#suspicions.get(key);
     if (known !== undefined) known.seenMs = nowMs;
-    else if (this.#suspicions.size < linksMax) this.#suspicions.set(key, { ends, sinceMs: nowMs, seenMs: nowMs });
+    else if (this.#suspicions.size < sizeMax) this.#suspicions.set(key, { ends, sinceMs: nowMs, seenMs: nowMs });
   }
 
   /** Takes the present suspicions. Returns whether one of them has now lasted for `lastingMs`. */
   observe(suspicions: Iterable<Suspicion>, lastingMs: number): boolean {
     const { nowMs, settings } = this.#context;
-    for (const ends of suspicions) this.suspect(ends);
+    for (const ends of suspicions) this.#suspect(ends, linksMax);
     const before = this.#suspected;
     this.#suspected = new Map();
     let isNew = false;

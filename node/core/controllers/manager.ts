@@ -352,7 +352,7 @@ export class Manager {
   onUnreached(from: NodeId, nodes: readonly NodeId[]): void {
     if (!this.#decisions.isReady() || !this.#deadMembers.isAnswering(from)) return;
     for (const node of nodes)
-      if (node !== from && this.#deadMembers.isAnswering(node)) this.#links.suspect([from, node]);
+      if (node !== from && this.#deadMembers.isAnswering(node)) this.#links.onUnreached([from, node]);
   }
 
   // ---- agents ----

@@ -208,7 +208,7 @@ export class Peers {
    * Connects to some of these nodes, up to `count` at a time, others each time. Does nothing in a small cluster, where
    * all of them are dialled anyway.
    */
-  callSome(nodes: readonly NodeId[], count: number): void {
+  callSome(nodes: readonly NodeId[], count: number, patience = 1): void {
     const { nowMs, settings } = this.#context;
     if (count <= 0 || this.#knownPeers.size < settings.fullMeshMax) return;
     const due: { node: NodeId; triedMs: number }[] = [];
@@ -216,7 +216,7 @@ export class Peers {
     for (const node of nodes) {
       const triedMs = this.#knownPeers.get(node)?.triedMs;
       if (triedMs === undefined || this.#connectedNodes.has(node)) continue;
-      if (nowMs - triedMs >= settings.connectWithinMs) due.push({ node, triedMs });
+      if (nowMs - triedMs >= settings.connectWithinMs * patience) due.push({ node, triedMs });
       else callsLeft -= 1;
       if (callsLeft <= 0) return;
     }
@@ -269,7 +269,7 @@ export class Peers {
     const known = this.#knownPeers.get(node);
     if (known === undefined) return;
     if (nowMs - known.calledMs >= settings.connectWithinMs) {
-      if (known.calls > 0) this.unreached.add(node, settings.connectWithinMs * this.patience);
+      if (known.calls > 0) this.unreached.onRedial(node, settings.connectWithinMs * this.patience);
       known.calls += 1;
       known.calledMs = nowMs;
       this.#dial(node);
@@ -505,14 +505,15 @@ export class Peers {
   }
 
   /**
-   * Dials the unreached members: requests avoid them, so nothing else would notice the repair of their links. Under load
-   * and in a minority, dials fail although the links work.
+   * Dials the unreached members: requests avoid them, so nothing else would notice the repair of their links. In a minority
+   * and under load, dials fail although the links work. A link that was broken before the load is still broken.
    */
   #dialUnreached(): void {
     const { overlay, unreached } = this;
-    unreached.retain((node) => overlay.isLarge && !overlay.isCutOff && !this.isOverloaded && overlay.isMember(node));
+    const counts = (node: NodeId): boolean => !overlay.isCutOff && (!this.isOverloaded || unreached.has(node));
+    unreached.retain((node) => overlay.isLarge && overlay.isMember(node) && counts(node));
     const nodes = unreached.nodes();
-    this.callSome(nodes, nodes.length);
+    this.callSome(nodes, nodes.length, this.patience);
   }
 
   /** The leader first has to reach all nodes of the batch, so they do not all dial their neighbours at this moment. */

@@ -2,7 +2,17 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { NodeId } from '../wire/message.ts';
 
 /** Limit of the message `unreached`. A node that misses more members has a fault of its own, rather than broken links. */
-const unreachedMax = 16;
+export const unreachedMax = 16;
+/** A link that is not needed for this long is forgotten, ms: it costs dials, and a connection to the leader. */
+export const unreachedKeptMs = 120_000;
+
+interface Unreached {
+  /** When the second dial counts as failed, ms. */
+  sinceMs: number;
+  neededMs: number;
+  /** Whether the operator was told. */
+  isReported: boolean;
+}
 
 /**
  * The members of a large cluster to which two dials on demand in a row opened no connection. Most pairs of nodes do not
@@ -11,18 +21,24 @@ const unreachedMax = 16;
  */
 export class UnreachedMembers {
   readonly #context: Context;
-  /** By member: from when on it counts as unreached, ms, and whether the operator was told. */
-  readonly #members = new Map<NodeId, { sinceMs: number; isReported: boolean }>();
+  readonly #members = new Map<NodeId, Unreached>();
   #reportedMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context) {
     this.#context = context;
   }
 
-  /** The member counts as unreached after this time, ms, unless it is deleted before. */
-  add(node: NodeId, afterMs: number): void {
-    if (this.#members.has(node) || this.#members.size >= unreachedMax) return;
-    this.#members.set(node, { sinceMs: this.#context.nowMs + afterMs, isReported: false });
+  /** Records a dial that follows a failed one, and has this much time, ms. */
+  onRedial(node: NodeId, withinMs: number): void {
+    const { nowMs } = this.#context;
+    if (this.#members.has(node)) this.onNeeded(node);
+    else if (this.#members.size < unreachedMax)
+      this.#members.set(node, { sinceMs: nowMs + withinMs, neededMs: nowMs, isReported: false });
+  }
+
+  onNeeded(node: NodeId): void {
+    const member = this.#members.get(node);
+    if (member !== undefined) member.neededMs = this.#context.nowMs;
   }
 
   delete(node: NodeId): void {
@@ -37,9 +53,10 @@ export class UnreachedMembers {
     return [...this.#members.keys()].filter((node) => this.has(node));
   }
 
-  /** Forgets the members whose failed dials say nothing about their link. */
+  /** Forgets the members that were not needed lately, and those for which `isKept` is false. */
   retain(isKept: (node: NodeId) => boolean): void {
-    for (const node of this.#members.keys()) if (!isKept(node)) this.#members.delete(node);
+    for (const [node, { neededMs }] of this.#members)
+      if (this.#context.nowMs - neededMs >= unreachedKeptMs || !isKept(node)) this.#members.delete(node);
   }
 
   /** Tells the operator of each member once, and the leader again and again: it forgets a link that nobody reports. */

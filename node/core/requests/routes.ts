@@ -20,7 +20,7 @@ export function routedMessage(message: Routable, target: NodeId, hop: NodeId): M
 export class Routes {
   readonly #context: Context;
   readonly #decisions: Pick<Decisions, 'leader' | 'state'>;
-  readonly #peers: Pick<Peers, 'canReach' | 'lostForMs'>;
+  readonly #peers: Pick<Peers, 'canReach' | 'lostForMs' | 'unreached'>;
 
   constructor(context: Context, decisions: Decisions, peers: Peers) {
     this.#context = context;
@@ -32,6 +32,7 @@ export class Routes {
   hopTo(node: NodeId): NodeId | undefined {
     const { self } = this.#context;
     if (node === self || this.#peers.canReach(node)) return node;
+    this.#peers.unreached.onNeeded(node);
     const { leader, state } = this.#decisions;
     if (leader === self || !this.#peers.canReach(leader)) return undefined;
     return state.isAlive(node) && this.#peers.lostForMs(node) >= brokenAfterMs ? leader : undefined;

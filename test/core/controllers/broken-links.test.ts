@@ -46,3 +46,10 @@ test('a suspicion counts as a broken link only while it lasts', () => {
   expect(links.of('a').size).toBe(0);
   expect(observeAt(10_000, ['a', 'b'])).toBe(false);
 });
+
+test('the reports of many members leave room for a suspicion', () => {
+  const links = new BrokenLinks(nodeContext(), new ClusterState());
+  for (let at = 0; at < 2_000; at++) links.onUnreached([`n${at}`, 'host']);
+  links.observe([['a', 'b']], 0);
+  expect([links.suspectedOf('host').size, links.suspectedOf('a').size]).toEqual([512, 1]);
+});

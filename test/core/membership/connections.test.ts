@@ -282,17 +282,32 @@ describe('a member to which two dials opened no connection', () => {
     expect(tick(60_000)).toEqual([]);
   });
 
-  test('the member is reported where the timeout factor stays slightly above 1', () => {
+  test('the second dial has more time where the timeout factor is slightly above 1', () => {
+    stage.peers.resetBackoff(far);
     stage.peers.patience = 1.25;
-    expect(tick(connectWithinMs)).toContain('m01: unreached');
+    stage.send(far);
+    tick(2 * connectWithinMs);
+    stage.send(far);
+    expect([connectWithinMs, connectWithinMs / 4].map(tick)).toEqual([[], [`dial ${far}`, 'm01: unreached']]);
+  });
+
+  test('the member is still reported when the leader becomes late afterwards, and dialled less often', () => {
+    tick(connectWithinMs);
+    stage.peers.patience = 4;
+    expect([3 * connectWithinMs, connectWithinMs].map(tick)).toEqual([
+      ['m01: unreached'],
+      [`dial ${far}`, 'm01: unreached'],
+    ]);
   });
 
   test.each([
     ['the leader is late', () => (stage.peers.patience = 3)],
+    ['this node is cut off', () => stage.peers.setCutOff(true)],
     ['the member has died', () => (stage.peers.overlay.members = members.filter((node) => node !== far))],
     ['the member has joined again', () => stage.peers.resetBackoff(far)],
   ])('the member is forgotten when %s', (_, change) => {
     change();
-    expect(tick(connectWithinMs)).toEqual([]);
+    tick(1);
+    expect(tick(connectWithinMs)).not.toContain('m01: unreached');
   });
 });

@@ -4,6 +4,7 @@ import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { Detector } from '../../../node/core/membership/detector.ts';
 import type { Peers } from '../../../node/core/membership/peers.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { nodeContext } from '../node-context.ts';
 
 /** A detector that watches these nodes, and is connected to all of them or to none. */
 function watching(context: object, nodes: readonly string[], isConnected: boolean, leader: string): Detector {
@@ -170,3 +171,24 @@ test('a node that missed a refutation repeats its suspicion as soon as it learns
   detector.onRumor(leaders);
   expect(sent).toMatchObject([0, 1].map((incarnation) => ({ accuser: 'b', subject: 'c', suspect: true, incarnation })));
 });
+
+test.each([false, true])(
+  'a neighbour without a connection is suspected unless the cluster is overloaded (%s)',
+  (isOverloaded) => {
+    const context = nodeContext({ self: 'm00' });
+    const peers = { isConnected: (node: string) => node !== 'm01', canReach: () => true, isOverloaded };
+    const detector = new Detector(context, peers as unknown as Peers, {
+      accusationsChanged: () => {},
+      nameOf: (node) => node,
+      patience: () => (isOverloaded ? 3 : 1.25),
+      voters: () => [],
+      leader: () => '',
+    });
+    detector.watch(new Map(nodes.map((node) => [node, 1])));
+    for (; context.nowMs < 60_000; context.nowMs += 100) {
+      detector.tick();
+      detector.onProbeAck('m02', { sequence: 0, subject: 'm01', reachable: true });
+    }
+    expect(detector.isSuspect('m01')).toBe(!isOverloaded);
+  },
+);

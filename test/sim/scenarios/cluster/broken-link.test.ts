@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { unreachedKeptMs } from '../../../../node/core/membership/unreached-members.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
@@ -264,6 +265,19 @@ describe('a broken link between two nodes of a large cluster that do not watch e
     expect(activeOf('a')?.host).not.toBe(far);
   });
 
+  test('is not assumed for a time in which the other end did not answer the leader either', () => {
+    const { cluster, world, leader, host, far, move } = withFarNodes();
+    const message = { type: 'unreached' as const, body: { nodes: [far] } };
+    const { cluster: id } = (cluster.ask(leader, { type: 'status' }) as { result: { cluster: string } }).result;
+    const cut = world.cut(far, leader);
+    for (let second = 0; second < 7; second++) {
+      if (second === 4) world.mend(cut);
+      world.host(leader).feed({ type: 'message', from: host, cluster: id, message });
+      world.runFor(1_000);
+    }
+    move('a', far);
+  });
+
   test('is bypassed at once after two failed dials, until it is repaired', () => {
     const { cluster, world, host, far, read, move } = withFarNodes();
     breakLink(cluster, host, far);
@@ -271,9 +285,10 @@ describe('a broken link between two nodes of a large cluster that do not watch e
       expect(cluster.ask(far, { type: 'state', agent: 'a', ttlMs: 5_000 }).ok).toBe(true);
       world.runFor(3_000);
     }
-    for (let count = 0; count < 5; count++) {
+    // The reads keep the link known for longer than an unused one is.
+    for (let count = 0; count < 3; count++) {
+      world.runFor(unreachedKeptMs / 2);
       read('a', far);
-      world.runFor(5_000);
     }
     world.heal();
     world.runUntil(() => world.network.isConnected(host, far), 5_000, 'a new connection');
