@@ -33,6 +33,6 @@ export const reconciliation: readonly Mutant[] = [
     what: 'An older version starts from the state of a newer one without a conversion.',
     file: 'node/core/model/version-change.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
-    foundAfter: 59,
+    foundAfter: 99,
   },
 ];

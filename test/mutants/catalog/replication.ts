@@ -71,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 34,
+    foundAfter: 31,
   },
   {
     name: 'diverged-results-stay-on-disk',
@@ -79,7 +79,7 @@ export const replication: readonly Mutant[] = [
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
     file: 'node/core/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 11,
+    foundAfter: 10,
   },
   {
     name: 'epoch-active-after-local-copy',
