@@ -296,10 +296,13 @@ export class HolderCopies {
     this.#take(agent, incoming.stored.unstage());
   }
 
-  /** When `runLater` has work: in the next turn, or else with the next tick, for which a quiet node would not wake up. */
+  /**
+   * When `runLater` may have work: in the next turn or, if the parts of this tick are used up, with the next tick, for
+   * which a quiet node would not wake up.
+   */
   get laterMs(): number {
-    if (this.#later.size === 0) return Number.POSITIVE_INFINITY;
     if (this.#partsDone >= tickPartsMax) return this.#tickedMs + this.#context.settings.tickMs;
+    if (this.#later.size === 0) return Number.POSITIVE_INFINITY;
     return (this.#later.values().next().value?.sinceMs ?? 0) + 1;
   }
 
