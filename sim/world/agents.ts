@@ -398,7 +398,7 @@ export class SimRunner {
     let next = instance.waiting.shift();
     for (; next !== undefined && next.deadlineMs <= nowMs; next = instance.waiting.shift()) late.push(next.task);
     // As in production, the result of a quick task may pass the return of the expired tasks before it.
-    const passes = late.length > 0 && this.#returnRandom.chance(0.5);
+    const passes = late.length > 0 && instance.slowness === 1 && this.#returnRandom.chance(0.5);
     if (next !== undefined && passes) this.#begin(instance, next, true);
     if (late.length > 0) this.#return(instance, late, 'deadline');
     if (next !== undefined && !passes) this.#begin(instance, next);
