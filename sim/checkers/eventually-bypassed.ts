@@ -37,7 +37,7 @@ export function breakLink(world: World, one: NodeId, other: NodeId): () => void 
   return () => cuts.forEach((cut) => void world.mend(cut));
 }
 
-/** The ends of a broken link still observe the other nodes, so the leader alone declares none of those dead. */
+/** The ends of a broken link still observe the other nodes, so the leader's own suspicion must not make one of those dead. */
 function expectSurvived(world: World, { ledger, leader }: Bypass, others: readonly NodeId[]): void {
   const leading = leader() ?? '';
   const third = others.find((node) => node !== leading);

@@ -3,11 +3,11 @@ import { type Bypass, expectBypassed } from '../../../sim/checkers/eventually-by
 import { Cluster } from '../cluster.ts';
 
 /** Breaks a link in a cluster whose nodes no longer receive the messages of this type. */
-function breakLink(lost?: string, fault: Partial<Bypass> = {}): void {
+function breakLink(lost?: string, fault: Partial<Bypass> = {}, accusersMin = 3): void {
   const { isFullMesh = true } = fault;
   // With the second seed, the two ends do not watch each other.
   const seed = isFullMesh ? 'bypassed' : 'a';
-  const settings = isFullMesh ? {} : { fullMeshMax: 2, watchersMax: 2, votersMax: 3 };
+  const settings = isFullMesh ? { accusersMin } : { fullMeshMax: 2, watchersMax: 2, votersMax: 3 };
   const cluster = new Cluster(seed, { nodes: isFullMesh ? 5 : 6, settings }, { agents: 10, clients: 0 });
   const { world, simulation } = cluster;
   let hasBegun = false;
@@ -43,4 +43,8 @@ test.each([
 test('an overlay works around a broken link only if the leader hears of it', () => {
   expect(() => breakLink(undefined, { isFullMesh: false })).not.toThrow();
   expect(() => breakLink('unreached', { isFullMesh: false })).toThrow(/only holders that its host reaches|leaves n./);
+});
+
+test('a leader that declares a node dead on its own suspicion is a violation', () => {
+  expect(() => breakLink(undefined, {}, 1)).toThrow(/n. was declared dead after one reset/);
 });
