@@ -38,7 +38,10 @@ export class BrokenLinks {
     this.#suspected.clear();
   }
 
-  /** Records that a member opens no connection to another one. Any member may report that, so it gets half of the room. */
+  /**
+   * Records that a member opens no connection to another one. All members may report that at once, so these reports leave
+   * half of the table to suspicions.
+   */
   onUnreached(ends: Suspicion): void {
     this.#suspect(ends, linksMax / 2);
   }
@@ -60,9 +63,11 @@ export class BrokenLinks {
     let isNew = false;
     for (const [key, { ends, sinceMs, seenMs }] of this.#suspicions) {
       const [one, other] = ends;
+      // `lastingMs` grows under load, which repairs no link.
+      const isKnown = before.get(one)?.has(other) === true;
       if (nowMs - seenMs > missedRepeats * settings.rumorRepeatMs) this.#suspicions.delete(key);
-      else if (seenMs - sinceMs >= lastingMs) {
-        isNew ||= before.get(one)?.has(other) !== true;
+      else if (isKnown || seenMs - sinceMs >= lastingMs) {
+        isNew ||= !isKnown;
         this.#suspected.set(one, (this.#suspected.get(one) ?? new Set()).add(other));
         this.#suspected.set(other, (this.#suspected.get(other) ?? new Set()).add(one));
       }

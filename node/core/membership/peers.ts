@@ -206,7 +206,7 @@ export class Peers {
 
   /**
    * Connects to some of these nodes, up to `count` at a time, others each time. Does nothing in a small cluster, where
-   * all of them are dialled anyway.
+   * all of them are dialled anyway. `patience`: the factor for the pause between two dials of a node.
    */
   callSome(nodes: readonly NodeId[], count: number, patience = 1): void {
     const { nowMs, settings } = this.#context;
@@ -510,8 +510,8 @@ export class Peers {
    */
   #dialUnreached(): void {
     const { overlay, unreached } = this;
-    const counts = (node: NodeId): boolean => !overlay.isCutOff && (!this.isOverloaded || unreached.has(node));
-    unreached.retain((node) => overlay.isLarge && overlay.isMember(node) && counts(node));
+    const blamesLink = (node: NodeId): boolean => !overlay.isCutOff && (!this.isOverloaded || unreached.has(node));
+    unreached.retain((node) => overlay.isLarge && overlay.isMember(node) && blamesLink(node));
     const nodes = unreached.nodes();
     this.callSome(nodes, nodes.length, this.patience);
   }

@@ -53,3 +53,10 @@ test('the reports of many members leave room for a suspicion', () => {
   links.observe([['a', 'b']], 0);
   expect([links.suspectedOf('host').size, links.suspectedOf('a').size]).toEqual([512, 1]);
 });
+
+test('a broken link stays known when the leader becomes more patient', () => {
+  const links = new BrokenLinks(nodeContext(), new ClusterState());
+  links.observe([['a', 'b']], 0);
+  links.observe([['a', 'b']], 40_000);
+  expect([...links.suspectedOf('a')]).toEqual(['b']);
+});

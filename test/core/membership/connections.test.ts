@@ -305,9 +305,9 @@ describe('a member to which two dials opened no connection', () => {
     ['this node is cut off', () => stage.peers.setCutOff(true)],
     ['the member has died', () => (stage.peers.overlay.members = members.filter((node) => node !== far))],
     ['the member has joined again', () => stage.peers.resetBackoff(far)],
-  ])('the member is forgotten when %s', (_, change) => {
+  ])('the second dial does not count if %s meanwhile', (_, change) => {
     change();
     tick(1);
-    expect(tick(connectWithinMs)).not.toContain('m01: unreached');
+    expect(tick(connectWithinMs)).toEqual([]);
   });
 });

@@ -43,3 +43,10 @@ test('a member is forgotten when nothing has needed it for two minutes', () => {
   unreached.onNeeded('far');
   expect([unreachedKeptMs - 1, 1].map(isKeptAfter)).toEqual([true, false]);
 });
+
+test('a further dial on demand keeps the member', () => {
+  context.nowMs += unreachedKeptMs;
+  unreached.onRedial('far', 2_000);
+  unreached.retain(() => true);
+  expect(unreached.has('far')).toBe(true);
+});
