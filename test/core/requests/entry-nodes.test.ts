@@ -69,7 +69,7 @@ class Cluster {
         },
         autonomy: { hostOf: () => undefined, instance: () => undefined },
         hosting: { get: () => (self === 'n1' ? instance : undefined) },
-        peers: { isConnected, canReach: isConnected, reachable: connected },
+        peers: { isConnected, canReach: isConnected, reachable: connected, unreached: { onNeeded: () => {} } },
         events: { submitHere: ({ task }: MessageOf<'taskAsk'>) => void this.given.set(task, self), answered: () => {} },
         receiverOf: (name: string) => name,
       };
