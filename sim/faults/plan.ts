@@ -470,7 +470,7 @@ function withTiming(random: Random, { faults: chosen, guests }: Wishes, plan: Pl
   const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
   const hasRoom = plan.agentsMax >= 100 && !plan.fillers?.types && !plan.fillers?.keys;
   if (!(isOrdinary && hasRoom && random.chance(0.5))) return plan;
-  // A node takes only so many parts in a tick. With tiny parts, one copy in the background would delay the timed ones.
+  // A node copies a limited number of state parts per tick. With tiny parts, one background copy would use them all.
   const hasTinyParts = (plan.settings?.statePartBytes ?? 100) < 100;
   return {
     ...plan,

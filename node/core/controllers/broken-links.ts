@@ -63,7 +63,7 @@ export class BrokenLinks {
     let isNew = false;
     for (const [key, { ends, sinceMs, seenMs }] of this.#suspicions) {
       const [one, other] = ends;
-      // `lastingMs` grows under load, which repairs no link.
+      // `lastingMs` grows under load. A link that already counts as broken must not wait for it again.
       const isKnown = before.get(one)?.has(other) === true;
       if (nowMs - seenMs > missedRepeats * settings.rumorRepeatMs) this.#suspicions.delete(key);
       else if (isKnown || seenMs - sinceMs >= lastingMs) {

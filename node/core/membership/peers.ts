@@ -277,8 +277,8 @@ export class Peers {
   }
 
   /**
-   * Whether handshakes may fail for lack of processor time. A factor slightly above 1 says nothing: it lasts for a minute
-   * after any short delay, and for good where members share few cores.
+   * Whether handshakes may fail for lack of processor time. A timeout factor slightly above 1 is normal: it lasts for a
+   * minute after any short delay, and never ends where members share few cores.
    */
   get isOverloaded(): boolean {
     return this.patience > 2;
