@@ -179,16 +179,18 @@ export class Fitness {
     return fitness({ cpu, loopDelayMs, reach: 1 });
   }
 
-  /** The fittest voter that may lead, has nearly the whole log and at least a fitness of `fitMin`. */
+  /**
+   * The fittest voter that may lead and has at least a fitness of `fitMin`. Voters that have every committed entry come
+   * first: one that lacks some may have just been cut off, and the leader takes no proposals while it waits for it.
+   */
   #successor(fitMin: number, mayLead: (node: NodeId) => boolean): NodeId | undefined {
     const { raft } = this.#decisions;
     const { self } = this.#context;
-    let best: { node: NodeId; fitness: number } | undefined;
-    for (const node of raft.configuration().voters) {
-      if (node === self || !mayLead(node) || this.#whyNotLead(node) !== undefined) continue;
-      const candidate = { node, fitness: this.#of(node) };
-      if (candidate.fitness >= fitMin && candidate.fitness > (best?.fitness ?? -1)) best = candidate;
-    }
-    return best?.node;
+    const hasCommitted = (node: NodeId): number =>
+      Number((raft.progress().get(node)?.matchIndex ?? 0) >= raft.commitIndex);
+    const isCandidate = (node: NodeId): boolean =>
+      node !== self && mayLead(node) && this.#whyNotLead(node) === undefined && this.#of(node) >= fitMin;
+    const candidates = raft.configuration().voters.filter(isCandidate);
+    return candidates.sort((a, b) => hasCommitted(b) - hasCommitted(a) || this.#of(b) - this.#of(a))[0];
   }
 }

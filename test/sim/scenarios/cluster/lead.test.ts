@@ -107,3 +107,11 @@ describe('a transfer that times out after 600 ms, in which the leader takes no p
     expect(world.runUntil(hasReported('rolloutEnded'), 1_000, 'the end of the rollout')).toBeGreaterThan(500);
   });
 });
+
+test.each([0, 1, 2, 3])('a drained leader does not wait for voter %i, which has just been cut off', (place) => {
+  const cluster = new Cluster('cut-off successor', { nodes: 5 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  world.crash(world.nodes.filter((node) => node !== leader)[place] ?? '', 'silent');
+  cluster.ask(leader, { type: 'drain', node: leader });
+  expect(world.runUntil(() => cluster.leader !== leader, 5_000, 'the successor')).toBeLessThan(300);
+});
