@@ -157,7 +157,7 @@ export interface Settings extends TaskLimits {
    * Size of the chunks in which a larger state is sent between nodes, and between a node and the runner of its agent.
    */
   stateChunkBytes: number;
-  /** Number of task results written at a time, when they come with a state that is sent in parts. */
+  /** Number of task results written at a time, when a state that is sent in parts replaces many of a holder's. */
   resultsChunk: number;
   /**
    * Limit of the state bytes, for all agents together, that a node has requested and not yet written to disk. All of

@@ -97,11 +97,15 @@ export class StoredResults {
     return { key: keys.result(this.#agent, sequence, this.#number), value: undefined };
   }
 
-  /** Begins to write results ahead of their step; undefined when `replace` needs no more than `most` writes. */
+  /**
+   * Begins to write results ahead of their step; undefined when `replace` needs no more than `most` writes, or at most
+   * half as many as a new table. A holder that rewrote a whole table for a few new results would fall behind meanwhile,
+   * and need the next copy at once.
+   */
   ahead(results: readonly TaskResult[], most: number): ResultsAhead | undefined {
     if (results.length + this.all().length <= most) return undefined;
     const { changed, gone } = this.#changesTo(results);
-    if (changed.length + gone.length <= most) return undefined;
+    if (changed.length + gone.length <= Math.max(most, results.length / 2)) return undefined;
     this.#next += 1;
     return new ResultsAhead(this.#agent, this.#next - 1, results, this.#limits);
   }

@@ -68,7 +68,7 @@ export class Flood {
   #agent: string | undefined;
   #sent = 0;
   #underWay = 0;
-  #endMs: number | undefined;
+  #stoppedMs: number | undefined;
 
   constructor(
     world: World,
@@ -115,9 +115,9 @@ export class Flood {
     });
   }
 
-  /** Prevents a new flood. One that has begun may go on for `overtimeMs`, unless a full queue needs that time to drain. */
+  /** Prevents a new flood. One that has begun may go on for `overtimeMs`. */
   stop(): void {
-    this.#endMs = this.#world.nowMs + (this.canFillQueue ? 0 : overtimeMs);
+    this.#stoppedMs = this.#world.nowMs;
   }
 
   /** Whether a task of an agent was refused because large results of the flood have displaced its own. */
@@ -138,7 +138,7 @@ export class Flood {
   }
 
   #flood(agent: string): void {
-    if (this.#agent !== undefined || this.#endMs !== undefined) return;
+    if (this.#agent !== undefined || this.#stoppedMs !== undefined) return;
     this.#agent = agent;
     this.#world.act('fault', 'world', `a client begins to flood ${agent} with ${this.#tasksMax} tasks`);
     const underWayMax = Math.min(this.#settings.underWayMax, this.#limits.values.agentQueueMax + excessTasks);
@@ -152,7 +152,7 @@ export class Flood {
     this.#client.ask({ type: 'task', agent, task, payload, ttlMs }, (outcome) => {
       this.#underWay -= 1;
       if (!this.hasDisplaced(agent, outcome)) this.#judge(agent, task, outcome);
-      if (this.#sent >= this.#tasksMax || this.#world.nowMs > (this.#endMs ?? Infinity)) return;
+      if (this.#sent >= this.#tasksMax || this.#world.nowMs > (this.#stoppedMs ?? Infinity) + overtimeMs) return;
       if (!this.#random.chance(repeatChance)) this.#send(agent, ++this.#sent);
       else this.#send(agent, this.#random.pick([number, 1 + this.#random.below(number)]));
     });

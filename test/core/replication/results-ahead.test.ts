@@ -135,13 +135,17 @@ describe('many results that come with a large state', () => {
     expect(count(stage.disk, 'result/')).toBe(40);
   });
 
-  test('results that are mostly present are written in place', () => {
+  test.each([
+    { behind: 2, writes: 4 },
+    { behind: 7, writes: 14 },
+    { behind: 8, writes: 60 },
+  ])('a holder that lacks $behind of 30 results catches up with $writes writes of results', ({ behind, writes }) => {
     const stage = new Stage();
     stage.copy(one, resultsOf(1, 30), 1);
     const from = stage.batches.length;
-    stage.copy(other, resultsOf(3, 32), 2);
+    stage.copy(other, resultsOf(1 + behind, 30 + behind), 2);
     const written = stage.batches.slice(from).flat();
-    expect(written.filter(({ key }) => key.startsWith('result/'))).toHaveLength(4);
+    expect(written.filter(({ key }) => key.startsWith('result/'))).toHaveLength(writes);
     expect(new Stage(stage.disk).kept).toEqual(stage.kept);
   });
 
