@@ -72,6 +72,8 @@ export class Fitness {
   readonly #peers: Peers;
   #unfitSinceMs: number | undefined;
   #handedOverMs = Number.NEGATIVE_INFINITY;
+  /** When this leader last asked the voters for a heartbeat, to find a successor. */
+  #askedMs = Number.NEGATIVE_INFINITY;
 
   constructor(context: Context, decisions: Decisions, loads: LoadBoard, peers: Peers) {
     this.#context = context;
@@ -81,7 +83,7 @@ export class Fitness {
   }
 
   tick(): void {
-    const { self, profile, nowMs } = this.#context;
+    const { self, nowMs } = this.#context;
     const { raft, state } = this.#decisions;
     // Only a voter can lead.
     if (!raft.configuration().voters.includes(self)) return;
@@ -101,19 +103,12 @@ export class Fitness {
     if (!isDue) return;
     // All nodes of a machine share its load, so another one there would lead no better.
     const isOnlyLoad = fitness({ cpu: 0, loopDelayMs: 0, reach: condition.reach }) >= unfit;
-    const successor = this.#successor(fit, (node) => !isOnlyLoad || !areOnOneMachine(state, [self, node]));
-    if (successor === undefined) return;
-    this.#handedOverMs = nowMs;
-    raft.transferLeadership(successor, nowMs, `${profile.name} ${weakness(condition)}`);
+    this.#transferToFittest(fit, (node) => !isOnlyLoad || !areOnOneMachine(state, [self, node]), weakness(condition));
   }
 
   /** Transfers the leadership to any voter that can lead, however unfit. `why` follows the name of this node. */
   stepAside(why: string): void {
-    const { nowMs, profile } = this.#context;
-    const successor = nowMs - this.#handedOverMs >= stepAsidePauseMs ? this.#successor(0, () => true) : undefined;
-    if (successor === undefined) return;
-    this.#handedOverMs = nowMs;
-    this.#decisions.raft.transferLeadership(successor, nowMs, `${profile.name} ${why}`);
+    if (this.#context.nowMs - this.#handedOverMs >= stepAsidePauseMs) this.#transferToFittest(0, () => true, why);
   }
 
   /**
@@ -139,15 +134,18 @@ export class Fitness {
 
   #whyNotLead(node: NodeId): string | undefined {
     const { raft, state } = this.#decisions;
-    const { settings, nowMs } = this.#context;
     if (!raft.configuration().voters.includes(node)) return 'does not vote';
     if (!state.isAlive(node)) return 'is dead';
     if (state.isDraining(node)) return 'is being drained';
     const progress = raft.progress().get(node);
-    // A leader that is late reads every answer late, and is the one that has to hand over.
-    const withinMs = settings.probeIntervalMs * raft.sharedPatience;
-    if (progress === undefined || nowMs - progress.lastAckMs >= withinMs) return 'does not answer';
+    if (progress === undefined || this.#context.nowMs - progress.lastAckMs >= this.#answerWithinMs)
+      return 'does not answer';
     return progress.state === 'replicate' ? undefined : 'is still far behind in the log';
+  }
+
+  /** A leader that is late reads every answer late, and is the one that has to hand over. */
+  get #answerWithinMs(): number {
+    return this.#context.settings.probeIntervalMs * this.#decisions.raft.sharedPatience;
   }
 
   /**
@@ -179,18 +177,33 @@ export class Fitness {
     return fitness({ cpu, loopDelayMs, reach: 1 });
   }
 
-  /**
-   * The fittest voter that may lead and has at least a fitness of `fitMin`. Voters that have every committed entry come
-   * first: one that lacks some may have just been cut off, and the leader takes no proposals while it waits for it.
-   */
-  #successor(fitMin: number, mayLead: (node: NodeId) => boolean): NodeId | undefined {
+  /** Transfers the leadership to the fittest voter that may lead and has at least a fitness of `fitMin`, once it answers. */
+  #transferToFittest(fitMin: number, mayLead: (node: NodeId) => boolean, why: string): void {
     const { raft } = this.#decisions;
-    const { self } = this.#context;
-    const hasCommitted = (node: NodeId): number =>
-      Number((raft.progress().get(node)?.matchIndex ?? 0) >= raft.commitIndex);
+    const { self, profile, nowMs } = this.#context;
     const isCandidate = (node: NodeId): boolean =>
       node !== self && mayLead(node) && this.#whyNotLead(node) === undefined && this.#of(node) >= fitMin;
     const candidates = raft.configuration().voters.filter(isCandidate);
-    return candidates.sort((a, b) => hasCommitted(b) - hasCommitted(a) || this.#of(b) - this.#of(a))[0];
+    if (candidates.length === 0) return;
+    const best = Math.max(...candidates.map((node) => this.#of(node)));
+    const successor = this.#firstToAnswer(candidates.filter((node) => this.#of(node) === best));
+    if (successor !== undefined && raft.transferLeadership(successor, nowMs, `${profile.name} ${why}`))
+      this.#handedOverMs = nowMs;
+  }
+
+  /**
+   * Asks the voters for a heartbeat, and returns one of these that has answered it. A leader takes no proposals during a
+   * transfer, so one to a voter that has just been cut off would stop the cluster for an election timeout.
+   */
+  #firstToAnswer(nodes: readonly NodeId[]): NodeId | undefined {
+    const { nowMs } = this.#context;
+    // A silent voter is no candidate after half of this time, which leaves the other half for the next one.
+    if (nowMs - this.#askedMs >= 2 * this.#answerWithinMs) {
+      this.#askedMs = nowMs;
+      // Most often the successor is among the majority that confirms the read, and need not wait for the next tick.
+      this.#decisions.read((isLeader) => isLeader && this.tick());
+    }
+    const progress = this.#decisions.raft.progress();
+    return nodes.find((node) => (progress.get(node)?.lastAckMs ?? Number.NEGATIVE_INFINITY) >= this.#askedMs);
   }
 }

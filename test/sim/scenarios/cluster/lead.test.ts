@@ -108,10 +108,33 @@ describe('a transfer that times out after 600 ms, in which the leader takes no p
   });
 });
 
-test.each([0, 1, 2, 3])('a drained leader does not wait for voter %i, which has just been cut off', (place) => {
-  const cluster = new Cluster('cut-off successor', { nodes: 5 }, { agents: 1, clients: 0 }).begin();
-  const { world, leader } = cluster;
-  world.crash(world.nodes.filter((node) => node !== leader)[place] ?? '', 'silent');
-  cluster.ask(leader, { type: 'drain', node: leader });
-  expect(world.runUntil(() => cluster.leader !== leader, 5_000, 'the successor')).toBeLessThan(300);
+describe('a leader that steps aside', () => {
+  test.each<[string, (node: string) => Operation]>([
+    ['drained', (node) => ({ type: 'drain', node })],
+    ['removed', (node) => ({ type: 'removeNode', node, removedBy: 'operator', force: true })],
+  ])('does not wait for a voter that has just been cut off, when it is %s', (_how, operation) => {
+    const cluster = new Cluster('cut-off successor', { nodes: 5 }, { agents: 1, clients: 0 }).begin();
+    const { world, leader } = cluster;
+    // Of equally fit voters, the first one is chosen.
+    world.crash(world.nodes.find((node) => node !== leader) ?? '', 'silent');
+    world.request(leader, operation(leader));
+    expect(world.runUntil(() => cluster.leader !== leader, 5_000, 'the successor')).toBeLessThan(300);
+  });
+
+  test('prefers a fit voter to an overloaded one that answers sooner', () => {
+    const cluster = new Cluster('fit successor', { nodes: 3 }, { agents: 1, clients: 0 });
+    let overloaded = '';
+    cluster.loseEvents((event, node) => {
+      if (event.type === 'load' && node === overloaded) event.sample.cpu = 1.6;
+      return false;
+    });
+    const { world, leader } = cluster.begin();
+    const [quick = '', fit = ''] = world.nodes.filter((node) => node !== leader);
+    overloaded = quick;
+    world.host(fit).disk.syncMsLeast = 100;
+    world.runFor(6_000);
+    world.request(leader, { type: 'drain', node: leader });
+    world.runUntil(() => cluster.leader !== leader, 5_000, 'the successor');
+    expect(cluster.leader).toBe(fit);
+  });
 });
