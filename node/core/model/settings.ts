@@ -157,7 +157,10 @@ export interface Settings extends TaskLimits {
    * Size of the chunks in which a larger state is sent between nodes, and between a node and the runner of its agent.
    */
   stateChunkBytes: number;
-  /** Number of task results written at a time, when a state that is sent in parts replaces many of a holder's. */
+  /**
+   * Number of task results written at a time, when a state that is sent in parts needs a new table of them. A holder that
+   * has most of them already writes the differences at once: at most half of `resultsMax` records.
+   */
   resultsChunk: number;
   /**
    * Limit of the state bytes, for all agents together, that a node has requested and not yet written to disk. All of

@@ -27,13 +27,13 @@ interface Incoming extends Stored {
   copy: StateCopy;
   /**
    * Called when everything is on disk except the record that makes the step the holder's. `ahead`: the results, if they
-   * are too many for one write.
+   * were written to a new table.
    */
   done: (state: StateBytes, ahead: ResultsAhead | undefined) => void;
   isWriting: boolean;
   /** Set once all parts are here: the state, and the index up to which its parts are on disk. */
   whole?: { state: StateBytes; staged: number };
-  /** Set once all parts are on disk: the results, if they are too many for one write. */
+  /** Set once all parts are on disk: the results, if they need a new table. */
   ahead?: ResultsAhead | undefined;
 }
 

@@ -34,8 +34,9 @@ export class ResultsAhead {
 }
 
 /**
- * An agent's results in memory and on disk. The holder's record names the table on disk that has them. Many results at
- * once are written to another table, some in each turn, and become the agent's when a record names that table.
+ * An agent's results in memory and on disk. The holder's record names the table on disk that has them. When a copy
+ * replaces many of them, all are written to another table, some in each turn, and become the agent's when a record names
+ * that table.
  */
 export class StoredResults {
   readonly #agent: string;
