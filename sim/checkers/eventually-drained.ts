@@ -18,14 +18,18 @@ export interface Drain {
   isLost(agent: string): boolean;
 }
 
-/** The drain must be shown as done, which `conclave drain --wait` waits for. `anytime-drained` judges whether it is. */
-export function expectDrainDone(world: World, drain: Drain, withinMs: number): void {
+/**
+ * The drain must be shown as done, which `conclave drain --wait` waits for. `anytime-drained` judges whether it is.
+ * `deleteForks`: what the operator does when the drain asks for it.
+ */
+export function expectDrainDone(world: World, drain: Drain, withinMs: number, deleteForks: () => void): void {
   const { node } = drain;
   const { ask } = requestsTo(world, world.random.fork('end of the drain'), { nodes: world.nodes, canRun: () => true });
   let waitsFor: readonly string[] = [];
   const isDone = (outcome: Outcome): boolean => {
     const view = outcome.ok ? (outcome.result as Results['nodes']).find(({ id }) => id === node)?.drain : undefined;
     waitsFor = view?.waitsFor ?? waitsFor;
+    if (view?.waitsFor.some((what) => what.includes('when forks are deleted'))) deleteForks();
     return view?.done === true;
   };
   const attempt = ask({ type: 'nodes', consistency: 'leader' }, isDone);

@@ -802,7 +802,9 @@ export class Simulation {
     this.#settleAll();
     const isLost = (agent: string): boolean => this.#isLost(agent);
     for (const node of nodes)
-      expectDrainDone(world, { ledger, node, nonVoters: this.admissions?.nonVoters, isLost }, this.patienceMs);
+      expectDrainDone(world, { ledger, node, nonVoters: this.admissions?.nonVoters, isLost }, this.patienceMs, () =>
+        this.tallies?.clearForks(),
+      );
     this.#undoDrains();
     this.#settleAll();
   }

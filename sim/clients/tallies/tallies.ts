@@ -201,6 +201,14 @@ export class Tallies {
     operator.isAway = false;
   }
 
+  /** Has the operator make room for waiting branches, also by giving up the forks whose disks may be lost. */
+  clearForks(): void {
+    for (const agent of this.agents)
+      this.#client.ask({ type: 'agent', agent, consistency: 'linearizable' }, (outcome) => {
+        if (outcome.ok) this.#forkOperator?.clear(agent, (outcome.result as AgentView).branches ?? []);
+      });
+  }
+
   /** Like `poke`, with a task that only counts: a branch delivers no messages, so its mailbox may stay full. */
   probe(agent: string, entryNode: NodeId, done: Done): void {
     if (this.#deployedAgents.has(agent)) this.#ask(agent, { id: `tally-${++this.#count}` }, done, entryNode);

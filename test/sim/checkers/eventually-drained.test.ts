@@ -39,7 +39,7 @@ test('a drain that is never shown as done is a violation', () => {
   const { world, simulation, leader } = cluster;
   const node = world.nodes.find((one) => simulation.ledger.othersOn(one, '').length === 0) ?? '';
   const drain = { ledger: simulation.ledger, node, nonVoters: undefined, isLost: () => false };
-  expect(() => expectDrainDone(world, drain, 2_000)).toThrow(/within 2000 ms: the drain of n. is done/);
+  expect(() => expectDrainDone(world, drain, 2_000, () => {})).toThrow(/within 2000 ms: the drain of n. is done/);
   cluster.ask(leader, { type: 'drain', node });
-  expect(() => expectDrainDone(world, drain, 10_000)).not.toThrow();
+  expect(() => expectDrainDone(world, drain, 10_000, () => {})).not.toThrow();
 });
