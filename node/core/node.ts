@@ -498,6 +498,7 @@ export class Node {
     for (let round = 0; round < settleRoundsMax; round++) {
       const before = this.#decisions.state.index;
       const proposed = this.#decisions.raft.lastIndex;
+      this.#membership.admitDeferred();
       this.#manager.reconcile();
       this.#keys.reconcile();
       this.#decisions.flush();

@@ -225,11 +225,12 @@ export class Decisions {
   }
 
   /** Proposes one command for several names, each of which then counts as proposed. */
-  proposeForAll(topic: string, all: readonly string[], draft: Draft): void {
+  proposeForAll(topic: string, all: readonly string[], draft: Draft, done?: OnResult): void {
     const names = this.#namesOf(topic);
     for (const name of all) names.add(name);
-    this.propose(draft, () => {
+    this.propose(draft, (result) => {
       for (const name of all) names.delete(name);
+      done?.(result);
     });
   }
 

@@ -26,6 +26,9 @@ export class AdmissionBatches {
   #firstMs = 0;
   #lastMs = 0;
   #takenMs = Number.NEGATIVE_INFINITY;
+  /** Requests that found the backlog of the log full, and the commit index at that time. */
+  readonly #deferred = new Map<NodeId, Join>();
+  #deferredAt = 0;
 
   constructor(context: Context) {
     this.#context = context;
@@ -50,6 +53,20 @@ export class AdmissionBatches {
     this.#waiting.clear();
     this.#takenMs = nowMs;
     return batch;
+  }
+
+  /** Keeps requests that found the backlog of the log full. Beyond the limit they are dropped, as in `add`. */
+  defer(joins: readonly Join[], commitIndex: number): void {
+    this.#deferredAt = commitIndex;
+    for (const join of joins) if (this.#deferred.size < limits.contactsMax) this.#deferred.set(join.node, join);
+  }
+
+  /** Returns the deferred requests once a commit has made room in the backlog. */
+  takeDeferred(commitIndex: number): Join[] {
+    if (this.#deferred.size === 0 || commitIndex === this.#deferredAt) return [];
+    const joins = [...this.#deferred.values()];
+    this.#deferred.clear();
+    return joins;
   }
 
   #isDue(batch: readonly Join[], members: number): boolean {

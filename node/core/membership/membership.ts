@@ -7,7 +7,7 @@ import type { Changes } from '../primitives/change-feed.ts';
 import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
 import type { Member } from '../state-machine/cluster-state.ts';
-import { type Joiner, joinsIn } from '../state-machine/command.ts';
+import { type Draft, type Joiner, joinsIn } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
@@ -169,7 +169,7 @@ export class Membership {
     this.#joinAskedMs = nowMs;
     const join = this.#join();
     const { leader } = this.#decisions;
-    if (this.#decisions.isReady()) this.#admit(join);
+    if (this.#decisions.isReady()) this.#admit([join]);
     else if (leader !== '' && this.#peers.canReach(leader)) out.send(leader, { type: 'join', body: join });
     else for (const node of this.#somePeers(joinAskedMax)) out.send(node, { type: 'join', body: join });
   }
@@ -216,7 +216,7 @@ export class Membership {
 
   #onJoinAsLeader(join: MessageOf<'join'>): void {
     const { node, start, growsTo } = join;
-    if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit(join);
+    if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit([join]);
     // A node repeats its request until it has read its admission.
     const isAdmitted = this.#decisions.state.sessionOf(node, start) !== undefined;
     if (isAdmitted || this.#decisions.isProposed('memberJoin', nameOfJoin(join))) return;
@@ -225,16 +225,35 @@ export class Membership {
   }
 
   #admitBatch(): void {
-    const batch = this.#batches.takeDue(this.#ring.length + this.#decisions.countProposed('memberJoin'));
+    this.#admit(this.#batches.takeDue(this.#ring.length + this.#decisions.countProposed('memberJoin')));
+  }
+
+  /**
+   * Repeats the admissions that a full backlog refused. Call this before the controllers run: they would take every place
+   * that becomes free before the nodes ask again, and the agents of a restarted node run nowhere meanwhile.
+   */
+  admitDeferred(): void {
+    this.#admit(this.#batches.takeDeferred(this.#decisions.raft.commitIndex));
+  }
+
+  #admit(batch: readonly MessageOf<'join'>[]): void {
     if (batch.length === 0 || !this.#decisions.mayLead()) return;
-    const joiners = batch.flatMap((join) => this.#checked(join) ?? []);
-    if (joiners.length < 2 || !this.#mayShareEntry(batch)) {
-      for (const joiner of joiners) this.#propose(joiner);
-      return;
-    }
-    for (let at = 0; at < joiners.length; at += joinersPerEntryMax) {
-      const some = joiners.slice(at, at + joinersPerEntryMax);
-      this.#decisions.proposeForAll('memberJoin', some.map(nameOfJoin), { kind: 'membersJoin', joiners: some });
+    const isNew = (join: MessageOf<'join'>): boolean => !this.#decisions.isProposed('memberJoin', nameOfJoin(join));
+    const joiners = batch.filter(isNew).flatMap((join) => this.#checked(join) ?? []);
+    const sharesEntry = joiners.length > 1 && this.#mayShareEntry(batch);
+    const joins = new Map(batch.map((join) => [join.node, join]));
+    while (joiners.length > 0) {
+      const some = joiners.splice(0, sharesEntry ? joinersPerEntryMax : 1);
+      const draft: Draft = sharesEntry
+        ? { kind: 'membersJoin', joiners: some }
+        : { kind: 'memberJoin', ...(some[0] as Joiner) };
+      this.#decisions.proposeForAll('memberJoin', some.map(nameOfJoin), draft, (result) => {
+        if (result.ok || result.error.code !== 'backlogFull') return;
+        this.#batches.defer(
+          some.flatMap(({ node }) => joins.get(node) ?? []),
+          this.#decisions.raft.commitIndex,
+        );
+      });
     }
   }
 
@@ -248,15 +267,6 @@ export class Membership {
     const isAnnounced = batch.every(({ growsTo, profile }) => growsTo && (profile?.logVersion ?? 1) >= needed);
     const isLarge = batch.length >= this.#context.settings.fullMeshMax;
     return isAnnounced && isLarge && this.#logUpgrade.raiseUnasked('admissionBatches') === undefined;
-  }
-
-  #admit(join: MessageOf<'join'>): void {
-    const joiner = this.#checked(join);
-    if (joiner !== undefined) this.#propose(joiner);
-  }
-
-  #propose(joiner: Joiner): void {
-    this.#decisions.proposeOnce('memberJoin', nameOfJoin(joiner), { kind: 'memberJoin', ...joiner });
   }
 
   /** The node of a request, unless it is a member already or may not become one. */

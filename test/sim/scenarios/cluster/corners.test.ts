@@ -232,3 +232,20 @@ describe('a deleted agent', () => {
     }
   });
 });
+
+test('a restarted node is admitted while placements keep the backlog of the log full', () => {
+  const settings = { consensusLimits: { backlogEntriesMax: 2 } };
+  const cluster = new Cluster(
+    'full backlog',
+    { nodes: 3, agentsMax: 200, settings },
+    { agents: 1, clients: 0 },
+  ).begin();
+  const { world, leader, simulation } = cluster;
+  const restarted = world.nodes.find((node) => node !== leader) ?? '';
+  for (const node of world.nodes) world.host(node).disk.syncMsLeast = 40;
+  cluster.ask(leader, deployment('many', { count: 150 }));
+  world.crash(restarted, 'silent');
+  world.restart(restarted);
+  const isAdmitted = (): boolean => simulation.ledger.members.get(restarted)?.boot === 2;
+  expect(world.runUntil(isAdmitted, 30_000, 'the admission')).toBeLessThan(1_000);
+});
