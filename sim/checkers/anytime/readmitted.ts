@@ -7,8 +7,6 @@ import type { Ledger } from '../../oracle/ledger.ts';
 
 /** Time for several join requests, ms. */
 const contactMsMax = 3_000;
-/** Behind an entry that waits this long for its commit, the backlog may have been too full for any join request, ms. */
-const stalledMsMin = 1_000;
 
 interface Watched {
   nowMs(): number;
@@ -29,8 +27,8 @@ export class Readmitted implements Checker {
   /** The boot number of each running process, and when it first introduced itself. */
   readonly #processes = new Map<NodeId, { boot: number; sinceMs: number }>();
   #index = 0;
-  /** Since when the leader can admit nodes, ms: since it committed its first entry, or one that had stalled. */
-  #readyMs = 0;
+  /** When the last leader had committed its first entry, ms. It admits nobody before that. */
+  #electedMs = 0;
 
   constructor(members: Ledger['members'], world: Watched) {
     this.#members = members;
@@ -56,15 +54,13 @@ export class Readmitted implements Checker {
   reported(leader: NodeId, { index, kind }: EffectOf<'report'>['report']): void {
     if (index <= this.#index) return;
     this.#index = index;
-    const nowMs = this.#world.nowMs();
-    const proposedMs = this.#world.proposedMs(index);
-    if (kind === 'leaderElected' || nowMs - proposedMs >= stalledMsMin) this.#readyMs = nowMs;
+    if (kind === 'leaderElected') this.#electedMs = this.#world.nowMs();
     if (leader !== this.#world.leader()) return;
     for (const [node, { boot, sinceMs }] of this.#processes) {
       const member = this.#members.get(node);
       if (member?.membership !== 'alive' || member.boot >= boot) continue;
       const heardMs = this.#contacts.sinceMs(leader, node) ?? Number.POSITIVE_INFINITY;
-      const forMs = proposedMs - Math.max(sinceMs, heardMs, this.#readyMs);
+      const forMs = this.#world.proposedMs(index) - Math.max(sinceMs, heardMs, this.#electedMs);
       if (forMs < contactMsMax) continue;
       const text = `start ${boot} of ${node} has answered ${leader} for ${Math.round(forMs)} ms`;
       throw new Violation(

@@ -11,25 +11,18 @@ interface Restart {
   proposedMs?: number;
   ends?: boolean;
   isElectedLate?: boolean;
-  /** How long the entry before the last one waited for its commit. */
-  waitedMs?: number;
 }
 
 /** n3 answers n1 every `everyMs` for ten seconds, in which its start 2 begins. Then n1 applies an entry. */
 function restart({ everyMs = 400, decided = [], startsAtMs = 0, proposedMs = 10_000, ...how }: Restart): void {
   let nowMs = 0;
   const { members } = ledgerOf(report(1, 'memberJoined', { node: 'n3', boot: 1 }), ...decided);
-  const checker = new Readmitted(members, {
-    nowMs: () => nowMs,
-    proposedMs: (index) => proposedMs - (index === 7 ? (how.waitedMs ?? 0) : 0),
-    leader: () => 'n1',
-  });
+  const checker = new Readmitted(members, { nowMs: () => nowMs, proposedMs: () => proposedMs, leader: () => 'n1' });
   for (; nowMs < 10_000; nowMs += everyMs) {
     if (nowMs >= startsAtMs) checker.sent('n3', 'c', { type: 'hello', body: { boot: 2 } } as Message);
     checker.happened('n1', received('n3', message('appendReply')));
   }
   if (how.ends) checker.ended('n3');
-  if (how.waitedMs) checker.reported('n1', report(7, 'kvChanged', {}));
   if (how.isElectedLate) checker.reported('n1', report(8, 'leaderElected'));
   checker.reported('n1', report(9, 'kvChanged', {}));
 }
@@ -51,12 +44,6 @@ test('the time before the election does not count', () => {
 
 test('an entry that was proposed soon after the restart proves nothing, however late it is committed', () => {
   restart({ proposedMs: 1_000 });
-  restart({ startsAtMs: 6_800, proposedMs: 9_500 });
-});
-
-test('the time in which the log stalls does not count, since a full backlog refuses admissions', () => {
-  restart({ waitedMs: 1_000 });
-  expect(() => restart({ waitedMs: 900 })).toThrow('start 2 of n3 has answered n1');
 });
 
 test('the earlier start of a node that answers the leader does not stay alive', () => {
