@@ -37,10 +37,9 @@ export class AdmissionBatches {
   /** Beyond the limit a request is dropped. Its node asks again. */
   add(join: Join): void {
     const { nowMs } = this.#context;
-    const earlier = this.#waiting.get(join.node);
-    if (earlier === undefined ? this.#waiting.size >= limits.contactsMax : join.boot < earlier.boot) return;
+    if (!mayEnter(this.#waiting, join)) return;
     if (this.#waiting.size === 0) this.#firstMs = nowMs;
-    if (earlier === undefined) this.#lastMs = nowMs;
+    if (!this.#waiting.has(join.node)) this.#lastMs = nowMs;
     this.#waiting.set(join.node, join);
   }
 
@@ -58,7 +57,7 @@ export class AdmissionBatches {
   /** Keeps requests that found the backlog of the log full. Beyond the limit they are dropped, as in `add`. */
   defer(joins: readonly Join[], commitIndex: number): void {
     this.#deferredAt = commitIndex;
-    for (const join of joins) if (this.#deferred.size < limits.contactsMax) this.#deferred.set(join.node, join);
+    for (const join of joins) if (mayEnter(this.#deferred, join)) this.#deferred.set(join.node, join);
   }
 
   /** Returns the deferred requests once a commit has made room in the backlog. */
@@ -77,4 +76,10 @@ export class AdmissionBatches {
     const isComplete = batch.some(({ growsTo }) => growsTo === size);
     return isComplete || nowMs - this.#takenMs >= Math.min(pauseMsMax, members * pauseMsPerMember);
   }
+}
+
+/** Whether a request may be kept: there is room for its node, and no later start of that node has asked. */
+function mayEnter(requests: ReadonlyMap<NodeId, Join>, { node, boot }: Join): boolean {
+  const earlier = requests.get(node);
+  return earlier === undefined ? requests.size < limits.contactsMax : boot >= earlier.boot;
 }

@@ -200,7 +200,8 @@ export class Fitness {
     // A silent voter is no candidate after half of this time, which leaves the other half for the next one.
     if (nowMs - this.#askedMs >= 2 * this.#answerWithinMs) {
       this.#askedMs = nowMs;
-      // Most often the successor is among the majority that confirms the read, and need not wait for the next tick.
+      // Most often the successor is among the majority that confirms the read, and need not wait for the next tick. A read
+      // under a lease sends nothing: then the next regular heartbeat counts.
       this.#decisions.read((isLeader) => isLeader && this.tick());
     }
     const progress = this.#decisions.raft.progress();

@@ -241,20 +241,26 @@ export class Membership {
     const isNew = (join: MessageOf<'join'>): boolean => !this.#decisions.isProposed('memberJoin', nameOfJoin(join));
     const joiners = batch.filter(isNew).flatMap((join) => this.#checked(join) ?? []);
     const sharesEntry = joiners.length > 1 && this.#mayShareEntry(batch);
-    const joins = new Map(batch.map((join) => [join.node, join]));
-    while (joiners.length > 0) {
-      const some = joiners.splice(0, sharesEntry ? joinersPerEntryMax : 1);
-      const draft: Draft = sharesEntry
-        ? { kind: 'membersJoin', joiners: some }
-        : { kind: 'memberJoin', ...(some[0] as Joiner) };
-      this.#decisions.proposeForAll('memberJoin', some.map(nameOfJoin), draft, (result) => {
-        if (result.ok || result.error.code !== 'backlogFull') return;
-        this.#batches.defer(
-          some.flatMap(({ node }) => joins.get(node) ?? []),
-          this.#decisions.raft.commitIndex,
-        );
-      });
+    const size = sharesEntry ? joinersPerEntryMax : 1;
+    for (let at = 0; at < joiners.length; at += size) {
+      if (this.#propose(joiners.slice(at, at + size), sharesEntry)) continue;
+      const rest = new Set(joiners.slice(at).map(({ node }) => node));
+      return this.#batches.defer(
+        batch.filter(({ node }) => rest.has(node)),
+        this.#decisions.raft.commitIndex,
+      );
     }
+  }
+
+  /** Proposes one entry that admits these nodes. Returns false if the backlog is full. */
+  #propose(joiners: Joiner[], isBatch: boolean): boolean {
+    const draft: Draft = isBatch ? { kind: 'membersJoin', joiners } : { kind: 'memberJoin', ...(joiners[0] as Joiner) };
+    // A proposal that the log does not take is refused at once.
+    let isFull = false;
+    this.#decisions.proposeForAll('memberJoin', joiners.map(nameOfJoin), draft, (result) => {
+      isFull = !result.ok && result.error.code === 'backlogFull';
+    });
+    return !isFull;
   }
 
   /**
