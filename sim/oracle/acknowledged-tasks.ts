@@ -112,7 +112,8 @@ export class AcknowledgedTasks {
     const book = this.#book(agent);
     const isIn = (serial: number): boolean => state?.counts[serial] !== undefined;
     book.highest = state?.total ?? 0;
-    for (const [total, serial] of book.totals) if (!isIn(serial)) book.totals.delete(total);
+    // A task of that state may have run again in the lost part, after its result was forgotten.
+    for (const [total, serial] of book.totals) if (!isIn(serial) || total > book.highest) book.totals.delete(total);
     for (const [serial, asked] of book.asked) {
       asked.above = Math.min(asked.above, book.highest);
       if (isIn(serial)) continue;

@@ -38,6 +38,15 @@ test('a message of a given-up step may arrive beside the new one, and no third t
   expect(() => oracle.judge('b', { total: 3, counts: { 2: 3 } })).toThrow('serial 2, which was promised, 3 times');
 });
 
+test('the totals of a given-up history are free again, also that of a kept task that ran there once more', () => {
+  const oracle = asked(1, 2, 3);
+  oracle.acknowledged('a', 1, 1);
+  oracle.acknowledged('a', 1, 2);
+  oracle.goBack('a', { total: 1, counts: { 1: 1 } });
+  expect(() => oracle.acknowledged('a', 2, 2)).not.toThrow();
+  expect(() => oracle.acknowledged('a', 3, 1)).toThrow('serials 1 and 3 with the same total 1');
+});
+
 test('a refused task that took effect is a violation', () => {
   const oracle = asked(1);
   oracle.refused('a', 1);
