@@ -57,8 +57,17 @@ export class Stopwatch {
     world.act('phase', 'world', 'ordinary operations are timed on hardware that takes almost no time');
     world.timeline.hardwareFactor = hardwareFactor;
     world.runFor(world.processorWaitMs + settleMs);
+    this.await(() => !this.#hasOpenDial(), 'the end of the dials that began during the faults');
     work();
     world.timeline.hardwareFactor = 1;
+  }
+
+  /** A dial from the time of a cut waits seconds for its next attempt, and so does every dial that is merged with it. */
+  #hasOpenDial(): boolean {
+    const { running, network } = this.world;
+    const isOpen = (from: NodeId, to: NodeId): boolean =>
+      network.isDialling(from, to) && network.reaches(from, to) && network.reaches(to, from);
+    return running.some((from) => running.some((to) => isOpen(from, to)));
   }
 
   /** A pause follows, so that the operations begin at different moments between two ticks. */

@@ -188,6 +188,11 @@ export class Network {
     this.#dial(from, () => to, `${from}>${to}`, undefined);
   }
 
+  /** Returns whether a dial is in progress, with which a new one would be merged. */
+  isDialling(from: NodeId, to: NodeId): boolean {
+    return this.#openDials.has(`${from}>${to}`);
+  }
+
   dialAddress(from: NodeId, address: string): void {
     this.#dial(from, () => this.#addresses.get(address), `${from}>${address}`, address);
   }
