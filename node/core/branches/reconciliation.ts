@@ -79,9 +79,8 @@ export class Reconciliation {
     const isPresent = ({ id, number }: BranchEntry): boolean => id === work?.id && number === work.number;
     const isBegun = work?.isMerging === true || work?.done !== undefined;
     const needsNoKeeper = isBegun || (work?.record !== undefined && work.checkpoint !== undefined);
-    const ready = open.filter(
-      (one) => (needsNoKeeper && isPresent(one)) || this.#outOfReach.isOver(this.#backoffKey(one), nowMs),
-    );
+    const inTurn = new Set(this.#inTurn(open));
+    const ready = open.filter((one) => (needsNoKeeper && isPresent(one)) || inTurn.has(one));
     const next = nextOf(ready);
     const present = ready.find(isPresent);
     // A newer part of the branch, reported meanwhile, may contain this one. If it were merged after this one, it would
@@ -112,6 +111,17 @@ export class Reconciliation {
     if (nowMs - work.sinceMs < settings.reconcileAfterMs || nowMs - work.askedMs < settings.holderRetryMs) return;
     work.askedMs = nowMs;
     this.#goOn(agent, entry, work);
+  }
+
+  /**
+   * The branches that may be fetched now. One with a part that a keeper has failed to hand over lets the others go first:
+   * its free tries can take minutes, since the wait for a silent keeper grows with each.
+   */
+  #inTurn(open: readonly BranchEntry[]): BranchEntry[] {
+    const { nowMs } = this.#parts.context;
+    const failed = new Set(open.filter((one) => this.#outOfReach.hasFailed(this.#backoffKey(one))).map(({ id }) => id));
+    const others = open.filter(({ id }) => !failed.has(id));
+    return others.length > 0 ? others : open.filter((one) => this.#outOfReach.isOver(this.#backoffKey(one), nowMs));
   }
 
   #goOn(agent: AgentRecord, entry: BranchEntry, work: Work): void {

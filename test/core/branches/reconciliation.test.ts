@@ -85,6 +85,19 @@ test('branches whose keepers are gone do not take turns for ever while another b
   expect(request.mock.calls.map(([keeper]) => keeper)).toContain('k3');
 });
 
+test('a branch whose keeper has not answered once lets another branch go first, but no smaller part of itself', () => {
+  const open = (id: string, number: number, keeper: string) => ({
+    id,
+    number,
+    keepers: [keeper],
+    base: { epoch: 1, sequence: 0 },
+  });
+  const { alive, request, runFor } = stage({ others: [open('b', 0, 'k4'), open('c', 1, 'k3')] });
+  alive.add('k1').add('k3').add('k4');
+  runFor(3_000);
+  expect(new Set(request.mock.calls.map(([keeper]) => keeper))).toEqual(new Set(['k1', 'k3']));
+});
+
 test('after a pause a host may ask any keeper, and waits for the answer before it pauses again', () => {
   const { context, alive, request, begin, runFor } = stage();
   alive.add('k1').add('k2');
