@@ -3,6 +3,7 @@ import type { Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { timeoutProfiles } from '../model/settings.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LoadBoard } from './load-board.ts';
@@ -99,10 +100,11 @@ export class Fitness {
       return;
     }
     this.#unfitSinceMs ??= nowMs;
-    const isDue = nowMs - this.#unfitSinceMs >= unfitForMs && nowMs - this.#handedOverMs >= handOverPauseMs;
-    if (!isDue) return;
-    // All nodes of a machine share its load, so another one there would lead no better.
     const isOnlyLoad = fitness({ cpu: 0, loopDelayMs: 0, reach: condition.reach }) >= unfit;
+    // A member that has crashed lowers the reach until it is declared dead, which takes longer in a slow profile.
+    const forMs = isOnlyLoad ? unfitForMs : unfitForMs * timeoutProfiles[this.#decisions.timeouts.profile].host;
+    if (nowMs - this.#unfitSinceMs < forMs || nowMs - this.#handedOverMs < handOverPauseMs) return;
+    // All nodes of a machine share its load, so another one there would lead no better.
     this.#transferToFittest(fit, (node) => !isOnlyLoad || !areOnOneMachine(state, [self, node]), weakness(condition));
   }
 

@@ -23,6 +23,20 @@ const disturbances = (kinds: readonly string[]): string[] =>
 
 describe('timeout profiles', () => {
   test.each([
+    ['lan', 5_000],
+    ['wan', 10_000],
+  ] as const)('under %s, a leader that reaches too few members stays for %i ms', (profile, forMs) => {
+    const cluster = clusterWith(profile);
+    const { world, leader } = cluster;
+    const unreached = world.nodes.find((node) => node !== leader) ?? '';
+    world.cut(leader, unreached);
+    world.cut(unreached, leader);
+    world.network.hangUp(leader, unreached);
+    const tookMs = world.runUntil(() => cluster.leader !== leader, forMs + 2_000, 'another leader');
+    expect(tookMs).toBeGreaterThanOrEqual(forMs);
+  });
+
+  test.each([
     ['lan', true],
     ['wan', false],
   ] as const)('under %s, a line that is silent for 1.4 s disturbs the cluster: %s', (profile, isDisturbed) => {
