@@ -8,7 +8,7 @@ const encode = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));
 export const readInbox = (state: Uint8Array): InboxState => JSON.parse(fromBytes(state)) as InboxState;
 
 /** The production code of inboxes. It needs no sandbox, since it is handed the time. */
-export const inbox: Program = {
+export const inboxWith = (messagesMax: number): Program => ({
   start({ agent, wallMs }, first = encode(emptyInbox())) {
     let state = first;
     return {
@@ -16,7 +16,7 @@ export const inbox: Program = {
       endures: true,
       handle(payload, _cancelled, task = '') {
         try {
-          const before = { agent, state: readInbox(state), nowMs: wallMs() };
+          const before = { agent, state: readInbox(state), nowMs: wallMs(), messagesMax };
           const { state: after, result, ...outputs } = handleInboxTask(before, JSON.parse(fromBytes(payload)), task);
           state = encode(after);
           return { ok: true, value: encode(result), state, outputs: encode(outputs) };
@@ -26,4 +26,4 @@ export const inbox: Program = {
       },
     };
   },
-};
+});

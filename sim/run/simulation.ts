@@ -6,7 +6,7 @@ import type { NodeId } from '../../node/core/wire/message.ts';
 import { correspondent, correspondentName } from '../agents/correspondent.ts';
 import { counterUntil } from '../agents/counter.ts';
 import { desk } from '../agents/desk.ts';
-import { inbox } from '../agents/inbox.ts';
+import { inboxWith } from '../agents/inbox.ts';
 import { plainTally, tally } from '../agents/tally.ts';
 import { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { Restored } from '../checkers/anytime/backup/restored.ts';
@@ -168,6 +168,7 @@ export class Simulation {
     shared?: SharedTime,
     flowsCode = '',
   ) {
+    this.limits = new LoweredLimits(plan.settings);
     this.plan = plan;
     this.world = new World({
       ...worldOf(plan),
@@ -182,13 +183,12 @@ export class Simulation {
         [spreadType]: plainTally,
         ...Object.fromEntries([...pickyTypes, ...Object.keys(extensionTypes)].map((type) => [type, tally])),
         ...Object.fromEntries([namesake, partner, late].map((type) => [type, tally])),
-        [inboxType]: inbox,
+        [inboxType]: inboxWith(this.limits.values.messagesMax),
         [correspondentName]: correspondent,
         ...programs,
       },
       createNode: (init) => this.#createNode({ ...init, settings: { inboxSource: 'simulated', ...plan.settings } }),
     });
-    this.limits = new LoweredLimits(plan.settings);
     const { world, ledger, limits } = this;
     this.acknowledgements = new AcknowledgedByMajority(ledger, limits.values.resultsMax);
     this.reads = new DurableRead(ledger, () => world.nowMs);

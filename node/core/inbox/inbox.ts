@@ -48,8 +48,9 @@ export const emptyInbox = (): InboxState => ({
  * Runs one task of an inbox, and changes `state` in place. Throws to refuse the task. An inbox tells its tasks apart by
  * their ids, which no sender can forge, and never by their content.
  */
-export function handleInboxTask({ agent, state, nowMs }: Omit<Step, 'send'>, task: unknown, taskId: string) {
-  const step: Step = { agent, state, nowMs, send: [] };
+export function handleInboxTask(before: Omit<Step, 'send'>, task: unknown, taskId: string) {
+  const { state } = before;
+  const step: Step = { ...before, send: [] };
   const isSweep = taskId.startsWith('~t:');
   const beforeMs = nextSweepMs(state);
   let result: InboxStatus = 'done';

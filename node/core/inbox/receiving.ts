@@ -35,8 +35,10 @@ export function answer({ state, nowMs, send }: Step, receipt: number, content: C
 }
 
 /** Removes the messages whose time is over. A sending inbox knows that time itself; an agent is told. */
-export function expire({ state, nowMs, send }: Step): void {
-  const expired = state.waiting.filter(({ message }) => message.expiresMs <= nowMs).slice(0, expiredAtOnceMax);
+export function expire({ state, nowMs, send, messagesMax = expiredAtOnceMax }: Step): void {
+  const expired = state.waiting
+    .filter(({ message }) => message.expiresMs <= nowMs)
+    .slice(0, Math.min(expiredAtOnceMax, messagesMax));
   state.waiting = state.waiting.filter((entry) => !expired.includes(entry));
   state.counts.expired += expired.length;
   const error = { code: 'deadlineExceeded', message: 'The container did not answer before the message expired.' };

@@ -8,6 +8,8 @@ export interface Step {
   state: InboxState;
   /** Wall clock, ms since 1970. */
   nowMs: number;
+  /** The most messages that one task may send, if the simulator has lowered that limit. */
+  messagesMax?: number;
   send: Sending[];
 }
 

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import { hubLimits } from '../../../../node/core/hub/message.ts';
-import { emptyInbox } from '../../../../node/core/inbox/inbox.ts';
+import { emptyInbox, handleInboxTask } from '../../../../node/core/inbox/inbox.ts';
+import { taskLimits } from '../../../../node/core/model/task-limits.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { correspondentName, type Reply } from '../../../../sim/agents/correspondent.ts';
-import { inbox } from '../../../../sim/agents/inbox.ts';
+import { inboxWith } from '../../../../sim/agents/inbox.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { type HubMessage, HubMessages } from '../../../../sim/oracle/hub-messages.ts';
@@ -20,6 +21,8 @@ const plan = calmPlan('hub', {
   registrants: { programs: 2, leaseMs: 1_000, reach: 'all', areFickle: false, hub },
 });
 
+const inbox = inboxWith(taskLimits.messagesMax);
+
 /** An inbox whose tasks pass through `change`. */
 const changed = (change: (task: string) => string): Program => ({
   start(context, state) {
@@ -33,6 +36,19 @@ const violationWith = (program: Program) => runPlan(plan, new Simulation(plan, [
 test('the production inbox passes', () => {
   expect(violationWith(inbox)).toBeUndefined();
 });
+
+test.each([
+  { messagesMax: 8, replies: [8, 8, 4] },
+  { messagesMax: taskLimits.messagesMax, replies: [20, 0, 0] },
+])(
+  'an inbox whose tasks may send $messagesMax messages reports 20 expiries as $replies',
+  ({ messagesMax, replies }) => {
+    const step = { agent: inboxOf('c'), state: emptyInbox(), messagesMax };
+    const post = { from: { agent: 'a' }, task: null, priority: 5, expiresMs: 1, reply: 1 };
+    for (let at = 0; at < 20; at++) handleInboxTask({ ...step, nowMs: 0 }, post, `post-${at}`);
+    expect(replies.map(() => handleInboxTask({ ...step, nowMs: 2 }, null, '~t:sweep').send.length)).toEqual(replies);
+  },
+);
 
 test('an inbox that takes a repeated post for a new message is a violation', () => {
   let count = 0;
