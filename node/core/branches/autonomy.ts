@@ -87,7 +87,7 @@ export class Autonomy {
       send(host, { type: 'branchOrder', body }),
     );
     this.reports = new BranchReports(context, decisions, this.store);
-    this.#reconciliation = new Reconciliation(parts, (body) => {
+    this.#reconciliation = new Reconciliation(parts, peers, (body) => {
       if (decisions.leader !== '') send(decisions.leader, { type: 'branchDone', body });
     });
     this.#silentSinceMs = context.nowMs;

@@ -1,5 +1,6 @@
 import { type BranchCopy, baseOf, doneOn, hasOnlyTries } from '../hosting/branch-copy.ts';
 import type { Instance } from '../hosting/instance.ts';
+import type { Peers } from '../membership/peers.ts';
 import { type BranchEntry, isOpen, mergeTaskOf, whyNoAncestor } from '../model/branch.ts';
 import { decodeMailbox } from '../model/mailbox.ts';
 import { limits, replicatedBytesMax } from '../model/settings.ts';
@@ -38,6 +39,7 @@ const fastForwarded = toBytes('{"outcome":"fastForwarded"}');
  */
 export class Reconciliation {
   readonly #parts: BranchParts;
+  readonly #peers: Pick<Peers, 'canReach'>;
   /** Reports the end of a branch to the leader. */
   readonly #reportEnd: (done: MessageOf<'branchDone'>) => void;
   readonly #works = new Map<string, Work>();
@@ -47,8 +49,9 @@ export class Reconciliation {
    */
   readonly #outOfReach = new Backoff({ freeMax: 8, msMin: 5_000, msMax: 20_000, calmMs: 60_000 });
 
-  constructor(parts: BranchParts, reportEnd: (done: MessageOf<'branchDone'>) => void) {
+  constructor(parts: BranchParts, peers: Pick<Peers, 'canReach'>, reportEnd: (done: MessageOf<'branchDone'>) => void) {
     this.#parts = parts;
+    this.#peers = peers;
     this.#reportEnd = reportEnd;
   }
 
@@ -114,14 +117,17 @@ export class Reconciliation {
   }
 
   /**
-   * The branches that may be fetched now. One with a part that a keeper has failed to hand over lets the others go first:
-   * its free tries can take minutes, since the wait for a silent keeper grows with each.
+   * The branches that may be fetched now. One with a part whose keepers this node cannot reach lets the others go first: its
+   * free tries can take minutes, since the wait for a silent keeper grows with each. A mere timeout does not cost a branch
+   * its turn, since a large copy may still be on its way.
    */
   #inTurn(open: readonly BranchEntry[]): BranchEntry[] {
-    const { nowMs } = this.#parts.context;
-    const failed = new Set(open.filter((one) => this.#outOfReach.hasFailed(this.#backoffKey(one))).map(({ id }) => id));
-    const others = open.filter(({ id }) => !failed.has(id));
-    return others.length > 0 ? others : open.filter((one) => this.#outOfReach.isOver(this.#backoffKey(one), nowMs));
+    const { context } = this.#parts;
+    const isReached = (node: NodeId): boolean => node === context.self || this.#peers.canReach(node);
+    const unreached = new Set(open.filter(({ keepers }) => !keepers.some(isReached)).map(({ id }) => id));
+    const due = open.filter((one) => this.#outOfReach.isOver(this.#backoffKey(one), context.nowMs));
+    const reached = due.filter(({ id }) => !unreached.has(id));
+    return reached.length > 0 ? reached : due;
   }
 
   #goOn(agent: AgentRecord, entry: BranchEntry, work: Work): void {

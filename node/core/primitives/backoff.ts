@@ -33,10 +33,6 @@ export class Backoff {
     this.#entries.set(name, { failures, failedMs: nowMs, untilMs });
   }
 
-  hasFailed(name: string): boolean {
-    return this.#entries.has(name);
-  }
-
   isOver(name: string, nowMs: number): boolean {
     return nowMs >= (this.#entries.get(name)?.untilMs ?? 0);
   }

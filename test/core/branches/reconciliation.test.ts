@@ -15,6 +15,7 @@ const copy = {
 function stage({ others = [] as object[], branchesBelow = -1 } = {}) {
   const context = { self: 'host', nowMs: 0, random: (): number => 0, settings: defaultSettings };
   const alive = new Set<string>();
+  const unreached = new Set<string>();
   const request = vi.fn<(keeper: string, wanted: unknown, take: (from: string, copy: unknown) => void) => void>();
   const begin = vi.fn<(copy: unknown, done: (answer: unknown) => void) => void>();
   const reportEnd = vi.fn<(done: { reason: string }) => void>();
@@ -39,7 +40,8 @@ function stage({ others = [] as object[], branchesBelow = -1 } = {}) {
     store: { get: () => undefined },
     fetches: { request, forget: () => {}, awaitedFrom: () => undefined },
   };
-  const reconciliation = new Reconciliation(parts as unknown as BranchParts, reportEnd);
+  const peers = { canReach: (node: string) => !unreached.has(node) };
+  const reconciliation = new Reconciliation(parts as unknown as BranchParts, peers, reportEnd);
   const runFor = (ms: number): void => {
     for (const endMs = context.nowMs + ms; context.nowMs < endMs; context.nowMs += 100) reconciliation.tick();
   };
@@ -49,7 +51,7 @@ function stage({ others = [] as object[], branchesBelow = -1 } = {}) {
     request.mock.lastCall?.[2]('k1', { ...copy, checkpoint: { ...copy.checkpoint, ...checkpoint } });
     runFor(1_000);
   };
-  return { context, alive, request, begin, merges, reportEnd, runFor, handOver };
+  return { context, alive, unreached, request, begin, merges, reportEnd, runFor, handOver };
 }
 
 test.each([
@@ -85,18 +87,25 @@ test('branches whose keepers are gone do not take turns for ever while another b
   expect(request.mock.calls.map(([keeper]) => keeper)).toContain('k3');
 });
 
-test('a branch whose keeper has not answered once lets another branch go first, but no smaller part of itself', () => {
-  const open = (id: string, number: number, keeper: string) => ({
-    id,
-    number,
-    keepers: [keeper],
-    base: { epoch: 1, sequence: 0 },
-  });
-  const { alive, request, runFor } = stage({ others: [open('b', 0, 'k4'), open('c', 1, 'k3')] });
-  alive.add('k1').add('k3').add('k4');
-  runFor(3_000);
-  expect(new Set(request.mock.calls.map(([keeper]) => keeper))).toEqual(new Set(['k1', 'k3']));
-});
+test.each([
+  { cutOff: ['k1', 'k2'], asked: 'k3' },
+  { cutOff: ['k2'], asked: 'k1' },
+])(
+  'a branch lets another one go first only if no keeper of its largest part can be reached: $cutOff',
+  ({ cutOff, asked }) => {
+    const open = (id: string, number: number, keeper: string) => ({
+      id,
+      number,
+      keepers: [keeper],
+      base: { epoch: 1, sequence: 0 },
+    });
+    const { alive, unreached, request, runFor } = stage({ others: [open('b', 0, 'k4'), open('c', 1, 'k3')] });
+    alive.add('k1').add('k3').add('k4');
+    for (const node of cutOff) unreached.add(node);
+    runFor(3_000);
+    expect(new Set(request.mock.calls.map(([keeper]) => keeper))).toEqual(new Set([asked]));
+  },
+);
 
 test('after a pause a host may ask any keeper, and waits for the answer before it pauses again', () => {
   const { context, alive, request, begin, runFor } = stage();
