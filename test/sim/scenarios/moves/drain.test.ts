@@ -354,7 +354,8 @@ describe('a node that is asked to stop', () => {
     world.restart(node);
     cluster.settle();
     // The request to stop ended with that start.
-    expect(viewOf(cluster, node)).toMatchObject({ status: 'active', drain: undefined });
+    const { status, drain } = viewOf(cluster, node);
+    expect([status, drain]).toEqual(['active', undefined]);
     cluster.finish();
   });
 
