@@ -117,9 +117,9 @@ export class Reconciliation {
   }
 
   /**
-   * The branches that may be fetched now. One with a part whose keepers this node cannot reach lets the others go first: its
-   * free tries can take minutes, since the wait for a silent keeper grows with each. A mere timeout does not cost a branch
-   * its turn, since a large copy may still be on its way.
+   * The branches that may be fetched now. A branch goes last if this node reaches no keeper of one of its parts: the
+   * retries before its backoff begins can take minutes, since their timeout doubles. A timeout alone does not change the
+   * order, since a large copy may still be on its way.
    */
   #inTurn(open: readonly BranchEntry[]): BranchEntry[] {
     const { context } = this.#parts;

@@ -199,7 +199,7 @@ export class Fitness {
    */
   #firstToAnswer(nodes: readonly NodeId[]): NodeId | undefined {
     const { nowMs } = this.#context;
-    // A silent voter is no candidate after half of this time, which leaves the other half for the next one.
+    // A silent voter stops being a candidate after `answerWithinMs`. The request stays valid for the next one's answer.
     if (nowMs - this.#askedMs >= 2 * this.#answerWithinMs) {
       this.#askedMs = nowMs;
       // Most often the successor is among the majority that confirms the read, and need not wait for the next tick. A read

@@ -229,8 +229,8 @@ export class Membership {
   }
 
   /**
-   * Repeats the admissions that a full backlog refused. Call this before the controllers run: they would take every place
-   * that becomes free before the nodes ask again, and the agents of a restarted node run nowhere meanwhile.
+   * Repeats the admissions that a full backlog refused. Call this before the controllers run: their proposals would fill
+   * the backlog again before the nodes retry, and the agents of a restarted node run nowhere meanwhile.
    */
   admitDeferred(): void {
     this.#admit(this.#batches.takeDeferred(this.#decisions.raft.commitIndex));

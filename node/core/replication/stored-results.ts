@@ -100,7 +100,7 @@ export class StoredResults {
 
   /**
    * Begins to write results ahead of their step; undefined when `replace` needs no more than `most` writes, or at most
-   * half as many as a new table. A holder that rewrote a whole table for a few new results would fall behind meanwhile,
+   * half as many as there are results. A holder that rewrote a whole table for a few new results would fall behind meanwhile,
    * and need the next copy at once.
    */
   ahead(results: readonly TaskResult[], most: number): ResultsAhead | undefined {
