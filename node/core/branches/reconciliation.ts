@@ -1,15 +1,14 @@
-import { type BranchCopy, baseOf, doneOn, hasOnlyTries } from '../hosting/branch-copy.ts';
+import { type BranchCopy, doneOn, hasOnlyTries } from '../hosting/branch-copy.ts';
 import type { Instance } from '../hosting/instance.ts';
 import type { Peers } from '../membership/peers.ts';
 import { type BranchEntry, isOpen, mergeTaskOf, whyNoAncestor } from '../model/branch.ts';
 import { decodeMailbox } from '../model/mailbox.ts';
-import { limits, replicatedBytesMax } from '../model/settings.ts';
-import { Backoff } from '../primitives/backoff.ts';
+import { limits } from '../model/settings.ts';
 import { fromBytes, toBytes } from '../primitives/text.ts';
-import { findBranch } from '../state-machine/appliers/branch-apply.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
-import type { BranchRecord, Checkpoint, MessageOf, NodeId, TaskResult } from '../wire/message.ts';
+import type { MessageOf, TaskResult } from '../wire/message.ts';
 import type { BranchParts } from './branch-runs.ts';
+import { isSamePart, MergeQueue } from './merge-queue.ts';
 
 type BranchResult = Pick<MessageOf<'branchDone'>, 'outcome' | 'reason' | 'steps'>;
 
@@ -19,9 +18,6 @@ interface Work {
   id: string;
   number: number;
   sinceMs: number;
-  record: BranchRecord | undefined;
-  checkpoint: Checkpoint | undefined;
-  asked: number;
   askedMs: number;
   isMerging: boolean;
   /** Until when this node waits for the holders to have a step of the agent, which ends the branch, ms. */
@@ -43,11 +39,7 @@ export class Reconciliation {
   /** Reports the end of a branch to the leader. */
   readonly #reportEnd: (done: MessageOf<'branchDone'>) => void;
   readonly #works = new Map<string, Work>();
-  /**
-   * Pauses for branches that no keeper handed over lately: the agent's other branches need not wait for them. A series of
-   * failures outlasts its pauses, since two branches out of reach would else take turns for ever.
-   */
-  readonly #outOfReach = new Backoff({ freeMax: 8, msMin: 5_000, msMax: 20_000, calmMs: 60_000 });
+  readonly #queues = new Map<Instance, MergeQueue>();
 
   constructor(parts: BranchParts, peers: Pick<Peers, 'canReach'>, reportEnd: (done: MessageOf<'branchDone'>) => void) {
     this.#parts = parts;
@@ -57,53 +49,59 @@ export class Reconciliation {
 
   tick(): void {
     const { state, hosting } = this.#parts;
+    for (const instance of this.#queues.keys()) if (instance.hasEnded) this.#drop(instance);
     for (const instance of hosting.own()) {
       if (instance.assignment.partition !== 'autonomous') continue;
       const { agent } = instance.assignment;
       const record = state.agents.get(agent);
       const open = record?.branches?.filter(isOpen) ?? [];
-      if (record === undefined || open.length === 0 || !instance.isActive) this.#drop(agent);
-      else this.#look(record, instance, open);
+      if (record === undefined || open.length === 0) this.#drop(instance);
+      else if (instance.isActive) this.#look(record, instance, open);
+      else this.#works.delete(agent);
     }
-    for (const [agent, { instance }] of this.#works) if (instance.hasEnded) this.#drop(agent);
   }
 
-  /** Drops the work on an agent's branch. Its requests would otherwise keep the fetched states in memory. */
-  #drop(agent: string): void {
-    const work = this.#works.get(agent);
-    if (work === undefined) return;
-    this.#works.delete(agent);
-    this.#parts.fetches.forget(agent, work.id);
+  /** Drops the work on an agent's branches, and frees their copies. */
+  #drop(instance: Instance): void {
+    this.#queues.get(instance)?.keepOnly([]);
+    if (this.#queues.delete(instance)) this.#works.delete(instance.assignment.agent);
+  }
+
+  #queueOf(instance: Instance): MergeQueue {
+    const { agent } = instance.assignment;
+    const queue =
+      this.#queues.get(instance) ??
+      new MergeQueue({
+        agent,
+        parts: this.#parts,
+        peers: this.#peers,
+        onFetched: (part) => {
+          const work = this.#works.get(agent);
+          // The next tick goes on at once.
+          if (work !== undefined && isSamePart(part, work)) work.askedMs = Number.NEGATIVE_INFINITY;
+        },
+      });
+    this.#queues.set(instance, queue);
+    return queue;
   }
 
   #look(agent: AgentRecord, instance: Instance, open: readonly BranchEntry[]): void {
     const { nowMs, settings } = this.#parts.context;
+    const queue = this.#queueOf(instance);
+    queue.keepOnly(open);
     let work = this.#works.get(agent.id);
-    const isPresent = ({ id, number }: BranchEntry): boolean => id === work?.id && number === work.number;
     const isBegun = work?.isMerging === true || work?.done !== undefined;
-    const needsNoKeeper = isBegun || (work?.record !== undefined && work.checkpoint !== undefined);
-    const inTurn = new Set(this.#inTurn(open));
-    const ready = open.filter((one) => (needsNoKeeper && isPresent(one)) || inTurn.has(one));
-    const next = nextOf(ready);
-    const present = ready.find(isPresent);
-    // A newer part of the branch, reported meanwhile, may contain this one. If it were merged after this one, it would
-    // become a fork.
-    const isWithin = next?.id === present?.id && next?.numbers?.includes(present?.number ?? 0) === true;
+    const begun = open.find((one) => isBegun && isSamePart(one, work));
     // A merge that an earlier host has not reported ends first: other parts are judged by what the log says of it.
     const merged = open.find(({ id, number }) => instance.merges.result(mergeTaskOf(id, number))?.ok);
-    const entry = merged ?? (present === undefined || (isWithin && !isBegun) ? next : present);
-    if (entry === undefined) return this.#drop(agent.id);
-    const { id, number } = entry;
-    if (work?.instance !== instance || work.id !== id || work.number !== number) {
-      this.#drop(agent.id);
+    const entry = merged ?? begun ?? queue.next(open, work);
+    if (entry === undefined) return void this.#works.delete(agent.id);
+    if (work?.instance !== instance || !isSamePart(entry, work)) {
       work = {
         instance,
-        id,
-        number,
+        id: entry.id,
+        number: entry.number,
         sinceMs: nowMs,
-        record: undefined,
-        checkpoint: undefined,
-        asked: 0,
         askedMs: Number.NEGATIVE_INFINITY,
         isMerging: false,
         awaitsUntilMs: 0,
@@ -114,20 +112,6 @@ export class Reconciliation {
     if (nowMs - work.sinceMs < settings.reconcileAfterMs || nowMs - work.askedMs < settings.holderRetryMs) return;
     work.askedMs = nowMs;
     this.#goOn(agent, entry, work);
-  }
-
-  /**
-   * The branches that may be fetched now. A branch goes last if this node reaches no keeper of one of its parts: the
-   * retries before its backoff begins can take minutes, since their timeout doubles. A timeout alone does not change the
-   * order, since a large copy may still be on its way.
-   */
-  #inTurn(open: readonly BranchEntry[]): BranchEntry[] {
-    const { context } = this.#parts;
-    const isReached = (node: NodeId): boolean => node === context.self || this.#peers.canReach(node);
-    const unreached = new Set(open.filter(({ keepers }) => !keepers.some(isReached)).map(({ id }) => id));
-    const due = open.filter((one) => this.#outOfReach.isOver(this.#backoffKey(one), context.nowMs));
-    const reached = due.filter(({ id }) => !unreached.has(id));
-    return reached.length > 0 ? reached : due;
   }
 
   #goOn(agent: AgentRecord, entry: BranchEntry, work: Work): void {
@@ -146,59 +130,9 @@ export class Reconciliation {
       const reason = 'a later part of the branch contains it and was merged';
       return this.#end(agent.id, work, { outcome: 'contained', reason, steps: later.end?.steps ?? 0 });
     }
-    if (work.record === undefined || work.checkpoint === undefined) this.#fetch(agent.id, entry, work);
-    if (work.record !== undefined && work.checkpoint !== undefined)
-      this.#reconcile(agent, entry, work, copyOf(work.record, work.checkpoint));
+    const copy = this.#queueOf(work.instance).fetch(entry);
+    if (copy !== undefined) this.#reconcile(agent, entry, work, copy);
   }
-
-  // ---- fetching a branch from its keepers ----
-
-  #livingKeepers({ keepers }: BranchEntry): NodeId[] {
-    const { context, state } = this.#parts;
-    return keepers.filter((node) => node !== context.self && state.isAlive(node));
-  }
-
-  /** The key includes the living keepers, so a keeper that rejoins is asked without a backoff. */
-  #backoffKey(entry: BranchEntry): string {
-    return [entry.id, entry.number, ...this.#livingKeepers(entry)].join(' ');
-  }
-
-  #fetch(agent: string, entry: BranchEntry, work: Work): void {
-    const { id, number, keepers } = entry;
-    const { context, store, fetches } = this.#parts;
-    const { self, nowMs } = context;
-    const kept = store.get(agent, id);
-    const own = kept && store.copy(kept.key);
-    if (own?.epoch === number) return take(work, kept, { ...own, state: own.state.bytes() });
-    const living = this.#livingKeepers(entry);
-    if (living.includes(fetches.awaitedFrom(agent, id) ?? '')) return;
-    const key = this.#backoffKey(entry);
-    if (work.asked > 0) this.#outOfReach.fail(key, nowMs);
-    if (!this.#outOfReach.isOver(key, nowMs)) return;
-    // A keeper that the leader cannot reach may still answer this node.
-    const others = living.length > 0 ? living : keepers.filter((node) => node !== self);
-    // Each round starts at a random keeper, since the first one may have lost its copy.
-    if (work.asked === 0) work.asked = Math.floor(context.random() * others.length);
-    const keeper = others[work.asked % others.length];
-    work.asked += 1;
-    if (keeper === undefined) return;
-    const request = (base: boolean): void =>
-      fetches.request(keeper, { agent, branch: id, base }, (from, copy) => this.#onCopy(work, from, copy));
-    if (work.record === undefined) request(true);
-    if (work.checkpoint === undefined) request(false);
-  }
-
-  #onCopy(work: Work, from: NodeId, { agent, record, checkpoint }: MessageOf<'branchCopy'>): void {
-    const entry = findBranch(this.#parts.state.agents.get(agent), work.id, work.number);
-    if (this.#works.get(agent) !== work || entry?.keepers.includes(from) !== true) return;
-    take(work, record, checkpoint);
-    if (work.record === undefined || work.checkpoint === undefined) return;
-    this.#outOfReach.forget(this.#backoffKey(entry));
-    // The next tick goes on at once.
-    work.askedMs = Number.NEGATIVE_INFINITY;
-  }
-
-  // ---- the outcome of a branch ----
 
   #reconcile(agent: AgentRecord, entry: BranchEntry, work: Work, copy: BranchCopy): void {
     const { merges } = work.instance;
@@ -284,40 +218,6 @@ const othersForgotten =
 const partsTooLong = 'another part of it was merged, and one of the two is too long to tell which tasks they share';
 
 const stepsOf = ({ base, sequence }: Pick<BranchEntry, 'base' | 'sequence'>): number => sequence - base.sequence;
-
-function take(work: Work, record: BranchRecord | undefined, checkpoint: Checkpoint | undefined): void {
-  if (record !== undefined && isReadable(record.baseState)) work.record = record;
-  if (checkpoint?.epoch === work.number && isReadable(checkpoint.state)) work.checkpoint = checkpoint;
-}
-
-/**
- * The next branch to merge. Of its parts, the one with the highest number comes first, since it usually contains the
- * others.
- */
-function nextOf(open: readonly BranchEntry[]): BranchEntry | undefined {
-  const [first] = open;
-  return open.filter(({ id }) => id === first?.id).sort((a, b) => b.number - a.number)[0];
-}
-
-function copyOf(record: BranchRecord, checkpoint: Checkpoint): BranchCopy {
-  return {
-    branch: record.branch,
-    number: checkpoint.epoch,
-    base: baseOf(record),
-    baseState: record.baseState,
-    sequence: checkpoint.sequence,
-    state: checkpoint.state,
-    results: checkpoint.results,
-  };
-}
-
-function isReadable(state: Uint8Array): boolean {
-  try {
-    return state.byteLength <= replicatedBytesMax && decodeMailbox(state).length >= 0;
-  } catch {
-    return false;
-  }
-}
 
 function doneBy({ ok, value, sequence, cancelled }: TaskResult, { base, tasks }: BranchEntry): BranchResult {
   const steps = Math.max(0, sequence - base.sequence - 1);
