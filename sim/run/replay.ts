@@ -37,6 +37,9 @@ export interface Replay {
   violation?: { checker: string; what: string; atMs: number };
 }
 
+/** What a file lets the simulator repeat. A regression has only its plan, so its run has no hash to reproduce. */
+type Repeatable = Pick<Replay, 'plan' | 'modules'> & { expected?: Pick<Replay, 'hash' | 'footprints'> };
+
 /** The file is not a replay, or was made by another version of the program. */
 export class ReplayRefused extends Error {
   override readonly name = 'ReplayRefused';
@@ -47,11 +50,12 @@ export function replayText(replay: Omit<Replay, 'format'>): string {
 }
 
 /**
- * Reads and checks a replay file. Throws `ReplayRefused`. `force` accepts a file from another version of the
- * program.
+ * Reads and checks a replay file, or a regression of `test/sim/regressions/`. Throws `ReplayRefused`. `force` accepts a
+ * replay file from another version of the program.
  */
-export function readReplay(text: string, program: { version: string; hash: string }, force: boolean): Replay {
+export function readReplay(text: string, program: { version: string; hash: string }, force: boolean): Repeatable {
   const replay = parse(text);
+  if (!('format' in replay)) return readRegression(replay);
   if (replay.format !== format) {
     throw new ReplayRefused(`It has format ${String(replay.format)}, this program reads ${format}. Nothing was run.`);
   }
@@ -67,13 +71,28 @@ export function readReplay(text: string, program: { version: string; hash: strin
         'Check out that version, or use --force to run it on this one.',
     );
   }
-  return replay;
+  const { plan, modules, hash, footprints } = replay;
+  return { plan, modules, expected: { hash, footprints } };
 }
 
-function parse(text: string): Replay {
+interface Regression {
+  plan: Plan;
+  limits?: unknown;
+}
+
+function readRegression({ plan, limits }: Regression): Repeatable {
+  if (limits !== undefined)
+    throw new ReplayRefused('It lowers fixed limits, which only its test can do. Nothing was run. Run that test.');
+  const wrong = whatIsWrongInPlan(plan);
+  if (wrong !== undefined) throw new ReplayRefused(`It is damaged: ${wrong}. Nothing was run. Correct that field.`);
+  return { plan, modules: {} };
+}
+
+function parse(text: string): Replay | Regression {
   try {
     const value: unknown = JSON.parse(text);
-    if (typeof value === 'object' && value !== null && 'format' in value) return value as Replay;
+    if (typeof value === 'object' && value !== null && ('format' in value || ('found' in value && 'plan' in value)))
+      return value as Replay | Regression;
   } catch {
     // The error is thrown below.
   }
@@ -89,6 +108,10 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
   if (typeof hash !== 'string' || !isCount(steps, 1e10) || typeof footprints !== 'string') return 'hash or steps';
   if (typeof version !== 'string' || typeof program !== 'string') return 'version or program';
   if (typeof modules !== 'object' || modules === null) return 'modules';
+  return whatIsWrongInPlan(plan);
+}
+
+function whatIsWrongInPlan(plan: Plan): string | undefined {
   if (typeof plan !== 'object' || plan === null || typeof plan.seed !== 'string') return 'plan';
   if (!isCount(plan.nodes, nodesMax) || plan.nodes < 1) return `plan.nodes: 1 to ${nodesMax}`;
   if (!isCount(plan.faultsMs, 1e9)) return 'plan.faultsMs';

@@ -113,18 +113,17 @@ class SimCommand {
 
   async #replay(file: string): Promise<number> {
     const replay = this.#readReplay(file);
-    const { plan, modules, hash, footprints } = replay;
+    const { plan, expected } = replay;
     const again = `npx conclave sim --replay ${quoted(file)}`;
     this.#say(colors.bold(`Seed ${plan.seed}, from ${file}`));
-    const expected = { hash, footprints };
-    const outcome = await this.#perform({ type: 'run', plan, modules, record: true, command: again, expected });
+    const outcome = await this.#perform({ type: 'run', ...replay, record: true, command: again });
     const { differs } = outcome;
     if (differs !== undefined && !this.#json) {
       const { afterStep, untilStep } = differs;
       const where = afterStep < untilStep ? `: it differs between its steps ${afterStep + 1} and ${untilStep}` : '';
       this.#say(colors.yellow(`This is no longer the same run${where}.`));
       if (differs.line !== undefined) this.#say(`  There it does now: ${differs.line}`);
-    } else this.#say(`The same run, to the same event (hash ${hash}).`);
+    } else if (expected !== undefined) this.#say(`The same run, to the same event (hash ${expected.hash}).`);
     return this.#show(outcome, again, false);
   }
 

@@ -211,6 +211,27 @@ describe('a replay', () => {
     expect(out).toContain('This is no longer the same run');
   });
 
+  test('a regression, which has only a plan, runs without --force and is compared with no earlier run', async () => {
+    const file = join(folder, 'regression.json');
+    const { plan } = JSON.parse(readFileSync(replayOf({}), 'utf8')) as { plan: object };
+    const replay = (more: object) => {
+      writeFileSync(file, JSON.stringify({ found: 'A cause.', checker: 'any', plan, ...more }));
+      return sim('--replay', file);
+    };
+    const { code, out, err } = await replay({});
+    expect(code, err).toBe(0);
+    expect(out).toContain('Every promise held.');
+    expect(out).not.toContain('same run');
+    expect(await replay({ limits: { branchesEndedMax: 1 } })).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('fixed limits'),
+    });
+    expect(await replay({ plan: { ...plan, nodes: 0 } })).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('plan.nodes'),
+    });
+  });
+
   test('a damaged file is refused', async () => {
     const file = replayOf({ plan: { seed: '1', nodes: 0 } });
     expect(await sim('--replay', file)).toMatchObject({ code: 2 });
