@@ -10,12 +10,14 @@ import { isScarce, type Plan } from '../faults/plan.ts';
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
 const promptMs = 5_000;
 const shortBacklogMax = 4;
+const slowSyncMs = 40;
 
 /** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
-export function slownessOf({ settings, processor }: Plan): number {
-  const { stateFetchBytesMax, copyingBytesMax } = { ...defaultSettings, ...settings };
-  // A step that is sent in chunks takes most of a second if only a few bytes are in flight.
-  const areCopiesSlow = stateFetchBytesMax < 100;
+export function slownessOf({ settings, processor, disk }: Plan): number {
+  const { stateFetchBytesMax, stateChunkBytes, copyingBytesMax } = { ...defaultSettings, ...settings };
+  // A step that is sent in chunks takes most of a second if only a few bytes are in flight, or if its host waits for a
+  // slow disk after each tiny chunk of its own copy.
+  const areCopiesSlow = stateFetchBytesMax < 100 || (stateChunkBytes < 100 && (disk.syncMsMax ?? 0) >= slowSyncMs);
   // A holder that receives one state at a time lets the copies of other agents wait.
   const doCopiesWait = copyingBytesMax < defaultSettings.copyingBytesMax;
   return (areCopiesSlow ? 2 : 1) * (doCopiesWait ? 2 : 1) * (processor?.slowness ?? 1);
