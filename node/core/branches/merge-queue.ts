@@ -65,7 +65,7 @@ export class MergeQueue {
    * Of a branch, the part with the highest number comes first, since it usually contains the others.
    */
   next(open: readonly BranchEntry[], present: PartName | undefined): BranchEntry | undefined {
-    const ready = this.#leftInRound(this.#available(open));
+    const ready = this.#reachedFirst(this.#leftInRound(open), open);
     const partsOf = (id: string | undefined): BranchEntry[] =>
       ready.filter((one) => one.id === id).sort((a, b) => b.number - a.number);
     const first =
@@ -80,27 +80,27 @@ export class MergeQueue {
     return next;
   }
 
-  /**
-   * The parts that are here or may be fetched now. A branch goes last if this node reaches no keeper of a part that it
-   * lacks: the retries before its backoff begins can take minutes, since their timeout doubles. A timeout alone does not
-   * change the order, since a large copy may still be on its way.
-   */
-  #available(open: readonly BranchEntry[]): BranchEntry[] {
-    const { parts, peers } = this.#init;
-    const { self, nowMs } = parts.context;
-    const isReached = (node: NodeId): boolean => node === self || peers.canReach(node);
-    const unreached = open.filter((one) => !this.#isHere(one) && !one.keepers.some(isReached)).map(({ id }) => id);
+  /** The parts that are here, or may be fetched now and have not had their turn. When all have, a new round begins. */
+  #leftInRound(open: readonly BranchEntry[]): BranchEntry[] {
+    const { nowMs } = this.#init.parts.context;
     const due = open.filter((one) => this.#isHere(one) || this.#outOfReach.isOver(this.#backoffKey(one), nowMs));
-    const reached = due.filter(({ id }) => !unreached.includes(id));
-    return reached.length > 0 ? reached : due;
-  }
-
-  /** The parts that have not had their turn. When all have, a new round begins. */
-  #leftInRound(available: BranchEntry[]): BranchEntry[] {
-    const left = available.filter((one) => this.#isHere(one) || !this.#hadTurn.has(this.#backoffKey(one)));
+    const left = due.filter((one) => this.#isHere(one) || !this.#hadTurn.has(this.#backoffKey(one)));
     if (left.length > 0) return left;
     this.#hadTurn.clear();
-    return available;
+    return due;
+  }
+
+  /**
+   * A branch goes last in its round if this node reaches no keeper of a part that it lacks: the retries before its backoff
+   * begins can take minutes, since their timeout doubles. A timeout alone does not change the order, since a large copy
+   * may still be on its way.
+   */
+  #reachedFirst(left: BranchEntry[], open: readonly BranchEntry[]): BranchEntry[] {
+    const { parts, peers } = this.#init;
+    const isReached = (node: NodeId): boolean => node === parts.context.self || peers.canReach(node);
+    const unreached = open.filter((one) => !this.#isHere(one) && !one.keepers.some(isReached)).map(({ id }) => id);
+    const reached = left.filter(({ id }) => !unreached.includes(id));
+    return reached.length > 0 ? reached : left;
   }
 
   #isHere(part: PartName): boolean {

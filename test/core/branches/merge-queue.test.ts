@@ -90,6 +90,13 @@ test('silent parts of a branch hold up neither its oldest part nor another branc
   expect(merged).toEqual(['b1', 'c1']);
 });
 
+test('a part is merged behind silent branches although another part of its branch is out of reach', () => {
+  const parts = [{ id: 'b', delayMs: 0 }, { id: 'b', number: 2, reachedFromMs: Number.POSITIVE_INFINITY }, { id: 'c' }];
+  const { runFor, merged } = stage(parts, { holderRetryMs: 1_500 });
+  runFor(10 * minuteMs);
+  expect(merged).toEqual(['b1']);
+});
+
 test('a branch whose keeper answers again is asked in the next round, whose turns are short', () => {
   const first: Part = { id: 'a' };
   const { runFor, merged } = stage([first, { id: 'b' }, { id: 'c' }, { id: 'd' }]);
