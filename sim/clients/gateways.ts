@@ -1,9 +1,9 @@
+import type { EffectOf } from '../../node/core/interface/effect.ts';
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
 import { Allowance } from '../../node/core/model/gateway/allowance.ts';
 import { covers, limitsOf, loanMs, noShare, plus, type Share } from '../../node/core/model/gateway/loans.ts';
 import type { Provider } from '../../node/core/model/gateway/provider.ts';
 import { agentsOfDayMax } from '../../node/core/model/gateway/usage-ledger.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
@@ -19,9 +19,6 @@ export interface GatewaySettings {
   /** Whether estimates differ, and calls may end after their loans. */
   hasMixedCalls?: boolean;
 }
-
-/** The log forgets a node's last batch of usage with the node, and would count a repetition again. */
-export const settingsForGateways = { memberForgetMs: defaultSettings.memberForgetMs };
 
 export const drawGateways = (random: Random): GatewaySettings | undefined =>
   random.chance(0.25)
@@ -64,15 +61,23 @@ export class Gateways implements Participant {
   readonly #gateways = new WeakMap<SimRunner, Gateway>();
   /** The calls of the last `windowMs`. */
   #calls: (Share & { atMs: number })[] = [];
-  /** By batch: whether it was confirmed. A batch is one request of an agent that has the batch's id as its name. */
-  readonly #batches = new Map<string, boolean>();
+  /** By id. A batch is one request of an agent that has the batch's id as its name. */
+  readonly #batches = new Map<string, { node: NodeId; isConfirmed: boolean }>();
+  /** The nodes whose batches may count again. */
+  readonly #excused = new Set<NodeId>();
   #provided: 'no' | 'asked' | 'yes' = 'no';
 
-  constructor(world: World, settings: GatewaySettings) {
+  /** `hasOlderPrograms`: whether members may be too old for a log that remembers the batches of forgotten nodes. */
+  constructor(world: World, settings: GatewaySettings, hasOlderPrograms: boolean) {
+    if (hasOlderPrograms) world.watch({ reported: (_node, report) => this.#excuseForgotten(report) });
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('gateways');
     this.#provider = { name: 'limited', url: 'http://provider.invalid', models: ['limited'], ...settings.limit };
+  }
+
+  #excuseForgotten({ kind, details }: EffectOf<'report'>['report']): void {
+    if (kind === 'membersForgotten') for (const node of details['nodes'] as NodeId[]) this.#excused.add(node);
   }
 
   /** Calls and reports until `untilMs`. */
@@ -117,9 +122,9 @@ export class Gateways implements Participant {
       );
     read();
     world.runUntil(() => rows !== undefined, withinMs, 'a read of the usage', 'eventually-progress');
-    for (const [id, isConfirmed] of this.#batches) {
+    for (const [id, { node, isConfirmed }] of this.#batches) {
       const count = rows?.find(({ agent }) => agent === id)?.requests ?? 0;
-      if (count === 1 || (count === 0 && !isConfirmed)) continue;
+      if (count === 1 || (count === 0 ? !isConfirmed : this.#excused.has(node))) continue;
       const what = `the usage of ${id} is counted ${count} times`;
       throw world.failure(what, new Violation('eventually-counted', what));
     }
@@ -178,12 +183,12 @@ export class Gateways implements Participant {
     // Beyond this limit the usage of further agents is summed up in one row, and could not be compared.
     if (gateway.isReporting || this.#batches.size >= agentsOfDayMax) return;
     const { node, batch: id = `batch-${this.#batches.size + 1}` } = gateway;
-    if (!this.#batches.has(id)) this.#batches.set(id, false);
+    if (!this.#batches.has(id)) this.#batches.set(id, { node, isConfirmed: false });
     gateway.isReporting = true;
     const row = { day, agentType: 'caller', agent: id, requests: 1, inputTokens: 1, outputTokens: 1, usd: 0 };
     this.#ask(node, { type: 'reportUsage', node, id, rows: [row] }, (result) => {
       gateway.isReporting = false;
-      if (result !== undefined) this.#batches.set(id, true);
+      if (result !== undefined) this.#batches.set(id, { node, isConfirmed: true });
       gateway.batch = result === undefined || this.#random.chance(repeatChance) ? id : undefined;
     });
   }

@@ -11,7 +11,7 @@ import { type BackupSettings, drawBackups } from '../clients/backup/backup-opera
 import { type BurstSettings, drawBurst, withRealSizes } from '../clients/burst.ts';
 import type { DeskSettings } from '../clients/desks.ts';
 import { drawExtensions, type ExtensionSettings, installedAt } from '../clients/extensions/extensions.ts';
-import { drawGateways, type GatewaySettings, settingsForGateways } from '../clients/gateways.ts';
+import { drawGateways, type GatewaySettings } from '../clients/gateways.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
 import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
@@ -402,7 +402,6 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   if (registrants?.offers && registrants.remoteAgents)
     workload.remoteSpec = drawRemoteSpec(random.fork('remote spec'), registrants.offers);
   const operators = wishes.faults === undefined ? drawOperators(random, plot) : {};
-  const fixed = { ...limits, ...(operators.gateways && settingsForGateways) };
   const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
@@ -418,7 +417,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     isTight: random.fork('tight').chance(0.6),
     sites: random.fork('sites').pick([1, 1, 2, 3]),
     perMachine: random.fork('machines').pick([1, 1, 2]),
-    ...(nodes <= smallMax ? drawNodeSettings(random, wishes, clockDriftMax, fixed) : { settings: {} }),
+    ...(nodes <= smallMax ? drawNodeSettings(random, wishes, clockDriftMax, limits) : { settings: {} }),
     gatherMsMax: random.fork('gather').pick([0, 0.3, 2]),
     // With the shorter limit many tasks have a later deadline. The reaction of a user's own code to a cancellation
     // could not be replayed.

@@ -243,7 +243,7 @@ export class Simulation {
       new Notes(world, plan.noteBursts === undefined ? undefined : { count: plan.noteBursts, ledger }),
       plan.administrator && new Administrator(world, ledger, plan.administrator),
       plan.rareOperations && new RareOperations(world, ledger),
-      plan.gateways && new Gateways(world, plan.gateways),
+      plan.gateways && new Gateways(world, plan.gateways, plan.upgrades !== undefined),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.inspector?.deploys && plan.agentsMax >= 100 ? new LateOperator(world, ledger, this.eligibility) : undefined,
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),

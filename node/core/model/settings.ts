@@ -416,6 +416,7 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
  * `restoredProviderKeys`: a restore marks the secrets that the cluster has under the name of a provider's key.
  * `takenOverMembers`: a site's take-over gives home the agents that its groups have got since the restore.
  * `replacedAgentsOfHome`: an agent of home stays home's when a restore at its site replaces it.
+ * `usageOfFormerMembers`: a forgotten node that returns and repeats its last batch of usage is not counted twice.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -434,6 +435,7 @@ export const logVersionFor = {
   restoredProviderKeys: 8,
   takenOverMembers: 8,
   replacedAgentsOfHome: 9,
+  usageOfFormerMembers: 10,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

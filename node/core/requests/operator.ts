@@ -422,6 +422,11 @@ export class Operator {
     return this.#manager.logUpgrade.raise(feature);
   }
 
+  /** See `LogUpgrade.raiseUnasked`. */
+  raiseLogVersionUnasked(feature: LogFeature): void {
+    this.#manager.logUpgrade.raiseUnasked(feature);
+  }
+
   orderRebalance({ wish }: OperationOf<'orderRebalance'>, by: Serial, done: Done<'orderRebalance'>): void {
     this.#decisions.propose({ kind: 'rebalanceOrder', wish, by }, (result) =>
       done(result.ok ? { ok: true, result: this.#views.rebalance() } : result),

@@ -4,6 +4,7 @@
  *
  *     node test/cluster/releases/make.ts ../release 3
  *
+ * From version 10 on, lower the default of `memberForgetMs` to a second in that copy: a node has to be forgotten.
  * The first release has a larger fixture in ../first-release.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -153,6 +154,37 @@ async function replaceAgentOfHome(): Promise<void> {
   }
 }
 
+const callingAgent = `
+const { OPENAI_BASE_URL: url, OPENAI_API_KEY: key } = process.env;
+const body = JSON.stringify({ model: 'gpt-5', messages: [{ role: 'user', content: 'hello' }] });
+const ask = () => fetch(url + '/chat/completions', { method: 'POST', headers: { authorization: 'Bearer ' + key }, body });
+export default { init: () => 0, handle: async () => ({ state: 1, result: (await ask()).status }) };`;
+
+/** Leaves a batch of usage in the log that follows one of a forgotten node. */
+async function forgetNodeWithUsage(): Promise<void> {
+  const mock = await startMockProvider();
+  await ask('PUT', '/../providers/mock', { url: mock.url, secret: 'MOCK_KEY', requests_per_minute: 100 });
+  const folder = join(home, 'caller');
+  mkdirSync(folder);
+  writeFileSync(join(folder, 'agent.js'), callingAgent);
+  const callOn = async (node: string): Promise<void> => {
+    const agent = `on-${node}`;
+    conclave(['deploy', folder, '--as', agent, '--with', `node:${node}`, '--holders', '1']);
+    await ask('POST', `/agents/${agent}/tasks`, { payload: {} });
+    await waitFor('/../usage', agent);
+    conclave(['delete', agent]);
+  };
+  conclave(['up', '2', '--processes']);
+  const { nodes: both } = (await ask('GET', '/nodes')) as { nodes: { name: string }[] };
+  const other = both.find((node) => node.name !== 'node-1')?.name ?? '';
+  await callOn(other);
+  conclave(['nodes', 'remove', other]);
+  rmSync(join(home, name, 'nodes', other), { recursive: true, force: true });
+  await waitFor('/events?follow=false', `${other} is gone and removed`);
+  await callOn('node-1');
+  await mock.close();
+}
+
 /** So much makes the node compact its log into a snapshot. */
 async function compact(): Promise<void> {
   for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
@@ -166,6 +198,7 @@ try {
   for (let brought = 2; brought <= version; brought++) await features[brought]?.();
   if (version !== 6) await compact();
   if (version >= 7) await returnToKeptCode();
+  if (version >= 10) await forgetNodeWithUsage();
   if (version >= 9) await replaceAgentOfHome();
   if (version >= 8) await restoreAtLimitOfTypes();
   await ask('PUT', '/../kv/last', version);

@@ -29,6 +29,8 @@ export const rowsOfBatchMax = 250;
 export const agentsOfDayMax = 200;
 export const usageDaysMax = 92;
 export const usageRowsMax = 10_000;
+/** Number of forgotten nodes whose last batch is remembered: such a node may return, and repeat it. */
+export const formerMembersMax = 256;
 export const dayPattern = /^\d{4}-\d\d-\d\d$/;
 
 export const usageKeyOf = ({ agentType, agent }: UsageRow): string => `${agentType} ${agent}`;
@@ -46,7 +48,7 @@ export const addedRows = (row: UsageRow, before: UsageRow | undefined): UsageRow
 /** What the calls of models have cost, by day, type and agent. */
 export class UsageLedger {
   readonly #days = new Map<string, Map<string, UsageRow>>();
-  /** The id of each node's last batch. */
+  /** The id of each node's last batch. Where former members are remembered, the newest batch comes last. */
   readonly #batches = new Map<NodeId, string>();
 
   /** From the oldest day on. */
@@ -54,10 +56,17 @@ export class UsageLedger {
     return [...this.#days.keys()].sort().flatMap((day) => [...(this.#days.get(day)?.values() ?? [])]);
   }
 
-  /** A batch counts once, however often it comes. */
-  count({ node, id, rows }: UsageBatch, isMember: (node: NodeId) => boolean): void {
+  /** The nodes that have reported usage and are no members any more. */
+  formerMembers(isMember: (node: NodeId) => boolean): NodeId[] {
+    return [...this.#batches.keys().filter((node) => !isMember(node))];
+  }
+
+  /** A batch counts once, however often it comes. Older log versions remember no former member. */
+  count({ node, id, rows }: UsageBatch, isMember: (node: NodeId) => boolean, remembersFormer: boolean): void {
     if (this.#batches.get(node) === id) return;
-    for (const other of this.#batches.keys()) if (!isMember(other)) this.#batches.delete(other);
+    const former = this.formerMembers(isMember);
+    for (const other of remembersFormer ? former.slice(0, -formerMembersMax) : former) this.#batches.delete(other);
+    if (remembersFormer) this.#batches.delete(node);
     this.#batches.set(node, id);
     for (const row of rows) {
       const day = this.#dayOf(row);

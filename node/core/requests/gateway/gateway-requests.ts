@@ -9,6 +9,7 @@ import { logVersionFor } from '../../model/settings.ts';
 import { secretViews } from '../../state-machine/appliers/gateway-apply.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import type { GatewayCommand } from '../../state-machine/gateway-table.ts';
+import type { NodeId } from '../../wire/message.ts';
 import { refuseInLog } from '../conclusion.ts';
 import type { Operator } from '../operator.ts';
 
@@ -66,6 +67,17 @@ function whyKeyWouldLeak(decisions: Decisions, change: Change): string | undefin
   );
 }
 
+/** Whether the next batch of usage would make an older log version drop the last batch of a forgotten node. */
+function wouldDropBatch(decisions: Decisions): boolean {
+  const { logVersion, gateway, members } = decisions.state;
+  if (logVersion >= logVersionFor.usageOfFormerMembers) return false;
+  const drafts = [...decisions.proposedDrafts()];
+  const forgotten = drafts.flatMap((draft) => (draft.kind === 'membersForget' ? draft.members : []));
+  const stays = (node: NodeId): boolean => members.has(node) && !forgotten.some((one) => one.node === node);
+  const isProposed = drafts.some((draft) => draft.kind === 'usageReport' && !stays(draft.batch.node));
+  return isProposed || gateway.usage.formerMembers(stays).length > 0;
+}
+
 export function changeGateway<T extends Change['type']>(
   { decisions, operator }: { decisions: Decisions; operator: Operator },
   change: Change,
@@ -86,6 +98,9 @@ export function changeGateway<T extends Change['type']>(
   }
   const reason = whyKeyWouldLeak(decisions, change) ?? operator.raiseLogVersion('flows');
   if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
+  // While a member is too old for that, the usage is still reported.
+  if (change.type === 'reportUsage' && wouldDropBatch(decisions))
+    operator.raiseLogVersionUnasked('usageOfFormerMembers');
   decisions.propose({ ...commandOf(change), by }, (result) =>
     done(result.ok ? { ok: true, result: resultOf(change, decisions.state) as Results[T] } : result),
   );

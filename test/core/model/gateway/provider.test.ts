@@ -1,6 +1,11 @@
 import { expect, test } from 'vitest';
 import { type Provider, providerOf } from '../../../../node/core/model/gateway/provider.ts';
-import { agentsOfDayMax, UsageLedger, usageDaysMax } from '../../../../node/core/model/gateway/usage-ledger.ts';
+import {
+  agentsOfDayMax,
+  formerMembersMax,
+  UsageLedger,
+  usageDaysMax,
+} from '../../../../node/core/model/gateway/usage-ledger.ts';
 
 const provider = (name: string, more: Partial<Provider> = {}): Provider => ({ name, url: 'http://127.0.0.1', ...more });
 
@@ -20,10 +25,23 @@ test('the ledger of usage sums up the agents beyond its limit, and forgets the o
   const count = (day: number, agent: string): void => {
     const row = { agentType: 't', agent, requests: 1, inputTokens: 2, outputTokens: 3, usd: 4 };
     const rows = [{ ...row, day: new Date(day * 86_400_000).toISOString().slice(0, 10) }];
-    ledger.count({ node: 'n1', id: `${day}-${agent}`, rows }, () => true);
+    ledger.count({ node: 'n1', id: `${day}-${agent}`, rows }, () => true, true);
   };
   for (let agent = 0; agent < agentsOfDayMax + 5; agent++) count(0, `a${agent}`);
   expect(ledger.rows().slice(agentsOfDayMax)).toMatchObject([{ agent: '', requests: 5, usd: 20 }]);
   for (let day = 1; day <= usageDaysMax; day++) count(day, 'a');
   expect([ledger.rows().length, ledger.rows()[0]?.day]).toEqual([usageDaysMax, '1970-01-02']);
+});
+
+test('the ledger of usage remembers the former members that have reported last, also through a snapshot', () => {
+  const before = new UsageLedger();
+  const isMember = (node: string): boolean => node === 'member';
+  before.count({ node: 'old', id: '1', rows: [] }, () => true, true);
+  for (let at = 0; at < formerMembersMax; at++) before.count({ node: `n${at}`, id: '1', rows: [] }, () => true, true);
+  before.count({ node: 'old', id: '2', rows: [] }, () => true, true);
+  const ledger = new UsageLedger();
+  ledger.load(before.encode());
+  ledger.count({ node: 'member', id: '1', rows: [] }, isMember, true);
+  const former = ledger.formerMembers(isMember);
+  expect([former.length, former[0], former.at(-1)]).toEqual([formerMembersMax, 'n1', 'old']);
 });
