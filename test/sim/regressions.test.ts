@@ -21,8 +21,12 @@ interface Regression {
 const folder = join(import.meta.dirname, 'regressions');
 const filesIn = (place: string): string[] => readdirSync(place).filter((name) => name.endsWith('.json'));
 
+/** A plan in the wrong folder would pass without its sites, for example. */
+const runnerOf = ({ alone, remoteSites }: Plan) => (alone ? runConsensusPlan : remoteSites ? runSitesPlan : runPlan);
+
 function expectNotBack(file: string, run: (plan: Plan) => Verdict): void {
   const { found, plan, limits: lowered } = JSON.parse(readFileSync(file, 'utf8')) as Regression;
+  expect(runnerOf(plan), 'the simulation of its folder').toBe(run);
   const usual = { ...limits };
   onTestFinished(() => void Object.assign(limits, usual));
   Object.assign(limits, lowered);
