@@ -176,7 +176,7 @@ function bundles() {
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
-    { ...shared, entryPoints: ['node/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs' },
+    { ...shared, entryPoints: ['node/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs', ...compact },
     {
       ...program,
       entryPoints: ['node/cli/library/connect.ts'],
@@ -226,6 +226,8 @@ function bundles() {
       format: 'iife',
       entryPoints: ['sim/flows/code.ts'],
       outfile: 'dist/sim-flows.js',
+      ...compact,
+      lineLimit: 160,
     },
     { ...shared, entryPoints: ['node/api/routes/all-routes.ts'], outfile: 'dist/api.mjs', minify: true },
     { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs', ...compact },
