@@ -549,7 +549,10 @@ export class Manager {
     if (found.decision.node === undefined) this.rollouts.onNoPlace(agent);
     // A target cannot be prepared where other agents have to be preempted first.
     else if (found.preempted !== undefined) return this.#start(agent, reason, found, pass);
-    const decision = this.#placer.unlessBarred(placed, found.decision, this.#barredFor(agent));
+    const barred = this.#barredFor(agent);
+    const decision =
+      this.#placer.unlessBarred(placed, found.decision, barred) ??
+      this.#lastResort.besideBarred(placed, pass.turn, barred);
     // `drain-progress.ts` says why the agent is still there.
     if (decision?.node === undefined) {
       if (agent.placement !== undefined) this.#withoutTarget.add(agent.placement);

@@ -55,12 +55,27 @@ export class LastResort {
   find(agent: AgentRecord, decision: Decision, turn: number, wanted = agent): Found {
     const room = wanted.preempts === true ? this.#search(wanted) : undefined;
     if (room !== undefined) return { decision: this.#explained(decision, room), preempted: room.preempted };
-    const isLast = (node: NodeId): boolean => this.#health.isLastResort(node);
-    if (!this.#state.alive().some(({ node }) => isLast(node))) return { decision };
+    return { decision: this.#onDegraded(agent, turn, (node) => this.#health.isLastResort(node), wanted) ?? decision };
+  }
+
+  /** A degraded target for the move of an agent whose other targets are all barred; undefined when there is none. */
+  besideBarred(agent: AgentRecord, turn: number, barred: ReadonlySet<NodeId>): Decision | undefined {
+    const decision = this.#onDegraded(agent, turn, (node) => this.#health.isLastResort(node) && !barred.has(node));
+    const ranked = decision?.ranked.filter(({ node }) => !barred.has(node)) ?? [];
+    return decision && ranked[0] && { ...decision, node: ranked[0].node, ranked };
+  }
+
+  #onDegraded(
+    agent: AgentRecord,
+    turn: number,
+    isLast: (node: NodeId) => boolean,
+    wanted = agent,
+  ): Decision | undefined {
+    if (!this.#state.alive().some(({ node }) => isLast(node))) return undefined;
     const atWorst = this.#placer.decideAtWorst(agent, turn, isLast, wanted);
-    if (atWorst.node === undefined) return { decision };
+    if (atWorst.node === undefined) return undefined;
     const ranked = atWorst.ranked.map((one) => ({ ...one, why: `is degraded, but no other can take it; ${one.why}` }));
-    return { decision: { ...atWorst, ranked } };
+    return { ...atWorst, ranked };
   }
 
   #search(agent: AgentRecord): Room | undefined {

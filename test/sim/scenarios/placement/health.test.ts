@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { NodeView, StatusView } from '../../../../node/core/interface/operation.ts';
 import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import { breakLink } from '../../../../sim/checkers/eventually-bypassed.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
@@ -108,6 +109,25 @@ test('an agent leaves a drained node for a degraded one if no other can take it'
   expect(hosts().sort()).toEqual([leader, drained].sort());
   expect(cluster.ask(leader, { type: 'drain', node: drained })).toMatchObject({ ok: true });
   world.runUntil(() => hosts().includes(slow), 10_000, 'that the agent runs on the degraded node');
+  expect(told(cluster, 'nodeWell')).toEqual([]);
+});
+
+test('an agent leaves a drained node for a degraded one if its host cannot reach the healthy one with room', () => {
+  const settings = { degradedAfterMs: 500, wellAfterMs: 600_000 };
+  const cluster = new Cluster('drained apart', { nodes: 4, settings }, quiet).begin();
+  const { world, leader } = cluster;
+  const [slow = '', drained = '', apart = ''] = world.nodes.filter((node) => node !== leader);
+  world.host(slow).disk.slowness = 400;
+  until(cluster, 'it is degraded', () => told(cluster, 'nodeDegraded').length > 0, 60_000);
+  world.host(slow).disk.slowness = 1;
+  cluster.ask(leader, deployment('port', { count: 3, constraints: { ports: [9_000] } }));
+  const agentOn = (node: string) =>
+    ['port-1', 'port-2', 'port-3'].find((agent) => cluster.simulation.ledger.agents.get(agent)?.active?.host === node);
+  expect(cluster.ask(leader, { type: 'delete', agent: agentOn(apart) ?? '' })).toMatchObject({ ok: true });
+  const moving = agentOn(drained);
+  breakLink(world, drained, apart);
+  expect(cluster.ask(leader, { type: 'drain', node: drained })).toMatchObject({ ok: true });
+  world.runUntil(() => agentOn(slow) === moving, 60_000, 'that the agent runs on the degraded node');
   expect(told(cluster, 'nodeWell')).toEqual([]);
 });
 
