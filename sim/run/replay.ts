@@ -82,7 +82,9 @@ interface Regression {
 
 function readRegression({ plan, limits }: Regression): Repeatable {
   if (limits !== undefined)
-    throw new ReplayRefused('It lowers fixed limits, which only its test can do. Nothing was run. Run that test.');
+    throw new ReplayRefused(
+      'It lowers fixed limits, which only a test can do. Nothing was run. Use "npx vitest run test/sim/regressions -t <file name>".',
+    );
   const wrong = whatIsWrongInPlan(plan);
   if (wrong !== undefined) throw new ReplayRefused(`It is damaged: ${wrong}. Nothing was run. Correct that field.`);
   return { plan, modules: {} };

@@ -38,8 +38,8 @@ export class MergeQueue {
   readonly #init: MergeQueueInit;
   #downloads: Download[] = [];
   /**
-   * Pauses for branches that no keeper handed over lately: the agent's other branches need not wait for them. A series of
-   * failures outlasts a round, so only the first turn of a branch is long.
+   * Backoff for parts whose keepers do not answer; its pause ends a part's turn. Failures are remembered for longer than a
+   * round takes, so only the first turn has free retries.
    */
   readonly #outOfReach = new Backoff({ freeMax: 8, msMin: 5_000, msMax: 20_000, calmMs: 30 * 60_000 });
   /**
@@ -138,7 +138,7 @@ export class MergeQueue {
     if (!this.#outOfReach.isOver(key, nowMs)) return void this.#hadTurn.add(key);
     // A keeper that the leader cannot reach may still answer this node.
     const others = living.length > 0 ? living : keepers.filter((node) => node !== self);
-    // Each round starts at a random keeper, since the first one may have lost its copy.
+    // Each turn starts at a random keeper, since the first one may have lost its copy.
     if (download.asked === 0) download.asked = Math.floor(context.random() * others.length);
     const keeper = others[download.asked % others.length];
     download.asked += 1;

@@ -58,7 +58,7 @@ export class LastResort {
     return { decision: this.#onDegraded(agent, turn, (node) => this.#health.isLastResort(node), wanted) ?? decision };
   }
 
-  /** A degraded target for the move of an agent whose other targets are all barred; undefined when there is none. */
+  /** A degraded target for a move whose other targets are `barred`: they lack room for the state, or a link to the host. */
   besideBarred(agent: AgentRecord, turn: number, barred: ReadonlySet<NodeId>): Decision | undefined {
     const decision = this.#onDegraded(agent, turn, (node) => this.#health.isLastResort(node) && !barred.has(node));
     const ranked = decision?.ranked.filter(({ node }) => !barred.has(node)) ?? [];

@@ -98,7 +98,7 @@ export function changeGateway<T extends Change['type']>(
   }
   const reason = whyKeyWouldLeak(decisions, change) ?? operator.raiseLogVersion('flows');
   if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
-  // While a member is too old for that, the usage is still reported.
+  // If an older member blocks the new log version, the batch is proposed anyway: a repetition may then count twice.
   if (change.type === 'reportUsage' && wouldDropBatch(decisions))
     operator.raiseLogVersionUnasked('usageOfFormerMembers');
   decisions.propose({ ...commandOf(change), by }, (result) =>
