@@ -1,4 +1,5 @@
 import { defaultOptions } from '../../consensus/options.ts';
+import { majorityOf } from '../../consensus/quorum.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
@@ -109,7 +110,10 @@ export class Stopwatch {
   hostToCrash(agent: string, mayLead = false): NodeId | undefined {
     const { ledger, leader, crashes } = this.timing;
     const { host, holders = [] } = ledger.agents.get(agent)?.active ?? {};
-    const hasSpares = holders.length >= 3 && ledger.voters.length >= 3;
+    // A voter that is gone for good keeps its vote until the current leader has waited `voterGraceMs` for it.
+    const otherVoters = ledger.voters.filter((voter) => voter !== host && this.world.running.includes(voter));
+    const hasSpares =
+      holders.length >= 3 && ledger.voters.length >= 3 && otherVoters.length >= majorityOf(ledger.voters.length);
     return crashes && hasSpares && (mayLead || host !== leader()) ? host : undefined;
   }
 
