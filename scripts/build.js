@@ -142,6 +142,8 @@ function bundles() {
       ...program,
       entryPoints: ['node/runtime/tracing/tracing.ts'],
       outfile: 'dist/tracing.mjs',
+      // Unused code can be dropped only from the ES modules of OpenTelemetry. It is three quarters of the bundle.
+      mainFields: ['module', 'main'],
       ...compact,
     },
     {
