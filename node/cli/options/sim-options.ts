@@ -171,9 +171,10 @@ export async function readSimOptions(given: Given, simulator: typeof Simulator):
   };
 }
 
+const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
+
 /** Checks before a run, which may take hours, that its files can be written in the end. Throws `UsageError`. */
 function checkOutputs({ report, out }: Pick<Given, 'report' | 'out'>): void {
-  const isFolder = (path: string): boolean => existsSync(path) && statSync(path).isDirectory();
   if (existsSync(out) && !isFolder(out))
     throw new UsageError(`--out names the file ${out}. Nothing was run. Name a folder.`);
   if (report === undefined) return;
@@ -214,6 +215,7 @@ async function readGuests({ agent, tasks, count }: Given) {
 /** Reads a text file in any encoding and with any line ends that people save. Throws `UsageError`. */
 export function readTextFile(file: string): string {
   if (!existsSync(file)) throw new UsageError(`There is no file ${file}. Nothing was run.`);
+  if (isFolder(file)) throw new UsageError(`${file} is a folder. Nothing was run. Name a file.`);
   let text: string;
   try {
     text = withLineFeeds(fileText(readFileSync(file)));

@@ -245,6 +245,7 @@ describe('wrong usage of sim', () => {
     [['--minutes', '-1'], 'above 0'],
     [['--faults', 'gremlins'], 'There is no fault "gremlins"'],
     [['--replay', 'nowhere.json'], 'There is no file'],
+    [['--replay', 'docs'], 'docs is a folder'],
     [['--scenario', 'nowhere.ts'], 'There is no file'],
     [['--replay', 'package.json'], 'not a replay file'],
     [['--runs', '2', '--replay', 'x.json'], 'leave --runs out'],
