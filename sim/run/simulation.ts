@@ -826,7 +826,8 @@ export class Simulation {
     const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && this.slowestFactor('election') === 1;
     const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
     const leader = (): NodeId | undefined => leaders.leader?.node;
-    const timing = { ledger, leader, crashes, crashesLeader, withinMs: patienceMs };
+    const keepsNoEntries = plan.settings?.keptEntries === 0;
+    const timing = { ledger, leader, crashes, crashesLeader, keepsNoEntries, withinMs: patienceMs };
     if (this.flows === undefined) new Immediate(world, timing).run();
     else this.flows.time(timing);
     this.#settleAfterRestart();

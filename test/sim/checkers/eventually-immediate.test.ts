@@ -19,6 +19,7 @@ function time(lost?: string, crashesLeader = false): Cluster {
     leader: () => cluster.leader,
     crashes: true,
     crashesLeader,
+    keepsNoEntries: true,
     withinMs: 10_000,
   }).run();
   return cluster;

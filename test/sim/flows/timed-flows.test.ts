@@ -14,6 +14,7 @@ function time(seed: string, gatherMsMax: number, bundle = code): void {
     leader: () => leaders.leader?.node,
     crashes: true,
     crashesLeader: false,
+    keepsNoEntries: false,
     withinMs: 10_000,
   };
   const left = timeFlows(new Stopwatch(world, timing), bundle, true);
