@@ -1,6 +1,7 @@
 import type { OperationOf, OperationType, Results } from '../../../node/core/interface/operation.ts';
 import { keys } from '../../../node/core/log/records.ts';
 import { timeoutProfiles } from '../../../node/core/model/settings.ts';
+import { noWayBack } from '../../../node/core/model/version-change.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
@@ -160,6 +161,8 @@ export class Disaster {
     world.watch(ledger);
     world.watch(history);
     for (const agent of ledger.agents.keys()) this.#agents.add(agent);
+    // An agent that is deleted before the disaster returns if its deletion is among the lost decisions.
+    this.#noteNewAgents();
     for (const node of world.running) history.applied.set(node, this.#applied(node));
     for (const agent of this.#counters)
       for (const serial of Object.keys(this.#countsOf(agent))) history.counted({ agent, serial: Number(serial) });
@@ -178,15 +181,19 @@ export class Disaster {
     world.dismissObservers();
     world.watch(this.#healing);
     // Operators repeat their commands, and groups replace their agents.
-    world.watch({
-      reported: (_node, { kind, details }) => {
-        if (kind === 'agentsCreated') for (const agent of (details.agents ?? []) as string[]) this.#agents.add(agent);
-      },
-    });
+    this.#noteNewAgents();
     world.heal();
     // Frames that are under way would not outlast the time that an operator needs.
     world.runFor(10_000);
     return survivors;
+  }
+
+  #noteNewAgents(): void {
+    this.#world.watch({
+      reported: (_node, { kind, details }) => {
+        if (kind === 'agentsCreated') for (const agent of (details.agents ?? []) as string[]) this.#agents.add(agent);
+      },
+    });
   }
 
   /** In some runs an agent is deleted and deployed again at the end, when the survivors no longer hear the leader. */
@@ -293,12 +300,12 @@ export class Disaster {
     world.runFor(pollMs);
   }
 
-  /** A state of a version that only the lost decisions knew does not start until that version is rolled out again. */
+  /** An agent whose upgrade is among the lost decisions does not start until it is upgraded again. */
   #repeatLostRollouts(): void {
     let serial = firstSerial;
     this.#world.watch({
       reported: (_node, { index, kind, text }) => {
-        if (index > 0 || kind !== 'agentFailed' || !text.includes('is not kept any more')) return;
+        if (index > 0 || kind !== 'agentFailed' || !text.includes(noWayBack)) return;
         const source = sourceOf({ serial: ++serial, migrates: false, reverses: false, breaks: undefined });
         this.#world.timeline.after(0, () =>
           this.#send({ type: 'upgrade', agentType: 'counter', source, settleMs: 20 }),
