@@ -13,7 +13,7 @@ export interface AwayReasons {
 /**
  * RolloutAbsences measures how long agents that a rollout waits for have not answered, by the clock of this leader. A
  * rollout does not stay open for them: agents that cannot be recovered or are in a crash loop are dealt with in
- * whatever version they have.
+ * whatever version they have. A failing agent first gets one last try in the new version, which may repair it.
  */
 export class RolloutAbsences {
   readonly #context: Context;
@@ -22,6 +22,8 @@ export class RolloutAbsences {
   readonly #sinceMs = new Map<string, number>();
   /** The rollout of each type that was seen last, and its phase. */
   readonly #lastPhases = new Map<string, string>();
+  /** For each agent that has got its last try: its epoch at that moment. */
+  readonly #lastTries = new Map<string, number>();
 
   constructor(context: Context, state: ClusterState, reasons: AwayReasons) {
     this.#context = context;
@@ -32,6 +34,7 @@ export class RolloutAbsences {
   reset(): void {
     this.#sinceMs.clear();
     this.#lastPhases.clear();
+    this.#lastTries.clear();
   }
 
   /** Starts the measurement again for all agents of a type when its rollout goes back. */
@@ -39,7 +42,10 @@ export class RolloutAbsences {
     const now = `${rollout?.since} ${rollout?.phase}`;
     if (this.#lastPhases.get(type) === now) return;
     this.#lastPhases.set(type, now);
-    for (const { id } of agents) this.#sinceMs.delete(id);
+    for (const { id } of agents) {
+      this.#sinceMs.delete(id);
+      this.#lastTries.delete(id);
+    }
   }
 
   /** Notes which of the agents that a rollout waits for do not answer. */
@@ -51,6 +57,23 @@ export class RolloutAbsences {
       if (!this.#sinceMs.has(agent.id)) this.#sinceMs.set(agent.id, this.#context.nowMs);
     }
     for (const id of this.#sinceMs.keys()) if (!away.has(id)) this.#sinceMs.delete(id);
+  }
+
+  /** Whether a failing agent has yet to get its last try. Without most of its holders, no version can start. */
+  lacksLastTry(agent: AgentRecord): boolean {
+    return !this.#lastTries.has(agent.id) && !this.#reasons.isStuck(agent);
+  }
+
+  /** Notes that a failing agent is next. If the rollout has waited long enough for it already, this is its last try. */
+  onTurn(agent: AgentRecord): void {
+    if (this.whyLeft(agent) === undefined) return;
+    this.#lastTries.set(agent.id, agent.placement?.epoch ?? 0);
+    this.#sinceMs.set(agent.id, this.#context.nowMs);
+  }
+
+  /** Whether an agent has not answered since its last try began. Its failures say nothing about the new version then. */
+  isOnLastTry({ id, active }: AgentRecord): boolean {
+    return (active?.epoch ?? 0) < (this.#lastTries.get(id) ?? 0);
   }
 
   /** Why a rollout is to continue without an agent; undefined while it still waits. */

@@ -292,12 +292,19 @@ export class RolloutController {
     const { since } = rollout;
     for (const agent of open) {
       if (isOnItsWayBack(agent, rollout) && !this.#isWithoutPlace(agent, rollout)) continue;
+      if (this.#awaitsTurn(agent, rollout)) continue;
       const why = this.#absences.whyLeft(agent)?.slice(0, limits.reasonLengthMax);
       if (why === undefined) continue;
       this.#propose(type, { kind: 'rolloutLeave', type, since, agent: agent.id, reason: why });
       return true;
     }
     return false;
+  }
+
+  /** Whether an agent fails in its old version while others are upgraded before it. */
+  #awaitsTurn(agent: AgentRecord, { phase, to }: Rollout): boolean {
+    if (phase !== 'forward' || versionOf(agent) === to || agent.sealedFor !== undefined) return false;
+    return this.#direct.get(agent.type) !== agent.id && this.#isFailing(agent) && this.#absences.lacksLastTry(agent);
   }
 
   /** Ends preparations for a version that is no longer wanted. */
@@ -330,6 +337,7 @@ export class RolloutController {
       agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
     const next = tried ?? timedOutLast(free, firstOf);
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
+    if (this.#isFailing(next)) this.#absences.onTurn(next);
     const lacking = this.#whatHostLacks(next, to);
     if (lacking !== undefined) this.#turnBack(type.type, rollout, next.id, lacking);
     else if (this.#isFailing(next)) this.#direct.set(type.type, next.id);
@@ -431,9 +439,13 @@ export class RolloutController {
     return this.#isReady({ ...agent, crashLoop: undefined });
   }
 
+  /** Takes all agents back because of one. If that one failed its last try, the rollout continues without it instead. */
   #turnBack(type: string, { since }: Rollout, agent: string, why: string): void {
-    const reason = why.slice(0, limits.reasonLengthMax);
-    this.#propose(type, { kind: 'rolloutTurn', type, since, agent, reason });
+    const record = this.#decisions.state.agents.get(agent);
+    const isLastTry = record !== undefined && this.#absences.isOnLastTry(record);
+    if (isLastTry && record.upgrade?.left !== undefined) return;
+    const reason = (isLastTry ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
+    this.#propose(type, { kind: isLastTry ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });
   }
 
   #propose(type: string, draft: Parameters<Decisions['propose']>[0]): void {

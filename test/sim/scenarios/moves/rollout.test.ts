@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { TypeView } from '../../../../node/core/model/rollout.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agentType = 'counter';
@@ -9,8 +10,8 @@ const agentType = 'counter';
 const good: CounterCode = { serial: 1, migrates: true, reverses: true, breaks: undefined };
 
 /** Three agents with busy clients. */
-function begin(seed: string) {
-  const cluster = new Cluster(seed, {}, { agents: 3 }).begin();
+function begin(seed: string, plan: Partial<Plan> = {}) {
+  const cluster = new Cluster(seed, plan, { agents: 3 }).begin();
   const { world } = cluster;
   cluster.progress(10, 10_000);
   const [asked = ''] = world.nodes.filter((node) => node !== cluster.leader);
@@ -429,6 +430,50 @@ describe('a new version of the code', () => {
     isMended = true;
     expect(versions()).toEqual([2, 2, 2]);
     cluster.progress(10, 20_000, agent);
+    cluster.finish();
+  });
+});
+
+describe('an agent that cannot start, while the others take longer to settle than a rollout waits for an answer', () => {
+  /** Rolls out version 2. The first agent fails each start in these versions until the rollout has ended. */
+  function rollOutBeside(seed: string, failingVersions: readonly number[]) {
+    const scene = begin(seed, { settings: { rolloutPatienceMs: 2_000 } });
+    const { cluster, world, upgrade, over } = scene;
+    const [agent = ''] = cluster.agents;
+    const fails = new Set(failingVersions);
+    world.watch({
+      did(node, effect) {
+        if (effect.type !== 'startAgent' || effect.agent !== agent || !fails.has(effect.version ?? 1)) return;
+        world.timeline.after(0, () => world.host(node).failAgent(agent, effect.epoch, 'it cannot start'));
+      },
+    });
+    world.crash(cluster.hostOf(agent));
+    const isLooping = (): boolean => world.nodes.some((node) => world.reports.get(node)?.some(isCrashLoop));
+    world.runUntil(isLooping, 30_000, 'a crash loop');
+    upgrade({}, { settleMs: 2_000 });
+    const { rolloutEnd } = over();
+    fails.clear();
+    return { ...scene, agent, rolloutEnd };
+  }
+
+  const isCrashLoop = ({ kind }: { kind: string }): boolean => kind === 'agentCrashLooping';
+
+  test('it still gets the new version, which repairs it', () => {
+    const { cluster, agent, rolloutEnd, versions } = rollOutBeside('repaired last', [1]);
+    expect(rolloutEnd).toMatchObject({ outcome: 'complete' });
+    expect(rolloutEnd?.left).toBeUndefined();
+    expect(versions()).toEqual([2, 2, 2]);
+    cluster.progress(10, 20_000, agent);
+    cluster.finish();
+  });
+
+  test('it does not take the others back if it fails in the new version as well', () => {
+    const { cluster, agent, rolloutEnd, versions } = rollOutBeside('beyond repair', [1, 2]);
+    expect(rolloutEnd).toMatchObject({
+      outcome: 'complete',
+      left: [{ agent, reason: expect.stringMatching(/^it keeps failing: .*it cannot start/) }],
+    });
+    expect(versions()).toEqual([2, 2, 2]);
     cluster.finish();
   });
 });
