@@ -22,7 +22,7 @@ export class RolloutAbsences {
   readonly #sinceMs = new Map<string, number>();
   /** The rollout of each type that was seen last, and its phase. */
   readonly #lastPhases = new Map<string, string>();
-  /** For each agent that has got its last try: its epoch at that moment. */
+  /** The agents that were granted a last try, each with its last epoch before that try. */
   readonly #lastTries = new Map<string, number>();
 
   constructor(context: Context, state: ClusterState, reasons: AwayReasons) {
@@ -44,7 +44,7 @@ export class RolloutAbsences {
     this.#lastPhases.set(type, now);
     for (const { id } of agents) {
       this.#sinceMs.delete(id);
-      this.#lastTries.delete(id);
+      if (rollout?.phase === 'forward') this.#lastTries.delete(id);
     }
   }
 
@@ -59,19 +59,17 @@ export class RolloutAbsences {
     for (const id of this.#sinceMs.keys()) if (!away.has(id)) this.#sinceMs.delete(id);
   }
 
-  /** Whether a failing agent has yet to get its last try. Without most of its holders, no version can start. */
-  lacksLastTry(agent: AgentRecord): boolean {
-    return !this.#lastTries.has(agent.id) && !this.#reasons.isStuck(agent);
-  }
-
-  /** Notes that a failing agent is next. If the rollout has waited long enough for it already, this is its last try. */
-  onTurn(agent: AgentRecord): void {
-    if (this.whyLeft(agent) === undefined) return;
+  /**
+   * Notes that a failing agent waits for its turn. When its time is up, it is granted a last try, and the measurement
+   * starts again with that try. An agent that lacks most of its holders gets none, since no version could start.
+   */
+  onWaitingForTurn(agent: AgentRecord): void {
+    if (this.#reasons.isStuck(agent) || (!this.isOnLastTry(agent) && this.whyLeft(agent) === undefined)) return;
     this.#lastTries.set(agent.id, agent.placement?.epoch ?? 0);
     this.#sinceMs.set(agent.id, this.#context.nowMs);
   }
 
-  /** Whether an agent has not answered since its last try began. Its failures say nothing about the new version then. */
+  /** Whether an agent was granted a last try and has not answered since. Its failures do not count against a version. */
   isOnLastTry({ id, active }: AgentRecord): boolean {
     return (active?.epoch ?? 0) < (this.#lastTries.get(id) ?? 0);
   }

@@ -96,7 +96,7 @@ export class RolloutController {
     if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !isWatched(agent, rollout)) return;
     const watch = this.#watches.get(id);
     if (watch?.epoch === epoch) watch.sinceMs = this.#context.nowMs;
-    if (total > rollout.maxFailures) this.#turnBack(agent.type, rollout, id, `it failed ${total} times: ${reason}`);
+    if (total > rollout.maxFailures) this.#onFailure(agent.type, rollout, id, `it failed ${total} times: ${reason}`);
   }
 
   /** A host's report about the tasks of an agent's new version, which has to complete at least one task. */
@@ -107,7 +107,7 @@ export class RolloutController {
     if (agent.placement.epoch !== report.epoch) return;
     this.#refusalReports.set(agent.id, report);
     const why = report.refused < triesMax ? undefined : this.#whyNoneDone(agent.id, report.epoch);
-    if (why !== undefined) this.#turnBack(agent.type, rollout, agent.id, why);
+    if (why !== undefined) this.#onFailure(agent.type, rollout, agent.id, why);
   }
 
   /**
@@ -126,25 +126,25 @@ export class RolloutController {
     return `it did no task in ${report.refused === 1 ? 'one try' : `${report.refused} tries`}: ${report.reason}`;
   }
 
-  /** The host gave up an agent: if the agent runs the new version, the rollout goes back. */
+  /** The host gave up an agent: if the agent runs the new version, that version has failed. */
   onGivenUp(agent: AgentRecord, reason: string): void {
     const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || versionOf(agent) !== rollout.to || agent.upgrade?.rollout !== rollout.since)
       return;
-    this.#turnBack(agent.type, rollout, agent.id, reason);
+    this.#onFailure(agent.type, rollout, agent.id, reason);
   }
 
   /**
-   * An agent did not become active in time. Returns whether the new version counts as the cause; the rollout goes back
-   * then. It does if the agent was active on that host before, or if it has not been active in any epoch since the
-   * rollout began and waits only for its code. `isCopied`: a majority of the holders has the state.
+   * An agent did not become active in time. Returns whether the new version counts as the cause. It does if the agent
+   * was active on that host before, or if it has not been active in any epoch since the rollout began and waits only
+   * for its code. `isCopied`: a majority of the holders has the state.
    */
   onLate(agent: AgentRecord, isCopied: boolean): boolean {
     const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
     if (rollout?.phase !== 'forward' || versionOf(agent) !== rollout.to || !isWatched(agent, rollout)) return false;
     const hasAnswered = (agent.active?.epoch ?? 0) > rollout.since;
     if (agent.active?.host !== agent.placement?.host && (hasAnswered || !isCopied)) return false;
-    this.#turnBack(agent.type, rollout, agent.id, 'it did not start in time');
+    this.#onFailure(agent.type, rollout, agent.id, 'it did not start in time');
     return true;
   }
 
@@ -255,8 +255,13 @@ export class RolloutController {
    * rollout ends without the agent.
    */
   #whyNeverBack(agent: AgentRecord, rollout: Rollout): string | undefined {
-    if (!isOnItsWayBack(agent, rollout)) return undefined;
+    if (!this.#mayNeedNewer(agent, rollout)) return undefined;
     return this.#absences.whyLeft(agent)?.slice(0, limits.reasonLengthMax);
+  }
+
+  /** Whether an agent on its way back may run in the newer version only. One that failed its last try does not run there. */
+  #mayNeedNewer(agent: AgentRecord, rollout: Rollout): boolean {
+    return isOnItsWayBack(agent, rollout) && !this.#absences.isOnLastTry(agent);
   }
 
   tick(): void {
@@ -291,8 +296,8 @@ export class RolloutController {
   #leave(type: string, rollout: Rollout, open: readonly AgentRecord[]): boolean {
     const { since } = rollout;
     for (const agent of open) {
-      if (isOnItsWayBack(agent, rollout) && !this.#isWithoutPlace(agent, rollout)) continue;
-      if (this.#awaitsTurn(agent, rollout)) continue;
+      if (this.#mayNeedNewer(agent, rollout) && !this.#isWithoutPlace(agent, rollout)) continue;
+      if (this.#waitsForTurn(agent, rollout)) this.#absences.onWaitingForTurn(agent);
       const why = this.#absences.whyLeft(agent)?.slice(0, limits.reasonLengthMax);
       if (why === undefined) continue;
       this.#propose(type, { kind: 'rolloutLeave', type, since, agent: agent.id, reason: why });
@@ -302,9 +307,9 @@ export class RolloutController {
   }
 
   /** Whether an agent fails in its old version while others are upgraded before it. */
-  #awaitsTurn(agent: AgentRecord, { phase, to }: Rollout): boolean {
+  #waitsForTurn(agent: AgentRecord, { phase, to }: Rollout): boolean {
     if (phase !== 'forward' || versionOf(agent) === to || agent.sealedFor !== undefined) return false;
-    return this.#direct.get(agent.type) !== agent.id && this.#isFailing(agent) && this.#absences.lacksLastTry(agent);
+    return this.#direct.get(agent.type) !== agent.id && this.#isFailing(agent);
   }
 
   /** Ends preparations for a version that is no longer wanted. */
@@ -327,7 +332,7 @@ export class RolloutController {
       const reason = state.agents.get(at.agent)?.migrationEnd?.reason ?? 'it could not be prepared';
       // The failures were those of this version, and must not delay the next rollout or a move.
       this.#migrations.forget(at.agent);
-      return this.#turnBack(type.type, rollout, at.agent, reason);
+      return this.#onFailure(type.type, rollout, at.agent, reason);
     }
     // An agent whose preparation failed is tried again before all others, so that its failures are counted together.
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
@@ -337,9 +342,8 @@ export class RolloutController {
       agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
     const next = tried ?? timedOutLast(free, firstOf);
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
-    if (this.#isFailing(next)) this.#absences.onTurn(next);
     const lacking = this.#whatHostLacks(next, to);
-    if (lacking !== undefined) this.#turnBack(type.type, rollout, next.id, lacking);
+    if (lacking !== undefined) this.#onFailure(type.type, rollout, next.id, lacking);
     else if (this.#isFailing(next)) this.#direct.set(type.type, next.id);
     else this.#beginUpgrade(next, to, rolledOut(to));
   }
@@ -400,7 +404,7 @@ export class RolloutController {
     if (nowMs - watch.sinceMs < settleMs || !this.#decisions.state.stands(placement)) return;
     if (this.waitsFor(agent) !== undefined) return;
     const why = this.#whyNoneDone(id, epoch);
-    if (why !== undefined) return this.#turnBack(type, rollout, id, why);
+    if (why !== undefined) return this.#onFailure(type, rollout, id, why);
     const draft = { kind: 'rolloutSettled', type, since: rollout.since, agent: id, epoch } as const;
     this.#decisions.proposeOnce('rollout', type, draft, (result) => {
       if (isTransientRefusal(result)) return;
@@ -439,10 +443,11 @@ export class RolloutController {
     return this.#isReady({ ...agent, crashLoop: undefined });
   }
 
-  /** Takes all agents back because of one. If that one failed its last try, the rollout continues without it instead. */
-  #turnBack(type: string, { since }: Rollout, agent: string, why: string): void {
+  /** An agent failed in the new version: the rollout goes back or, after a last try, continues without that agent. */
+  #onFailure(type: string, { since }: Rollout, agent: string, why: string): void {
     const record = this.#decisions.state.agents.get(agent);
     const isLastTry = record !== undefined && this.#absences.isOnLastTry(record);
+    // The agent goes on failing after the rollout has left it.
     if (isLastTry && record.upgrade?.left !== undefined) return;
     const reason = (isLastTry ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
     this.#propose(type, { kind: isLastTry ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });

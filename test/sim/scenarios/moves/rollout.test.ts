@@ -435,31 +435,44 @@ describe('a new version of the code', () => {
 });
 
 describe('an agent that cannot start, while the others take longer to settle than a rollout waits for an answer', () => {
-  /** Rolls out version 2. The first agent fails each start in these versions until the rollout has ended. */
-  function rollOutBeside(seed: string, failingVersions: readonly number[]) {
+  /** Begins to roll out version 2. The first `failing` agents fail each start in these versions. */
+  function rollOutBeside(seed: string, failingVersions: readonly number[], failing = 1) {
     const scene = begin(seed, { settings: { rolloutPatienceMs: 2_000 } });
     const { cluster, world, upgrade, over } = scene;
-    const [agent = ''] = cluster.agents;
+    const agents = cluster.agents.slice(0, failing);
     const fails = new Set(failingVersions);
+    const givenUp = new Set<unknown>();
+    const left = new Set<unknown>();
     world.watch({
       did(node, effect) {
-        if (effect.type !== 'startAgent' || effect.agent !== agent || !fails.has(effect.version ?? 1)) return;
-        world.timeline.after(0, () => world.host(node).failAgent(agent, effect.epoch, 'it cannot start'));
+        if (effect.type !== 'startAgent' || !agents.includes(effect.agent) || !fails.has(effect.version ?? 1)) return;
+        world.timeline.after(0, () => world.host(node).failAgent(effect.agent, effect.epoch, 'it cannot start'));
+      },
+      reported(_node, { kind, text, details }) {
+        if (kind === 'agentPlaced' && text.includes('gave it up')) givenUp.add(details['agent']);
+        if (kind === 'rolloutLeft') left.add(details['agent']);
       },
     });
-    world.crash(cluster.hostOf(agent));
-    const isLooping = (): boolean => world.nodes.some((node) => world.reports.get(node)?.some(isCrashLoop));
-    world.runUntil(isLooping, 30_000, 'a crash loop');
-    upgrade({}, { settleMs: 2_000 });
-    const { rolloutEnd } = over();
-    fails.clear();
-    return { ...scene, agent, rolloutEnd };
+    for (const { node, agent, epoch } of world.instances())
+      if (agents.includes(agent)) world.host(node).failAgent(agent, epoch, 'it crashed');
+    world.runUntil(() => givenUp.size === failing, 30_000, 'the hosts giving up');
+    upgrade({}, { settleMs: 6_000 });
+    const end = () => {
+      const { rolloutEnd } = over();
+      fails.clear();
+      return rolloutEnd;
+    };
+    return { ...scene, agent: agents[0] ?? '', left, end };
   }
 
-  const isCrashLoop = ({ kind }: { kind: string }): boolean => kind === 'agentCrashLooping';
-
-  test('it still gets the new version, which repairs it', () => {
-    const { cluster, agent, rolloutEnd, versions } = rollOutBeside('repaired last', [1]);
+  test.each(['stays up', 'crashes'])('it still gets the version that repairs it, if its host %s', (fate) => {
+    const { cluster, world, asked, agent, end, versions } = rollOutBeside('repaired', [1]);
+    const host = (): string => cluster.simulation.ledger.agents.get(agent)?.placement?.host ?? '';
+    world.runFor(2_500);
+    // The leader must stay: a new one would count the time anew.
+    world.runUntil(() => host() !== cluster.leader && host() !== asked, 8_000, 'a host that may crash');
+    if (fate === 'crashes') world.crash(host());
+    const rolloutEnd = end();
     expect(rolloutEnd).toMatchObject({ outcome: 'complete' });
     expect(rolloutEnd?.left).toBeUndefined();
     expect(versions()).toEqual([2, 2, 2]);
@@ -467,13 +480,22 @@ describe('an agent that cannot start, while the others take longer to settle tha
     cluster.finish();
   });
 
-  test('it does not take the others back if it fails in the new version as well', () => {
-    const { cluster, agent, rolloutEnd, versions } = rollOutBeside('beyond repair', [1, 2]);
-    expect(rolloutEnd).toMatchObject({
+  test('it does not take the others back if it cannot start in the new version either', () => {
+    const { cluster, agent, end, versions } = rollOutBeside('beyond repair', [1, 2]);
+    expect(end()).toMatchObject({
       outcome: 'complete',
       left: [{ agent, reason: expect.stringMatching(/^it keeps failing: .*it cannot start/) }],
     });
     expect(versions()).toEqual([2, 2, 2]);
+    cluster.finish();
+  });
+
+  test('it gets its old version again if the rollout is cancelled after that try', () => {
+    const { cluster, world, agent, left, end, versions } = rollOutBeside('cancelled', [1, 2], 2);
+    world.runUntil(() => left.has(agent), 30_000, 'the end of the try');
+    expect(cluster.ask(cluster.leader, { type: 'cancelUpgrade', agentType })).toMatchObject({ ok: true });
+    expect(end()).toMatchObject({ outcome: 'rolledBack', stays: [] });
+    expect(versions()).toEqual([1, 1, 1]);
     cluster.finish();
   });
 });
