@@ -49,8 +49,11 @@ export class PickyOperator implements Participant {
     this.#settings = settings;
     this.#random = world.random.fork('picky operator');
     this.#ask = askingOnce(world, this.#random, name);
-    this.#placed = new Placed(ledger, eligibility, (agent, node) =>
-      (world.host(node).runner?.instances() ?? []).some((instance) => instance.agent === agent),
+    this.#placed = new Placed(
+      ledger,
+      eligibility,
+      (agent, node) => (world.host(node).runner?.instances() ?? []).some((instance) => instance.agent === agent),
+      (node) => this.#degraded.has(`${ledger.leader} ${node}`),
     );
     world.watch({
       reported: (node, { index, kind, details }) => {

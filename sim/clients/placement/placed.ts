@@ -10,9 +10,16 @@ export class Placed {
   readonly #ledger: Ledger;
   readonly #eligibility: Eligibility;
   readonly #runs: (agent: string, node: NodeId) => boolean;
+  readonly #isDegraded: (node: NodeId) => boolean;
 
-  /** `runs`: whether a node has an instance of the agent. */
-  constructor(ledger: Ledger, eligibility: Eligibility, runs: (agent: string, node: NodeId) => boolean) {
+  /** `runs`: whether a node has an instance of the agent. `isDegraded`: whether the leader has reported a node so. */
+  constructor(
+    ledger: Ledger,
+    eligibility: Eligibility,
+    runs: (agent: string, node: NodeId) => boolean,
+    isDegraded = (_node: NodeId) => false,
+  ) {
+    this.#isDegraded = isDegraded;
     this.#ledger = ledger;
     this.#eligibility = eligibility;
     this.#runs = runs;
@@ -101,8 +108,12 @@ export class Placed {
 
   #whyWaits(agent: Tenant): string | undefined {
     const { name, later } = agent;
-    const [host, node] = [this.hostOf(name), this.#nodeFor(agent)];
+    const host = this.hostOf(name);
     if (host === undefined) return this.#whyNoHost(agent);
+    // An agent that runs does not move to a degraded node.
+    const node = this.#eligibility.openNodes.find(
+      (one) => !this.#isDegraded(one) && this.#eligibility.fits(agent, one),
+    );
     if (node === undefined || later === undefined || meets(later, this.#eligibility.offered(host), []))
       return undefined;
     return `${name} stays on ${host}, though only nodes like ${node} meet the new requirements of its group`;
