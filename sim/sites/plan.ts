@@ -1,9 +1,10 @@
-import { logVersionFor, type Settings } from '../../node/core/model/settings.ts';
+import { defaultSettings, logVersionFor, type Settings, timeoutProfiles } from '../../node/core/model/settings.ts';
 import type { TaskLimits } from '../../node/core/model/task-limits.ts';
 import type { TallySettings } from '../clients/tallies/tallies.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/kinds/fault.ts';
+import { valuesOf } from '../faults/mixed-settings.ts';
 import {
   calmPlan,
   drawPlan,
@@ -153,10 +154,25 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(fillers && { fillers }),
     // In half of the runs the clusters are left in peace, so that many moves get to their last steps.
     strikes: random.chance(0.5) ? withFaults.strikes : [],
-    settings: { ...ordinary.settings, ...limits, ...(quotas && { quotas }) },
+    settings: {
+      ...ordinary.settings,
+      ...(remoteSites.leavesMinority && moveTimeoutOf(ordinary)),
+      ...limits,
+      ...(quotas && { quotas }),
+    },
     workload: { ...ordinary.workload, ...poison, ...lightWorkload },
     remoteSites,
   });
+}
+
+/**
+ * A link may stay at a node whose disk hangs for good. That node applies no new intents, so the site learns of them only
+ * with its next heartbeat. A lowered timeout of moves must outlast that, also where a profile makes heartbeats rarer.
+ */
+function moveTimeoutOf(plan: Plan): Partial<Settings> {
+  const timeoutMs = plan.settings?.migrationTimeoutMs ?? defaultSettings.migrationTimeoutMs;
+  const factor = Math.max(...valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election));
+  return timeoutMs < defaultSettings.migrationTimeoutMs ? { migrationTimeoutMs: timeoutMs * factor } : {};
 }
 
 /** Some runs keep the lowered limits on keys, tasks, requests or messages. All clusters have them, and one is filled. */
