@@ -48,7 +48,7 @@ test('the places of the results are checked before the run', async () => {
     [{ out: file }, /--out names the file .*Nothing was run/],
     [{ report: folder }, /--report names the folder .*Nothing was run/],
     [{ report: join(file, 'run.html') }, /no folder for --report: .*Nothing was run/],
-    [{ agent: join(folder, 'counter'), tasks: folder }, /cannot be read: EISDIR.*Nothing was run/],
+    [{ agent: join(folder, 'counter'), tasks: folder }, /is a folder\. Nothing was run/],
   ] as const) {
     await expect(read(given)).rejects.toThrow(words);
   }
