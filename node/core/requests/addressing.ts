@@ -4,7 +4,7 @@ import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import type { SiteStatus } from '../model/sites/account.ts';
 import { textHash } from '../primitives/text-hash.ts';
-import { isActive, isAnswering } from '../state-machine/agent-silence.ts';
+import { canBecomeActive, isActive, isAnswering } from '../state-machine/agent-silence.ts';
 import { agentsRestoring } from '../state-machine/backup/restore-apply.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
@@ -217,8 +217,8 @@ export class Addressing {
   }
 
   /**
-   * The agents of a type that answer, or else those that have their state and a host. A message keeps its receiver, and
-   * a crash loop may be nearly over, while lost holders may never return.
+   * The agents of a type that answer, or else those that have their state and a host, or else those that are being
+   * recovered. A message keeps its receiver, and a crash loop or a recovery ends soon, while lost holders may never return.
    */
   #answeringOf(type: string, agents: readonly string[]): readonly string[] {
     const { index } = this.#state;
@@ -226,6 +226,7 @@ export class Addressing {
     if (known?.index === index) return known.agents;
     let answering = this.#filter(agents, isAnswering);
     if (answering.length === 0) answering = this.#filter(agents, isActive);
+    if (answering.length === 0) answering = this.#filter(agents, canBecomeActive);
     this.#answeringAgents.set(type, { index, agents: answering });
     return answering;
   }

@@ -15,6 +15,14 @@ export const isActive = (state: ClusterState, { placement, active }: AgentRecord
 export const isAnswering = (state: ClusterState, agent: AgentRecord): boolean =>
   agent.crashLoop === undefined && agent.sealedFor === undefined && isActive(state, agent);
 
+/** Whether the agent cannot start until one of its missing holders is back. */
+const isStuck = (state: ClusterState, agent: AgentRecord): boolean =>
+  !isActive(state, agent) && agent.active !== undefined && !hasRecoveryQuorum(agent, (node) => state.isAlive(node));
+
+/** Whether the agent is active, or lacks neither a node nor holders to become so. */
+export const canBecomeActive = (state: ClusterState, agent: AgentRecord): boolean =>
+  agent.placement !== undefined && agent.gaveWay === undefined && !isStuck(state, agent);
+
 /** Whether the leader creates the agent of that name at its first use. */
 export const isCreatedOnUse = (id: string): boolean => isInbox(id) || isOfBlobs(id);
 
@@ -32,8 +40,8 @@ const whyNotCreated = (state: ClusterState, id: string): string | undefined =>
 function reasonOf(state: ClusterState, id: string): string | undefined {
   const agent = state.agents.get(id);
   if (agent === undefined) return isCreatedOnUse(id) ? whyNotCreated(state, id) : undefined;
-  const { placement, active, crashLoop, reason, gaveWay } = agent;
-  if (!isActive(state, agent) && active !== undefined && !hasRecoveryQuorum(agent, (node) => state.isAlive(node))) {
+  const { active, crashLoop, reason } = agent;
+  if (active !== undefined && isStuck(state, agent)) {
     const missing = active.holders.filter((node) => !state.isAlive(node));
     const names = missing.map((node) => nameOf(state, node)).join(', ');
     return `it is stuck, because most of its holders are missing (${names}), and continues when one is back; see "conclave agent ${id}"`;
@@ -41,7 +49,5 @@ function reasonOf(state: ClusterState, id: string): string | undefined {
   if (agent.sealedFor !== undefined) return 'it is moving between home and a site';
   if (crashLoop !== undefined) return `it has failed ${crashLoop.failures} times in a row: ${crashLoop.reason}`;
   if (isActive(state, agent)) return undefined;
-  return placement === undefined || gaveWay !== undefined
-    ? `it has no node: ${reason}`
-    : `it is being recovered: ${reason}`;
+  return canBecomeActive(state, agent) ? `it is being recovered: ${reason}` : `it has no node: ${reason}`;
 }

@@ -161,6 +161,16 @@ test('if no agent of a type answers, one in a crash loop comes before those that
   expect(chosen()).toEqual({ c7: 300 });
 });
 
+test.each<[string, Partial<AgentRecord>]>([
+  ['has lost its holders', { placement: elsewhere, active: { ...gone, epoch: 1, holders: ['gone'] } as never }],
+  ['is nowhere', { placement: undefined, active: undefined }],
+  ['made room for another', { placement: elsewhere, gaveWay: 'x' }],
+])('if no agent of a type is active, one that is being recovered comes before one that %s', (_why, changes) => {
+  const { change, chosen } = addressing(many, {});
+  for (const id of Object.keys(many)) change(id, id === 'c7' ? { placement: elsewhere } : changes);
+  expect(chosen()).toEqual({ c7: 300 });
+});
+
 test.each([
   ['eu:w-1', 'w-1', 'has that name at home'],
   ['us:w-1', 'us:w-1', 'is a namesake in a group at another site'],
