@@ -1,5 +1,5 @@
 import type { ErrorBody } from '../../node/core/model/errors.ts';
-import { limits, type Quotas, type Settings } from '../../node/core/model/settings.ts';
+import { defaultSettings, limits, type Quotas, type Settings } from '../../node/core/model/settings.ts';
 import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.ts';
 
 /**
@@ -19,6 +19,15 @@ export class LoweredLimits {
   /** Whether even a healthy cluster may turn ordinary tasks away. */
   get areQueuesShort(): boolean {
     return this.isLowered('agentQueueMax') || this.quotas.tasksPendingMax < limits.tasksPendingMax;
+  }
+
+  /**
+   * Time that a full mailbox spends in retries, ms. A receiver that keeps only a result or two for a sender refuses the
+   * next message, since that leaves before the earlier ones have settled. The default limit is far enough ahead.
+   */
+  get mailboxRetriesMs(): number {
+    if (!this.isLowered('messageResultsOfSenderMax')) return 0;
+    return (this.values.messagesMax / this.values.messageResultsOfSenderMax) * defaultSettings.retryIntervalMs;
   }
 
   isLowered(limit: keyof TaskLimits): boolean {

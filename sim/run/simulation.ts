@@ -551,7 +551,7 @@ export class Simulation {
   }
 
   /** The largest factor by which a node's profile stretches these timeouts. */
-  slowestFactor(timeouts: 'election' | 'host'): number {
+  slowestFactor(timeouts: 'election' | 'retry' | 'host'): number {
     // An operator's choice of a profile may outlast the faults.
     const profiles = [...valuesOf(this.plan, 'timeoutProfile'), this.ledger.timeoutProfile];
     return Math.max(...profiles.map((name) => timeoutProfiles[name][timeouts]));
@@ -890,7 +890,7 @@ export class Simulation {
     // Clients ask again when an answer is late. A node must answer the first request, too.
     const isAnswered = (): boolean => world.openRequests === 0;
     world.runUntil(isAnswered, settleWithinMs, 'an answer to every request', 'eventually-answered');
-    workload.judge(settleWithinMs);
+    workload.judge(settleWithinMs + this.limits.mailboxRetriesMs * this.slowestFactor('retry'));
     tallies?.judge(settleWithinMs);
     desks?.judge(settleWithinMs);
     this.#finishCheckers();
