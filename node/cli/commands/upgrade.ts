@@ -33,7 +33,7 @@ export function registerUpgrade(program: Command, session: Session): void {
     .command('upgrade')
     .argument('<folder-or-type>', 'a folder with the new code; with --cancel or --rollback the type is enough')
     .description('roll out new code to the agents of a type, one after the other')
-    .option('--wait', 'wait until all agents run it, and print the progress; exit code 1 if it is rolled back')
+    .option('--wait', 'wait until the rollout ends, and print the progress; exit code 1 if it is rolled back')
     .option('--cancel', 'roll back a rollout that is in progress')
     .option('--rollback', 'return to the previous version')
     .addOption(new Option('--previous', 'the same as --rollback').implies({ rollback: true }))
@@ -189,7 +189,7 @@ function typeText(type: TypeJson): string {
     const how = end.outcome === 'complete' ? 'was rolled out' : `was rolled back${because}: ${end.reason}`;
     lines.push(`version ${end.to} ${how}`);
     for (const { agent, reason } of end.stays) lines.push(`  ${agent} stays on version ${end.to}: ${reason}`);
-    for (const { agent, reason } of end.left) lines.push(`  ${agent} keeps the version that it has: ${reason}`);
+    for (const { agent, reason } of end.left) lines.push(`  the rollout ended without ${agent}: ${reason}`);
   }
   return lines.join('\n');
 }
