@@ -445,10 +445,11 @@ export class RolloutController {
 
   /** An agent failed in the new version: the rollout goes back or, after a last try, continues without that agent. */
   #onFailure(type: string, { since }: Rollout, agent: string, why: string): void {
-    const record = this.#decisions.state.agents.get(agent);
+    const { state } = this.#decisions;
+    const record = state.agents.get(agent);
+    // The agent goes on failing after the rollout has left it, perhaps under an earlier leader.
+    if (record?.upgrade?.left !== undefined && isAway(state, record)) return;
     const isLastTry = record !== undefined && this.#absences.isOnLastTry(record);
-    // The agent goes on failing after the rollout has left it.
-    if (isLastTry && record.upgrade?.left !== undefined) return;
     const reason = (isLastTry ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
     this.#propose(type, { kind: isLastTry ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });
   }

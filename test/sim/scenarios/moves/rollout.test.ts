@@ -435,9 +435,9 @@ describe('a new version of the code', () => {
 });
 
 describe('an agent that cannot start, while the others take longer to settle than a rollout waits for an answer', () => {
-  /** Begins to roll out version 2. The first `failing` agents fail each start in these versions. */
-  function rollOutBeside(seed: string, failingVersions: readonly number[], failing = 1) {
-    const scene = begin(seed, { settings: { rolloutPatienceMs: 2_000 } });
+  /** Begins to roll out version 2. The first agent fails each start in these versions, further `failing` ones in version 1. */
+  function rollOutBeside(seed: string, failingVersions: readonly number[], failing = 1, settleMs = 6_000) {
+    const scene = begin(seed, { settings: { rolloutPatienceMs: settleMs / 3 } });
     const { cluster, world, upgrade, over } = scene;
     const agents = cluster.agents.slice(0, failing);
     const fails = new Set(failingVersions);
@@ -446,6 +446,7 @@ describe('an agent that cannot start, while the others take longer to settle tha
     world.watch({
       did(node, effect) {
         if (effect.type !== 'startAgent' || !agents.includes(effect.agent) || !fails.has(effect.version ?? 1)) return;
+        if (effect.agent !== agents[0] && effect.version === 2) return;
         world.timeline.after(0, () => world.host(node).failAgent(effect.agent, effect.epoch, 'it cannot start'));
       },
       reported(_node, { kind, text, details }) {
@@ -456,13 +457,13 @@ describe('an agent that cannot start, while the others take longer to settle tha
     for (const { node, agent, epoch } of world.instances())
       if (agents.includes(agent)) world.host(node).failAgent(agent, epoch, 'it crashed');
     world.runUntil(() => givenUp.size === failing, 30_000, 'the hosts giving up');
-    upgrade({}, { settleMs: 6_000 });
+    upgrade({}, { settleMs });
     const end = () => {
       const { rolloutEnd } = over();
       fails.clear();
       return rolloutEnd;
     };
-    return { ...scene, agent: agents[0] ?? '', left, end };
+    return { ...scene, agent: agents[0] ?? '', fails, left, end };
   }
 
   test.each(['stays up', 'crashes'])('it still gets the version that repairs it, if its host %s', (fate) => {
@@ -486,6 +487,15 @@ describe('an agent that cannot start, while the others take longer to settle tha
       outcome: 'complete',
       left: [{ agent, reason: expect.stringMatching(/^it keeps failing: .*it cannot start/) }],
     });
+    expect(versions()).toEqual([2, 2, 2]);
+    cluster.finish();
+  });
+
+  test('it does not take the others back under a new leader, once the rollout has left it', () => {
+    const { cluster, world, asked, agent, left, end, versions } = rollOutBeside('new leader', [1, 2], 2, 24_000);
+    world.runUntil(() => left.has(agent), 60_000, 'the end of the try');
+    expect(cluster.ask(asked, { type: 'lead', node: asked })).toMatchObject({ ok: true });
+    expect(end()).toMatchObject({ outcome: 'complete', left: [{ agent }] });
     expect(versions()).toEqual([2, 2, 2]);
     cluster.finish();
   });
