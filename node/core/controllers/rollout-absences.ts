@@ -60,11 +60,12 @@ export class RolloutAbsences {
   }
 
   /**
-   * Notes that a failing agent waits for its turn. When its time is up, it is granted a last try, and the measurement
-   * starts again with that try. An agent that lacks most of its holders gets none, since no version could start.
+   * Notes that a failing agent waits for its turn. When its time is up, or `atOnce`, it is granted a last try, and the
+   * measurement starts again with that try. An agent that lacks most of its holders gets none, since no version could start.
    */
-  onWaitingForTurn(agent: AgentRecord): void {
-    if (this.#reasons.isStuck(agent) || (!this.isOnLastTry(agent) && this.whyLeft(agent) === undefined)) return;
+  onWaitingForTurn(agent: AgentRecord, atOnce: boolean): void {
+    const isDue = atOnce || this.isOnLastTry(agent) || this.whyLeft(agent) !== undefined;
+    if (!isDue || this.#reasons.isStuck(agent)) return;
     this.#lastTries.set(agent.id, agent.placement?.epoch ?? 0);
     this.#sinceMs.set(agent.id, this.#context.nowMs);
   }

@@ -295,15 +295,26 @@ export class RolloutController {
   /** Continues without an agent that has not answered for long. Returns whether there is one. */
   #leave(type: string, rollout: Rollout, open: readonly AgentRecord[]): boolean {
     const { since } = rollout;
+    const isConfirmed = this.#isConfirmedReturn(type, rollout);
     for (const agent of open) {
       if (this.#mayNeedNewer(agent, rollout) && !this.#isWithoutPlace(agent, rollout)) continue;
-      if (this.#waitsForTurn(agent, rollout)) this.#absences.onWaitingForTurn(agent);
+      if (this.#waitsForTurn(agent, rollout)) this.#absences.onWaitingForTurn(agent, isConfirmed);
       const why = this.#absences.whyLeft(agent)?.slice(0, limits.reasonLengthMax);
       if (why === undefined) continue;
       this.#propose(type, { kind: 'rolloutLeave', type, since, agent: agent.id, reason: why });
       return true;
     }
     return false;
+  }
+
+  /**
+   * Whether an operator returns to an earlier version, and an agent has settled on it. An agent that fails in both
+   * versions must not bring the others back to the one that the operator wants to leave.
+   */
+  #isConfirmedReturn(type: string, { since, from, to }: Rollout): boolean {
+    const hasSettled = ({ upgrade }: AgentRecord): boolean =>
+      upgrade?.rollout === since && upgrade.settled && upgrade.left === undefined;
+    return to < from && this.#decisions.state.agents.ofType(type).some(hasSettled);
   }
 
   /** Whether an agent fails in its old version while others are upgraded before it. */

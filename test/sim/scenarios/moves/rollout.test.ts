@@ -500,6 +500,17 @@ describe('an agent that cannot start, while the others take longer to settle tha
     cluster.finish();
   });
 
+  test('it does not undo a quick return of the others to the earlier version', () => {
+    const { cluster, asked, agent, fails, end, versions } = rollOutBeside('quick return', [1, 2], 1, 24_000);
+    end();
+    fails.add(1).add(2);
+    const back = { type: 'upgrade', agentType, previous: true, settleMs: 100, maxFailures: 1 } as const;
+    expect(cluster.ask(asked, back)).toMatchObject({ ok: true });
+    expect(end()).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
+    expect(versions()).toEqual([1, 1, 1]);
+    cluster.finish();
+  });
+
   test('it gets its old version again if the rollout is cancelled after that try', () => {
     const { cluster, world, agent, left, end, versions } = rollOutBeside('cancelled', [1, 2], 2);
     world.runUntil(() => left.has(agent), 30_000, 'the end of the try');
