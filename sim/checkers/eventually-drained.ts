@@ -20,16 +20,24 @@ export interface Drain {
 
 /**
  * The drain must be shown as done, which `conclave drain --wait` waits for. `anytime-drained` judges whether it is.
- * `deleteForks`: what the operator does when the drain asks for it.
+ * `deleteForks`: what the operator does when the drain asks for it, for the agent that it names.
  */
-export function expectDrainDone(world: World, drain: Drain, withinMs: number, deleteForks: () => void): void {
+export function expectDrainDone(
+  world: World,
+  drain: Drain,
+  withinMs: number,
+  deleteForks: (agent: string) => void,
+): void {
   const { node } = drain;
   const { ask } = requestsTo(world, world.random.fork('end of the drain'), { nodes: world.nodes, canRun: () => true });
   let waitsFor: readonly string[] = [];
   const isDone = (outcome: Outcome): boolean => {
     const view = outcome.ok ? (outcome.result as Results['nodes']).find(({ id }) => id === node)?.drain : undefined;
     waitsFor = view?.waitsFor ?? waitsFor;
-    if (view?.waitsFor.some((what) => what.includes('when forks are deleted'))) deleteForks();
+    for (const what of view?.waitsFor ?? []) {
+      const agent = /when forks are deleted: "conclave forks (\S+)"/.exec(what)?.[1];
+      if (agent !== undefined) deleteForks(agent);
+    }
     return view?.done === true;
   };
   const attempt = ask({ type: 'nodes', consistency: 'leader' }, isDone);

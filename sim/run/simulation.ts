@@ -63,6 +63,7 @@ import { RegistrantPrograms } from '../clients/registrants/programs.ts';
 import { RemoteCounters } from '../clients/registrants/remote-counters.ts';
 import { SecondLoss } from '../clients/second-loss.ts';
 import { deploySpreadAgents, spreadType } from '../clients/spread-agents.ts';
+import { deleteForksUnread } from '../clients/tallies/fork-operator.ts';
 import { Tallies } from '../clients/tallies/tallies.ts';
 import { RollingUpgrades } from '../clients/upgrade/rolling-upgrades.ts';
 import { WebhookSenders } from '../clients/webhook-senders.ts';
@@ -801,9 +802,14 @@ export class Simulation {
     }
     this.#settleAll();
     const isLost = (agent: string): boolean => this.#isLost(agent);
+    const makeRoom = (agent: string): void =>
+      this.tallies?.agents.includes(agent) ? this.tallies.clearForks() : deleteForksUnread(world, agent);
     for (const node of nodes)
-      expectDrainDone(world, { ledger, node, nonVoters: this.admissions?.nonVoters, isLost }, this.patienceMs, () =>
-        this.tallies?.clearForks(),
+      expectDrainDone(
+        world,
+        { ledger, node, nonVoters: this.admissions?.nonVoters, isLost },
+        this.patienceMs,
+        makeRoom,
       );
     this.#undoDrains();
     this.#settleAll();

@@ -1,4 +1,4 @@
-import type { OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
+import type { AgentView, OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { type BranchEntry, isFork, isOpen } from '../../../node/core/model/branch.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { readTally } from '../../agents/tally.ts';
@@ -28,6 +28,16 @@ export const drawForkOperator = (random: Random): ForkOperatorSettings | undefin
 const name = 'eventually-reconciled';
 const retryMs = 300;
 const keyOf = ({ agent, fork, number }: ForkName): string => `${agent} ${fork} ${number}`;
+
+/** Tries once to delete the forks of an agent whose counts no checker reads, such as an autonomous agent of an extension. */
+export function deleteForksUnread(world: World, agent: string): void {
+  const node = world.random.fork(`forks of ${agent} at ${world.nowMs}`).pick(world.nodes);
+  world.request(node, { type: 'agent', agent, consistency: 'linearizable' }, ({ outcome }) => {
+    const listed = outcome?.ok ? ((outcome.result as AgentView).branches ?? []) : [];
+    for (const { id, number } of listed.filter(isFork))
+      world.request(node, { type: 'forkDelete', agent, fork: id, number });
+  });
+}
 
 /**
  * An operator who learns of each fork of the tallies from its event, saves its state and deletes it. A fork exists
