@@ -22,7 +22,7 @@ export class RolloutAbsences {
   readonly #sinceMs = new Map<string, number>();
   /** The rollout of each type that was seen last, and its phase. */
   readonly #lastPhases = new Map<string, string>();
-  /** The agents that were granted a last try, each with its last epoch before that try. */
+  /** The agents that were granted a last try, each with the last epoch in which it had answered. */
   readonly #lastTries = new Map<string, number>();
 
   constructor(context: Context, state: ClusterState, reasons: AwayReasons) {
@@ -60,19 +60,23 @@ export class RolloutAbsences {
   }
 
   /**
-   * Notes that a failing agent waits for its turn. When its time is up, or `atOnce`, it is granted a last try, and the
-   * measurement starts again with that try. An agent that lacks most of its holders gets none, since no version could start.
+   * Notes that a failing agent waits for its turn. When its time is up, it is granted a last try, and the measurement
+   * starts again with that try. An agent that lacks most of its holders gets none, since no version could start.
    */
-  onWaitingForTurn(agent: AgentRecord, atOnce: boolean): void {
-    const isDue = atOnce || this.isOnLastTry(agent) || this.whyLeft(agent) !== undefined;
-    if (!isDue || this.#reasons.isStuck(agent)) return;
-    this.#lastTries.set(agent.id, agent.placement?.epoch ?? 0);
+  onWaitingForTurn(agent: AgentRecord): void {
+    if (this.#reasons.isStuck(agent) || (!this.isOnLastTry(agent) && this.whyLeft(agent) === undefined)) return;
+    this.grantLastTry(agent);
     this.#sinceMs.set(agent.id, this.#context.nowMs);
   }
 
+  /** Grants a failing agent a last try, however short its absence has been. */
+  grantLastTry({ id, active }: AgentRecord): void {
+    this.#lastTries.set(id, active?.epoch ?? 0);
+  }
+
   /** Whether an agent was granted a last try and has not answered since. Its failures do not count against a version. */
-  isOnLastTry({ id, active }: AgentRecord): boolean {
-    return (active?.epoch ?? 0) < (this.#lastTries.get(id) ?? 0);
+  isOnLastTry(agent: AgentRecord): boolean {
+    return this.#lastTries.get(agent.id) === (agent.active?.epoch ?? 0) && isAway(this.#state, agent);
   }
 
   /** Why a rollout is to continue without an agent; undefined while it still waits. */

@@ -295,10 +295,9 @@ export class RolloutController {
   /** Continues without an agent that has not answered for long. Returns whether there is one. */
   #leave(type: string, rollout: Rollout, open: readonly AgentRecord[]): boolean {
     const { since } = rollout;
-    const isConfirmed = this.#isConfirmedReturn(type, rollout);
     for (const agent of open) {
       if (this.#mayNeedNewer(agent, rollout) && !this.#isWithoutPlace(agent, rollout)) continue;
-      if (this.#waitsForTurn(agent, rollout)) this.#absences.onWaitingForTurn(agent, isConfirmed);
+      if (this.#waitsForTurn(agent, rollout)) this.#absences.onWaitingForTurn(agent);
       const why = this.#absences.whyLeft(agent)?.slice(0, limits.reasonLengthMax);
       if (why === undefined) continue;
       this.#propose(type, { kind: 'rolloutLeave', type, since, agent: agent.id, reason: why });
@@ -339,7 +338,7 @@ export class RolloutController {
     const { at, since, to } = rollout;
     this.#direct.delete(type.type);
     if (at !== undefined && isBusy(state, at.agent, since)) return this.#watch(type, rollout, at.agent);
-    if (at !== undefined && at.failures >= preparationsMax) {
+    if (at !== undefined && at.failures >= preparationsMax && !this.#isLeft(at.agent)) {
       const reason = state.agents.get(at.agent)?.migrationEnd?.reason ?? 'it could not be prepared';
       // The failures were those of this version, and must not delay the next rollout or a move.
       this.#migrations.forget(at.agent);
@@ -353,6 +352,7 @@ export class RolloutController {
       agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
     const next = tried ?? timedOutLast(free, firstOf);
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
+    if (this.#isFailing(next) && this.#isConfirmedReturn(type.type, rollout)) this.#absences.grantLastTry(next);
     const lacking = this.#whatHostLacks(next, to);
     if (lacking !== undefined) this.#onFailure(type.type, rollout, next.id, lacking);
     else if (this.#isFailing(next)) this.#direct.set(type.type, next.id);
@@ -456,13 +456,19 @@ export class RolloutController {
 
   /** An agent failed in the new version: the rollout goes back or, after a last try, continues without that agent. */
   #onFailure(type: string, { since }: Rollout, agent: string, why: string): void {
-    const { state } = this.#decisions;
-    const record = state.agents.get(agent);
     // The agent goes on failing after the rollout has left it, perhaps under an earlier leader.
-    if (record?.upgrade?.left !== undefined && isAway(state, record)) return;
+    if (this.#isLeft(agent)) return;
+    const record = this.#decisions.state.agents.get(agent);
     const isLastTry = record !== undefined && this.#absences.isOnLastTry(record);
     const reason = (isLastTry ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
     this.#propose(type, { kind: isLastTry ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });
+  }
+
+  /** Whether the rollout continues without an agent, which it does until that agent answers. */
+  #isLeft(id: string): boolean {
+    const { state } = this.#decisions;
+    const agent = state.agents.get(id);
+    return agent?.upgrade?.left !== undefined && isAway(state, agent);
   }
 
   #propose(type: string, draft: Parameters<Decisions['propose']>[0]): void {

@@ -435,6 +435,8 @@ describe('a new version of the code', () => {
 });
 
 describe('an agent that cannot start, while the others take longer to settle than a rollout waits for an answer', () => {
+  const quickReturn = { type: 'upgrade', agentType, previous: true, settleMs: 100, maxFailures: 1 } as const;
+
   /** Begins to roll out version 2. The first agent fails each start in these versions, further `failing` ones in version 1. */
   function rollOutBeside(seed: string, failingVersions: readonly number[], failing = 1, settleMs = 6_000) {
     const scene = begin(seed, { settings: { rolloutPatienceMs: settleMs / 3 } });
@@ -504,10 +506,33 @@ describe('an agent that cannot start, while the others take longer to settle tha
     const { cluster, asked, agent, fails, end, versions } = rollOutBeside('quick return', [1, 2], 1, 24_000);
     end();
     fails.add(1).add(2);
-    const back = { type: 'upgrade', agentType, previous: true, settleMs: 100, maxFailures: 1 } as const;
-    expect(cluster.ask(asked, back)).toMatchObject({ ok: true });
+    expect(cluster.ask(asked, quickReturn)).toMatchObject({ ok: true });
     expect(end()).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
     expect(versions()).toEqual([1, 1, 1]);
+    cluster.finish();
+  });
+
+  test('it does not undo that return either if its crash loop has only just begun', () => {
+    const { cluster, world, asked, upgrade, over, versions } = begin('young crash loop');
+    const [agent = ''] = cluster.agents;
+    upgrade({});
+    over();
+    let isFailing = true;
+    let isLooping = false;
+    world.watch({
+      did(node, effect) {
+        if (effect.type !== 'startAgent' || effect.agent !== agent || !isFailing) return;
+        world.timeline.after(0, () => world.host(node).failAgent(agent, effect.epoch, 'it cannot start'));
+      },
+      reported: (_node, { kind }) => void (isLooping ||= kind === 'agentCrashLooping'),
+    });
+    for (const each of world.instances())
+      if (each.agent === agent) world.host(each.node).failAgent(agent, each.epoch, 'it crashed');
+    world.runUntil(() => isLooping, 30_000, 'a crash loop');
+    expect(cluster.ask(asked, quickReturn)).toMatchObject({ ok: true });
+    expect(over().rolloutEnd).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
+    expect(versions()).toEqual([1, 1, 1]);
+    isFailing = false;
     cluster.finish();
   });
 
