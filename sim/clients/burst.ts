@@ -112,6 +112,7 @@ export class Burst {
     world.act('phase', 'world', `${entryNode} gets ${count} large requests (${kind}); a node sends ${bytesPerMs} kB/s`);
     for (const node of nodes) world.network.throttle(node, { bytesPerMs, backlogBytesMin });
     const bytesBefore = world.network.traffic.bytes;
+    const replicasBefore = new Set(this.#replicas());
     this.#checker.begin(this.#ledger.term);
 
     const requests = Array.from({ length: count }, (_, at) => world.request(entryNode, this.#operation(at, withinMs)));
@@ -123,11 +124,20 @@ export class Burst {
       for (const { outcome } of requests)
         if (outcome?.ok === false) throw new Violation(this.#checker.name, `a large request: ${outcome.error.message}`);
       const receivers = { command: nodes.length, payload: 1, result: holders, step: holders - 1, read: 1 }[kind];
-      this.#checker.end(world.network.traffic.bytes - bytesBefore, count * bytes * receivers);
+      // The leader may still improve the holders that it chose around a broken link, and each new one needs the state.
+      const copies = kind === 'read' ? this.#replicas().filter((replica) => !replicasBefore.has(replica)).length : 0;
+      this.#checker.end(world.network.traffic.bytes - bytesBefore, (count * receivers + copies) * bytes);
     } catch (error) {
       throw world.failure(String(error), error);
     }
     for (const node of nodes) world.network.throttle(node, undefined);
+  }
+
+  /** Names each pair of an agent of the burst and one of its holders. */
+  #replicas(): string[] {
+    return [...this.#ledger.agents].flatMap(([id, agent]) =>
+      agent.type === type ? (agent.active?.holders.map((node) => `${id} ${node}`) ?? []) : [],
+    );
   }
 
   #deploy(withinMs: number): void {
