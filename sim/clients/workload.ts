@@ -220,20 +220,29 @@ export class Workload {
     this.#isStopping = true;
   }
 
-  /** Reads the states of these agents through any node and has the oracle check them. */
-  judge(withinMs: number, agents = this.agents): void {
+  /**
+   * Reads the agents' states through any node and has the oracle check them. `mailboxesMs`: further time for states that
+   * can be read, but still lack the effects of messages.
+   */
+  judge(withinMs: number, mailboxesMs = 0): void {
+    const { agents } = this;
     const states = new Map<string, CounterState>();
+    const readable = new Set<string>();
     for (const agent of agents) {
       const attempt = (): void => {
         this.#read({ name: 'judge', random: this.#random }, agent, (state) => {
+          if (state !== undefined) readable.add(agent);
           if (state === undefined || this.#oracle.isOwed(agent, state)) this.#world.timeline.after(200, attempt);
           else states.set(agent, state);
         });
       };
       this.#world.timeline.after(0, attempt);
     }
-    const isRead = (): boolean => states.size === agents.length;
-    this.#world.runUntil(isRead, withinMs, 'reading the states of all agents', 'eventually-progress');
+    const world = this.#world;
+    const untilMs = world.nowMs + withinMs + mailboxesMs;
+    const name = 'eventually-progress';
+    world.runUntil(() => readable.size === agents.length, withinMs, 'reading the states of all agents', name);
+    world.runUntil(() => states.size === agents.length, untilMs - world.nowMs, 'the effect of every message', name);
     for (const [agent, state] of states) {
       try {
         this.#oracle.judge(agent, state);

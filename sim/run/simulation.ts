@@ -896,7 +896,7 @@ export class Simulation {
     // Clients ask again when an answer is late. A node must answer the first request, too.
     const isAnswered = (): boolean => world.openRequests === 0;
     world.runUntil(isAnswered, settleWithinMs, 'an answer to every request', 'eventually-answered');
-    workload.judge(settleWithinMs + this.limits.mailboxRetriesMs * this.slowestFactor('retry'));
+    workload.judge(settleWithinMs, this.limits.mailboxRetriesMs * this.slowestFactor('retry'));
     tallies?.judge(settleWithinMs);
     desks?.judge(settleWithinMs);
     this.#finishCheckers();
