@@ -7,6 +7,7 @@ import type { ScheduledBackups } from '../model/backup/schedule.ts';
 import type { Drain } from '../model/drain.ts';
 import type { GroupRecord } from '../model/group.ts';
 import type { PlannedMove } from '../model/plan.ts';
+import type { Upgrade } from '../model/rollout.ts';
 import type { SiteMove } from '../model/sites/move.ts';
 import { joined } from '../primitives/bytes.ts';
 import { parseInSteps } from '../primitives/json-steps.ts';
@@ -99,7 +100,7 @@ function jsonOf(agent: AgentRecord): string {
     branchesBelow: agent.branchesBelow,
     crashLoop: agent.crashLoop,
     version: agent.version,
-    upgrade: agent.upgrade,
+    upgrade: agent.upgrade && upgradeInOrder(agent.upgrade),
     writtenBy: agent.writtenBy,
     loss: agent.loss,
     wentOnAt: agent.wentOnAt,
@@ -135,6 +136,10 @@ const drainInOrder = ({ since, deadlineMs, asked, stopping, overdue, done }: Dra
   overdue,
   done,
 });
+
+/** The same holds for an upgrade. */
+const upgradeInOrder = ({ rollout, from, settled, stays, left, returned }: Upgrade): Upgrade =>
+  ({ rollout, from, settled, stays, left, returned }) satisfies Record<keyof Upgrade, unknown>;
 
 type BeforeRequests = Pick<
   Head,
