@@ -634,10 +634,15 @@ export class Node {
     } else if (this.#cluster !== '' && cluster === '') this.#peers.introduce(from);
   }
 
+  #tellAboutFounder(pledger: NodeId, founder: NodeId): void {
+    this.#removed.sendNotice(pledger, founder);
+    if (this.#decisions.state.members.has(founder)) this.#founding.answerFor(founder, pledger);
+  }
+
   readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {
     foundAsk: (from, body) => this.#cluster === '' && this.#founding.onAsk(from, body),
     foundPledge: (from, body) =>
-      this.#cluster === '' ? this.#founding.onPledge(from, body) : this.#removed.sendNotice(from, body.pledgedTo),
+      this.#cluster === '' ? this.#founding.onPledge(from, body) : this.#tellAboutFounder(from, body.pledgedTo),
     foundRelease: (from, body) => this.#cluster === '' && this.#founding.onRelease(from, body),
     join: (from, body) =>
       !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#keys.vouch(from, body)),

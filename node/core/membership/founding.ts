@@ -24,7 +24,8 @@ export interface FoundingEvents {
  * back. A pledged node that meets a cluster asks for its pledge back, too, since its founder may not meet the cluster. A
  * founder that dies with pledges takes them up again when it restarts. Until then nothing is founded, and
  * nothing is lost because nothing existed. Nodes that found no cluster (`expect` is 0) give no pledge and do not count.
- * A pledge also ends when a cluster has removed its founder.
+ * A pledge also ends when a cluster has removed its founder, and it does not keep a node out of a cluster that its
+ * founder has joined.
  */
 export class Founding {
   readonly #context: Context;
@@ -45,6 +46,8 @@ export class Founding {
   #askedMs = Number.NEGATIVE_INFINITY;
   /** When the founder that has this node's pledge last asked for it or was reminded of it, ms. */
   #pledgeHeardMs = Number.NEGATIVE_INFINITY;
+  /** The cluster of the founder that has this node's pledge, if another member has told it. */
+  #clusterOfFounder: string | undefined;
   readonly #grantedBy = new Set<NodeId>();
 
   constructor(context: Context, peers: Peers, expect: number, pledge: NodeId, events: FoundingEvents) {
@@ -62,6 +65,7 @@ export class Founding {
    * have joined before it could give the pledge back.
    */
   mayJoin(cluster: string, member: NodeId): boolean {
+    if (cluster === this.#clusterOfFounder) return true;
     return this.#pledge === '' || this.#pledge === member || cluster.endsWith(founderMark(this.#pledge));
   }
 
@@ -138,17 +142,27 @@ export class Founding {
     this.#foundIfPledged();
   }
 
-  /** Takes the pledge back from a founder that gave up. */
-  onRelease(from: NodeId, { round }: MessageOf<'foundRelease'>): void {
-    if (this.#pledge === from && round >= this.#pledgeRound) this.#keep('');
+  /** Takes the pledge back from a founder that gave up, or notes which cluster that founder has joined. */
+  onRelease(from: NodeId, { round, founder }: MessageOf<'foundRelease'>): void {
+    if (founder === this.#pledge) this.#clusterOfFounder = this.#peers.peer(from)?.cluster;
+    else if (this.#pledge === from && round >= this.#pledgeRound) this.#keep('');
   }
 
-  /** Asks a member whether its cluster has removed this node's founder. The member replies only if it has. */
+  /** Asks a member whether its cluster has admitted or removed this node's founder. The member replies only if it has. */
   askAboutFounder(member: NodeId): void {
     const { self, out } = this.#context;
     if (this.#pledge === self) return;
     const body = { round: this.#pledgeRound, granted: false, pledgedTo: this.#pledge };
     out.send(member, { type: 'foundPledge', body });
+  }
+
+  /**
+   * Answers that question for another member, which may be dead. A founder does not answer for itself: an older node would
+   * take that for the release of its pledge.
+   */
+  answerFor(member: NodeId, to: NodeId): void {
+    const { self, out } = this.#context;
+    if (member !== self) out.send(to, { type: 'foundRelease', body: { round: 0, founder: member } });
   }
 
   /** Takes the pledge back from a founder that an operator has removed, since that founder exits before it answers. */
@@ -190,6 +204,7 @@ export class Founding {
   #keep(pledge: NodeId): void {
     this.#pledge = pledge;
     this.#pledgeRound = 0;
+    this.#clusterOfFounder = undefined;
     this.#pledgeDurable = false;
     this.#context.out.persist([writeJson(keys.pledge, pledge)], () => {
       this.#pledgeDurable = true;

@@ -34,7 +34,8 @@ export class KeptPledge implements Checker {
   happened(node: NodeId, event: Event): void {
     if (event.type !== 'message') return;
     const { type, body } = event.message;
-    const founder = type === 'foundRelease' ? event.from : type === 'removed' ? body.node : undefined;
+    const isRelease = type === 'foundRelease' && body.founder === undefined;
+    const founder = isRelease ? event.from : type === 'removed' ? body.node : undefined;
     if (founder === undefined) return;
     const releases = this.#pledgers.get(node)?.releases;
     releases?.set(founder, (releases.get(founder) ?? 0) + 1);

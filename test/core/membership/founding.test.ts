@@ -170,6 +170,21 @@ describe('pledges of a node', () => {
     expect(node.founding.mayJoin('5f.n1', 'n1')).toBe(true);
   });
 
+  test('a pledged node may join the cluster that its founder has joined, on the word of another member', () => {
+    const node = new Founder('n3', [], 3, 'n2');
+    node.meet('n1', false, '5f.n1');
+    node.founding.onRelease('n1', { round: 0, founder: 'n4' });
+    expect(node.founding.mayJoin('5f.n1', 'n1')).toBe(false);
+    node.founding.onRelease('n1', { round: 0, founder: 'n2' });
+    expect(['5f.n1', '77.n5'].map((cluster) => node.founding.mayJoin(cluster, 'n5'))).toEqual([true, false]);
+  });
+
+  test('a member answers for another founder, and never for itself', () => {
+    const node = new Founder('n1', ['n3']);
+    for (const founder of ['n1', 'n2']) node.founding.answerFor(founder, 'n3');
+    expect(node.sent()).toMatchObject([{ to: 'n3', message: { type: 'foundRelease', body: { founder: 'n2' } } }]);
+  });
+
   test('a pledged node that meets a cluster helps nobody to found another one, and gets its pledge back', () => {
     const node = new Founder('n3', ['n2']);
     expect(node.askedBy('n2')).toEqual({ granted: true, pledgedTo: 'n2' });
