@@ -338,9 +338,9 @@ export class Desks {
   }
 
   /** Reads the states until all messages have arrived and every repeating timer has fired once more. */
-  judge(withinMs: number): void {
+  judge(withinMs: number, mailboxesMs = 0): void {
     this.#publishAtLast(withinMs);
-    const endMs = this.#world.nowMs + withinMs;
+    const endMs = this.#world.nowMs + withinMs + mailboxesMs;
     let rounds = 0;
     let read = 0;
     const isOver = (): boolean => rounds > 1 && (this.#messages.missing() === undefined || this.#world.nowMs >= endMs);
@@ -361,7 +361,7 @@ export class Desks {
       }
     };
     readAll();
-    this.#world.runUntil(isOver, withinMs + patienceMs, 'the arrival of what desks sent', name);
+    this.#world.runUntil(isOver, withinMs + mailboxesMs + patienceMs, 'the arrival of what desks sent', name);
     const missing = this.#messages.missing();
     if (missing !== undefined) throw this.#world.failure(missing, new Violation(name, missing));
     try {

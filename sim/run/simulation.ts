@@ -896,9 +896,8 @@ export class Simulation {
     // Clients ask again when an answer is late. A node must answer the first request, too.
     const isAnswered = (): boolean => world.openRequests === 0;
     world.runUntil(isAnswered, settleWithinMs, 'an answer to every request', 'eventually-answered');
-    workload.judge(settleWithinMs, this.limits.mailboxRetriesMs * this.slowestFactor('retry'));
-    tallies?.judge(settleWithinMs);
-    desks?.judge(settleWithinMs);
+    const mailboxesMs = this.limits.mailboxRetriesMs * this.slowestFactor('retry');
+    for (const clients of [workload, tallies, desks]) clients?.judge(settleWithinMs, mailboxesMs);
     this.#finishCheckers();
     this.#settleAll();
     this.#compacted.await(this.ledger.agents.size, this.patienceMs);

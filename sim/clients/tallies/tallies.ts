@@ -309,12 +309,12 @@ export class Tallies {
   // ---- end of the run ----
 
   /** Checks that every branch has ended and that every acknowledged task is where it must be. */
-  judge(withinMs: number): void {
+  judge(withinMs: number, mailboxesMs = 0): void {
     let judged = 0;
     for (const agent of this.agents) this.#awaitReconciled(agent, () => (judged += 1));
     const all = this.agents.length;
     this.#world.runUntil(() => judged === all, withinMs, 'the end of every branch', name);
-    this.#judgeMessages(withinMs);
+    this.#judgeMessages(withinMs + mailboxesMs);
   }
 
   #awaitReconciled(agent: string, done: () => void): void {
