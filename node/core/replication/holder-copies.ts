@@ -60,6 +60,8 @@ export class HolderCopies {
   #tickedMs = 0;
   /** When the last copy was completed, which is a pass over its parts, too. */
   #copiedMs: number | undefined;
+  /** When a completed copy made room for queued offers that have not been looked at since. */
+  #freedMs = Number.POSITIVE_INFINITY;
 
   /** Total size of the states that are stored here. */
   readonly #heldBytes: () => number;
@@ -234,6 +236,7 @@ export class HolderCopies {
     else {
       this.#incomingCopies.delete(offer.agent);
       this.#copiedMs = this.#context.nowMs;
+      if (this.#queue.size > 0) this.#freedMs = Math.min(this.#freedMs, this.#copiedMs);
       done(incoming.whole.state, incoming.ahead);
       return;
     }
@@ -302,12 +305,13 @@ export class HolderCopies {
    */
   get laterMs(): number {
     if (this.#partsDone >= tickPartsMax) return this.#tickedMs + this.#context.settings.tickMs;
-    if (this.#later.size === 0) return Number.POSITIVE_INFINITY;
-    return (this.#later.values().next().value?.sinceMs ?? 0) + 1;
+    const sinceMs = this.#later.values().next().value?.sinceMs ?? Number.POSITIVE_INFINITY;
+    return Math.min(sinceMs, this.#freedMs) + 1;
   }
 
   /** Queued offers that fit run first. Behind many new offers they would leave free room unused. */
   runLater(): void {
+    this.#freedMs = Number.POSITIVE_INFINITY;
     const due = [...this.#later].filter(([, { sinceMs }]) => sinceMs < this.#context.nowMs);
     const offers = this.#queue.due().map((work) => [undefined, work] as const);
     for (const [key, { run, parts }] of [...offers, ...due]) {

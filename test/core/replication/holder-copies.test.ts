@@ -422,3 +422,17 @@ describe('an offer with many results', () => {
     expect(stage.holder.keptBytes).toBe(state.length);
   });
 });
+
+test('an offer that waits for room begins in the turn after a copy is complete, without a tick', () => {
+  const stage = new Stage(undefined, long.length);
+  const { holder, context } = stage;
+  stage.offer(offerOf(stateOf(long), 4));
+  stage.offer({ ...offerOf(stateOf(long), 4), agent: 'b' });
+  expect(holder.laterMs).toBe(Number.POSITIVE_INFINITY);
+  stage.answerAll(stateOf(long));
+  expect([stage.kept, holder.laterMs]).toEqual([long, context.nowMs + 1]);
+  context.nowMs += 1;
+  holder.runLater();
+  stage.settle();
+  expect([stage.asked[0]?.fetch.agent, holder.laterMs]).toEqual(['b', Number.POSITIVE_INFINITY]);
+});
