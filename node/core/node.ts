@@ -636,7 +636,7 @@ export class Node {
 
   #tellAboutFounder(pledger: NodeId, founder: NodeId): void {
     this.#removed.sendNotice(pledger, founder);
-    if (this.#decisions.state.members.has(founder)) this.#founding.answerFor(founder, pledger);
+    if (this.#decisions.state.members.has(founder)) this.#founding.answerFor(founder, pledger, this.#cluster);
   }
 
   readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {

@@ -145,7 +145,7 @@ export class Founding {
   /** Takes the pledge back from a founder that gave up, or notes which cluster that founder has joined. */
   onRelease(from: NodeId, { round, founder }: MessageOf<'foundRelease'>): void {
     if (founder === this.#pledge) this.#clusterOfFounder = this.#peers.peer(from)?.cluster;
-    else if (this.#pledge === from && round >= this.#pledgeRound) this.#keep('');
+    if (founder === undefined && this.#pledge === from && round >= this.#pledgeRound) this.#keep('');
   }
 
   /** Asks a member whether its cluster has admitted or removed this node's founder. The member replies only if it has. */
@@ -157,12 +157,13 @@ export class Founding {
   }
 
   /**
-   * Answers that question for another member, which may be dead. A founder does not answer for itself: an older node would
-   * take that for the release of its pledge.
+   * Answers that question for another member, which may be dead. An older node takes any answer from its own founder
+   * for a release, so no node answers for itself, and the founder of the cluster leaves the answer to others.
    */
-  answerFor(member: NodeId, to: NodeId): void {
+  answerFor(member: NodeId, to: NodeId, cluster: string): void {
     const { self, out } = this.#context;
-    if (member !== self) out.send(to, { type: 'foundRelease', body: { round: 0, founder: member } });
+    if (member === self || cluster.endsWith(founderMark(self))) return;
+    out.send(to, { type: 'foundRelease', body: { round: 0, founder: member } });
   }
 
   /** Takes the pledge back from a founder that an operator has removed, since that founder exits before it answers. */

@@ -179,9 +179,16 @@ describe('pledges of a node', () => {
     expect(['5f.n1', '77.n5'].map((cluster) => node.founding.mayJoin(cluster, 'n5'))).toEqual([true, false]);
   });
 
-  test('a member answers for another founder, and never for itself', () => {
+  test("a founder's answer about another node does not release a pledge", () => {
+    const node = new Founder('n3', [], 3, 'n1');
+    node.founding.onRelease('n1', { round: 0, founder: 'n2' });
+    expect(node.founding.mayJoin('77.n9', 'n9')).toBe(false);
+  });
+
+  test('a member answers for another founder, but not for itself, and not if it founded the cluster', () => {
     const node = new Founder('n1', ['n3']);
-    for (const founder of ['n1', 'n2']) node.founding.answerFor(founder, 'n3');
+    for (const founder of ['n1', 'n2']) node.founding.answerFor(founder, 'n3', '5f.n4');
+    node.founding.answerFor('n2', 'n3', '5f.n1');
     expect(node.sent()).toMatchObject([{ to: 'n3', message: { type: 'foundRelease', body: { founder: 'n2' } } }]);
   });
 
