@@ -69,9 +69,11 @@ export class RolloutAbsences {
     this.#sinceMs.set(agent.id, this.#context.nowMs);
   }
 
-  /** Grants a failing agent a last try, however short its absence has been. */
+  /** Grants a failing agent a last try, however short its absence has been. The measurement starts again, once. */
   grantLastTry({ id, active }: AgentRecord): void {
-    this.#lastTries.set(id, active?.epoch ?? 0);
+    const epoch = active?.epoch ?? 0;
+    if (this.#lastTries.get(id) !== epoch) this.#sinceMs.set(id, this.#context.nowMs);
+    this.#lastTries.set(id, epoch);
   }
 
   /** Whether an agent was granted a last try and has not answered since. Its failures do not count against a version. */
