@@ -236,8 +236,11 @@ export class Manager {
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
     this.#together = new Together(context, decisions, loads, observers);
-    const patience = (): number => decisions.raft.sharedPatience;
-    this.#starts = new StartTurns(context, state, (node) => health.isOnTrial(node), patience);
+    this.#starts = new StartTurns(context, state, {
+      isOnTrial: (node) => health.isOnTrial(node),
+      isSilent: (node) => deadMembers.isSilent(node),
+      patience: () => decisions.raft.sharedPatience,
+    });
     this.#timeouts = new PlacementTimeouts(context, state);
 
     // Why agents that run move, or run another version.

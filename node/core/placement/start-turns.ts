@@ -25,6 +25,16 @@ const firstStartsMax = 8;
  */
 const startsWhileLateMax = 48;
 
+/** The leader's observations that decide how many agents may start. */
+export interface StartConditions {
+  /** Whether a node gets one agent at a time. */
+  isOnTrial(node: NodeId): boolean;
+  /** Whether a living member has long not answered this leader. */
+  isSilent(node: NodeId): boolean;
+  /** Above 1 while this leader is late. */
+  patience(): number;
+}
+
 /**
  * StartTurns limits how many agents start on each node at the same time. So no node gets hundreds of agents when others
  * die, nor all of them when it returns, and agents of a higher priority start before the next ones.
@@ -32,8 +42,7 @@ const startsWhileLateMax = 48;
 export class StartTurns {
   readonly #context: Context;
   readonly #state: ClusterState;
-  readonly #isOnTrial: (node: NodeId) => boolean;
-  readonly #patience: () => number;
+  readonly #conditions: StartConditions;
   /** Placements that are not active yet, and since when this leader knows them. */
   #startingAgents = new Map<string, { epoch: number; sinceMs: number }>();
   /** The nodes on which agents are to start whose placement is decided, and not in the log yet. */
@@ -53,12 +62,10 @@ export class StartTurns {
   /** Needs of agents that wait for their turn at a node, since the last `look`. */
   readonly #waitingNeeds = new Set<object>();
 
-  /** `isOnTrial`: whether a node gets one agent at a time. `patience`: above 1 while this leader is late. */
-  constructor(context: Context, state: ClusterState, isOnTrial: (node: NodeId) => boolean, patience = () => 1) {
+  constructor(context: Context, state: ClusterState, conditions: StartConditions) {
     this.#context = context;
     this.#state = state;
-    this.#isOnTrial = isOnTrial;
-    this.#patience = patience;
+    this.#conditions = conditions;
     this.#changes = state.members.watch();
   }
 
@@ -156,11 +163,11 @@ export class StartTurns {
   }
 
   /**
-   * Whether too many holders are missing for a recovery: until they are back the agent does not start, and must not
+   * Whether too many holders are dead or silent for a recovery: until they are back the agent does not start, and must not
    * take the turn of another one.
    */
   #isHeldUp(agent: AgentRecord): boolean {
-    return !hasRecoveryQuorum(agent, (node) => this.#state.isAlive(node));
+    return !hasRecoveryQuorum(agent, (node) => this.#state.isAlive(node) && !this.#conditions.isSilent(node));
   }
 
   #areAllFull(): boolean {
@@ -169,12 +176,12 @@ export class StartTurns {
 
   #hasRoom(node: NodeId): boolean {
     const { startsPerNodeMax, startsReturnedMax } = this.#context.settings;
-    const most = this.#isOnTrial(node) ? 1 : this.#isNew(node) ? startsReturnedMax : startsPerNodeMax;
+    const most = this.#conditions.isOnTrial(node) ? 1 : this.#isNew(node) ? startsReturnedMax : startsPerNodeMax;
     const count = this.#counts.get(node) ?? 0;
     const isFirst = count === 0 && !this.#state.agents.runsAny(node);
     const machine = this.#machineOf(node);
     if (isFirst && (this.#firstStarts.get(machine) ?? 0) >= firstStartsMax) return false;
-    const patience = this.#patience();
+    const patience = this.#conditions.patience();
     if (patience > 1 && (this.#countsByMachine.get(machine) ?? 0) >= startsWhileLateMax / patience) return false;
     return count < most;
   }
@@ -184,7 +191,7 @@ export class StartTurns {
   }
 
   #isNew(node: NodeId): boolean {
-    return this.#isOnTrial(node) || this.#returnedNodes.has(node);
+    return this.#conditions.isOnTrial(node) || this.#returnedNodes.has(node);
   }
 
   #count(node: NodeId): void {

@@ -219,6 +219,12 @@ describe('the circuit breaker of a node', () => {
 describe('starting agents', () => {
   const ranked = ['n2', 'n3'].map((node) => ({ node, name: node, score: 1, why: '' }));
   const decision = { strategy: 's', node: 'n2', ranked, rejected: [] };
+  const turnsOf = ({ context, state }: Stage, silent: readonly string[] = []): StartTurns =>
+    new StartTurns(context, state, {
+      isOnTrial: () => false,
+      isSilent: (node) => silent.includes(node),
+      patience: () => 1,
+    });
   const begin = (turns: StartTurns, count: number): (string | undefined)[] =>
     Array.from({ length: count }, (_, i) => {
       const node = turns.take({ type: 't', capabilities: [] }, decision)?.node;
@@ -228,7 +234,7 @@ describe('starting agents', () => {
 
   test('agents wait for a busy node, and go elsewhere if the node has just come back', () => {
     const stage = new Stage();
-    const turns = new StartTurns(stage.context, stage.state, () => false);
+    const turns = turnsOf(stage);
     turns.look();
     const { startsPerNodeMax, startsReturnedMax, returnedMs } = defaultSettings;
     expect(begin(turns, startsPerNodeMax + 1)).toEqual([...Array(startsPerNodeMax).fill('n2'), undefined]);
@@ -249,7 +255,7 @@ describe('starting agents', () => {
     for (let i = 0; i < startsPerNodeMax; i++) {
       stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] } });
     }
-    const turns = new StartTurns(stage.context, stage.state, () => false);
+    const turns = turnsOf(stage);
     turns.look();
     expect(begin(turns, 1)).toEqual([undefined]);
     const placement = { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] };
@@ -266,21 +272,32 @@ describe('starting agents', () => {
     for (let i = 0; i < defaultSettings.startsPerNodeMax; i++)
       stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 1, host: 'n2', boot: 1, holders: ['n2'] } });
     stage.join('n2', 2);
-    const turns = new StartTurns(stage.context, stage.state, () => false);
+    const turns = turnsOf(stage);
     turns.look();
     expect(begin(turns, 1)).toEqual(['n2']);
   });
 
-  test('agents do not count as starting while most of their holders are gone', () => {
-    const stage = new Stage();
-    const active = { epoch: 1, host: 'gone', boot: 1, holders: ['gone', 'lost', 'n2'] };
-    for (let i = 0; i < defaultSettings.startsPerNodeMax; i++) {
-      stage.agents.set(`a${i}`, { id: `a${i}`, placement: { epoch: 9, host: 'n2', boot: 1, holders: ['n2'] }, active });
-    }
-    const turns = new StartTurns(stage.context, stage.state, () => false);
-    turns.look();
-    expect(begin(turns, 1)).toEqual(['n2']);
-  });
+  test.each([
+    { holders: ['gone', 'lost', 'n2'], silent: [], next: 'n2' },
+    { holders: ['gone', 'n4', 'n2'], silent: ['n4'], next: 'n2' },
+    { holders: ['gone', 'n4', 'n2'], silent: ['n5'], next: undefined },
+  ])(
+    'agents count as starting only while most holders answer: $holders, silent $silent',
+    ({ holders, silent, next }) => {
+      const stage = new Stage();
+      const active = { epoch: 1, host: 'gone', boot: 1, holders };
+      for (let i = 0; i < defaultSettings.startsPerNodeMax; i++) {
+        stage.agents.set(`a${i}`, {
+          id: `a${i}`,
+          placement: { epoch: 9, host: 'n2', boot: 1, holders: ['n2'] },
+          active,
+        });
+      }
+      const turns = turnsOf(stage, silent);
+      turns.look();
+      expect(begin(turns, 1)).toEqual([next]);
+    },
+  );
 });
 
 test('a disk is as slow as its completed writes, or as the pending one', () => {

@@ -20,12 +20,11 @@ function startingOn(machineOf: (at: number) => string, patience = 1, areWarm = f
   }
   const state = { members, agents, alive: () => [...members.values()] } as unknown as ClusterState;
   const context = { nowMs: 0, settings: defaultSettings } as unknown as Context;
-  const turns = new StartTurns(
-    context,
-    state,
-    () => false,
-    () => patience,
-  );
+  const turns = new StartTurns(context, state, {
+    isOnTrial: () => false,
+    isSilent: () => false,
+    patience: () => patience,
+  });
   turns.look();
   return nodes.flatMap((node, at) => {
     const decision = { node, ranked: [] } as unknown as Decision;
