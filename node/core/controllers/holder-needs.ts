@@ -6,6 +6,7 @@ import type { StateCounts } from '../placement/placement.ts';
 import { chooseHolders, drainingKept, type HolderRing } from '../placement/placement.ts';
 import { couldBeFurtherApart, Places, type Spread, whatIsFurtherApart } from '../placement/spread.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
+import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import type { HoldersOfAgent, NodeId } from '../wire/message.ts';
 import type { BrokenLinks } from './broken-links.ts';
 import type { HolderBoard } from './holder-board.ts';
@@ -236,12 +237,29 @@ export class HolderSteps {
 
   reset(): void {
     this.#sinceMs = new WeakMap();
+    this.silentNodes = new Set();
   }
 
   /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */
   last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
     const unfit = new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
-    return chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent: this.silentNodes }, this.ring);
+    const silent = this.silentNodes;
+    const holders = chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent }, this.ring);
+    const answering = holders.filter((node) => node === host || !silent.has(node));
+    const isBlocked = answering.length < majorityOf(holders.length);
+    return isBlocked && this.#mayDropSilent(agent, host, unfit) ? answering : holders;
+  }
+
+  /**
+   * Whether an agent may go on without silent holders that no node can replace. Only of its own agents does the leader
+   * know that the host does not reach them either.
+   */
+  #mayDropSilent(agent: AgentRecord, host: NodeId, unfit: ReadonlySet<NodeId>): boolean {
+    const answers = (node: NodeId): boolean => this.#answers(node);
+    if (host !== this.#context.self || !hasRecoveryQuorum(agent, answers)) return false;
+    // An unfit node would take the free place and block the agent again. A draining holder keeps a second copy.
+    const isKeptByDrain = (node: NodeId): boolean => answers(node) && this.#state.isDraining(node);
+    return ![...unfit].some(answers) && !agent.placement?.holders.some(isKeptByDrain);
   }
 
   #answers(node: NodeId): boolean {

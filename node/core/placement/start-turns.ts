@@ -163,8 +163,8 @@ export class StartTurns {
   }
 
   /**
-   * Whether too many holders are dead or silent for a recovery: until they are back the agent does not start, and must not
-   * take the turn of another one.
+   * Whether too many holders are dead or silent for a recovery: until they are back the agent does not start, and
+   * must not take the turn of another one.
    */
   #isHeldUp(agent: AgentRecord): boolean {
     return !hasRecoveryQuorum(agent, (node) => this.#state.isAlive(node) && !this.#conditions.isSilent(node));

@@ -166,6 +166,41 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.need()).toBe('its holders can be on more sites now');
   });
 
+  /** An agent on n1 whose `silent` holders do not answer the leader, beside one more node, which is drained. */
+  const withSilent = (holders: string[], silent: string[], leader = 'n1'): Scene => {
+    const scene = new Scene(holders.length + 1, holders).drain(`n${holders.length + 1}`);
+    Object.assign(scene.context, { self: leader });
+    for (const node of silent) scene.unheard.add(node);
+    return scene;
+  };
+
+  test.each([
+    { holders: ['n1', 'n2'], silent: ['n2'], next: 'n1' },
+    { holders: ['n1', 'n2', 'n3', 'n4'], silent: ['n2', 'n3'], next: 'n1 n4' },
+  ])('an agent on the leader goes on with $next while $silent are silent', ({ holders, silent, next }) => {
+    const scene = withSilent(holders, silent);
+    expect(scene.need()).toBe('too few of its holders answer');
+    expect(scene.step()).toBe(next);
+    expect(scene.need()).toBeUndefined();
+    scene.unheard.clear();
+    expect(scene.need()).toBe('there are enough nodes for all its holders now');
+  });
+
+  test('a silent holder stays if another host may reach it, or a new epoch could not seal enough holders', () => {
+    expect(withSilent(['n1', 'n2'], ['n2'], 'n3').need()).toBeUndefined();
+    expect(withSilent(['n1', 'n2', 'n3'], ['n2', 'n3']).need()).toBeUndefined();
+  });
+
+  test('a silent holder stays if a full node would take its place, or a draining holder completes a majority', () => {
+    const full = withSilent(['n1', 'n2'], ['n2']);
+    full.join('n4');
+    full.full.add('n4');
+    expect(full.need()).toBeUndefined();
+    const draining = withSilent(['n1', 'n2', 'n3', 'n4'], ['n2', 'n3']).drain('n4');
+    expect(draining.need()).toBe('a holder is drained');
+    expect(draining.step()).toBe('n1 n4 n2');
+  });
+
   test('a holder moves to another site once a node there has room again, although the log is unchanged', () => {
     const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
     scene.full.add('n4');
