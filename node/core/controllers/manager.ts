@@ -28,7 +28,7 @@ import {
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
 import { RegistrantPlacer } from '../placement/registrant-placer.ts';
-import { StartTurns } from '../placement/start-turns.ts';
+import { type StartConditions, StartTurns } from '../placement/start-turns.ts';
 import { reservedNodeOf, Together } from '../placement/together.ts';
 import { Backoff } from '../primitives/backoff.ts';
 import type { Holder } from '../replication/holder.ts';
@@ -110,6 +110,7 @@ interface Observers {
   /** Whether an agent's move waits for something that may take minutes. */
   isHeldUp(agent: AgentRecord): boolean;
   barredFor: BarredFor;
+  startConditions: StartConditions;
 }
 
 /** `onDeath` is called when the log has decided about the death of a member. */
@@ -142,6 +143,11 @@ function createObservers({ context, decisions, detector, loads }: ManagerInit, o
     barredFor(agent) {
       const [full, apart] = [holders.withoutRoom(agent), links.suspectedOf(agent.placement?.host ?? '')];
       return apart.size === 0 ? full : new Set([...full, ...apart]);
+    },
+    startConditions: {
+      isOnTrial: (node) => health.isOnTrial(node),
+      isSilent: (node) => deadMembers.isSilent(node),
+      patience: () => decisions.raft.sharedPatience,
     },
   };
 }
@@ -236,11 +242,7 @@ export class Manager {
     this.#lastResort = new LastResort(context, state, health, placer, isSilent);
     this.#firstReservations = new FirstReservations(context, decisions, placer);
     this.#together = new Together(context, decisions, loads, observers);
-    this.#starts = new StartTurns(context, state, {
-      isOnTrial: (node) => health.isOnTrial(node),
-      isSilent: (node) => deadMembers.isSilent(node),
-      patience: () => decisions.raft.sharedPatience,
-    });
+    this.#starts = new StartTurns(context, state, observers.startConditions);
     this.#timeouts = new PlacementTimeouts(context, state);
 
     // Why agents that run move, or run another version.
