@@ -672,7 +672,7 @@ export class Node {
     statePieces: (from, body) => this.#hosting.onPieces(from, body),
     replicated: (from, body) => (this.#hosting.get(body.agent) ?? this.#restores.uploads).onReplicated(from, body),
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
-    holdersReport: (from, body) => this.#manager.holders.onReport(from, body),
+    holdersReport: (from, body) => this.#manager.onHoldersReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
     activate: (from, { agent, epoch, from: step }) => {
       if (this.#operator.registry.mayActivate(agent)) this.#manager.onCopied(from, agent, epoch, step);

@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { ClusterState, Placement } from '../state-machine/cluster-state.ts';
-import type { NodeId } from '../wire/message.ts';
+import type { MessageOf, NodeId } from '../wire/message.ts';
 
 /** A link counts as broken for this long after a recovery that could not use it, ms: longer than the next one may take. */
 const brokenMs = 45_000;
@@ -95,6 +95,21 @@ export class BrokenLinks {
     if (this.#links.size >= linksMax && !this.#links.has(from)) return;
     if (ends.size < linksMax) ends.set(to, this.#context.nowMs + brokenMs);
     this.#links.set(from, ends);
+  }
+
+  /**
+   * Forgets the links on which a host has heard a holder since a recovery missed it. A few lost messages also let a
+   * recovery time out, and must not keep the two nodes from sharing agents.
+   */
+  onHoldersReport(host: NodeId, { agents }: Pick<MessageOf<'holdersReport'>, 'agents'>): void {
+    const ends = this.#links.get(host);
+    if (ends === undefined) return;
+    for (const { node, known, ageMs } of agents.flatMap(({ holders }) => holders)) {
+      const untilMs = ends.get(node);
+      if (untilMs === undefined || !known || this.#context.nowMs - ageMs <= untilMs - brokenMs) continue;
+      ends.delete(node);
+      this.#links.get(node)?.delete(host);
+    }
   }
 
   /** Forgets the links of a node that answers this leader again: its silence may be why others did not hear it. */

@@ -388,6 +388,11 @@ export class Manager {
     this.crashLoops.onCrashReport(from, report);
   }
 
+  onHoldersReport(from: NodeId, report: MessageOf<'holdersReport'>): void {
+    this.holders.onReport(from, report);
+    this.#links.onHoldersReport(from, report);
+  }
+
   /** The host has copied the agent's state to its holders, so the epoch can become active. */
   onCopied(from: NodeId, agent: string, epoch: number, step?: StepName): void {
     const record = this.#decisions.state.agents.get(agent);

@@ -60,3 +60,19 @@ test('a broken link stays known when the leader becomes more patient', () => {
   links.observe([['a', 'b']], 40_000);
   expect([...links.suspectedOf('a')]).toEqual(['b']);
 });
+
+test('a link that a recovery missed is forgotten when one end reports a later answer of the other', () => {
+  const context = nodeContext();
+  const links = new BrokenLinks(context, new ClusterState());
+  context.nowMs = 10_000;
+  links.add({ host: 'a', epoch: 5 }, ['b', 'c', 'd']);
+  context.nowMs = 11_000;
+  const report = (host: string, node: string, known: boolean, ageMs: number): void => {
+    const holders = [{ node, known, ageMs, epoch: 6, sequence: 1, keepsPace: known }];
+    links.onHoldersReport(host, { agents: [{ agent: 'other', epoch: 6, sequence: 1, sealing: false, holders }] });
+  };
+  report('b', 'a', true, 999);
+  report('a', 'c', true, 1_000);
+  report('a', 'd', false, 0);
+  expect(['a', 'b', 'c'].map((node) => [...links.of(node)])).toEqual([['c', 'd'], [], ['a']]);
+});
