@@ -2,6 +2,7 @@ import { crashLoopFailures } from '../hosting/restarts.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { CrashLoop } from '../model/crash-loop.ts';
 import { limits } from '../model/settings.ts';
+import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
 /** Consecutive failures of an agent: those on the host of `epoch`, and those in earlier epochs. */
@@ -12,17 +13,24 @@ interface FailureStreak {
   placements: number;
 }
 
+/** The delay before this leader places an agent again that its host gave up. */
+export interface PlacementDelay {
+  /** In ms; 0 while the host itself restarts the agent. */
+  leftMs(agent: AgentRecord): number;
+  /** The next delay is the shortest again. */
+  reset(agent: string): void;
+}
+
 /** CrashLoopController records in the log which agents are in a crash loop, from the crash reports of their hosts. */
 export class CrashLoopController {
   readonly #decisions: Decisions;
-  /** Delay before this leader places an agent again that its host gave up, ms. */
-  readonly #waitsMs: (agent: string) => number;
+  readonly #delay: PlacementDelay;
   /** Consecutive failures of each agent. The log has only those of agents in a crash loop. */
   readonly #streaks = new Map<string, FailureStreak>();
 
-  constructor(decisions: Decisions, waitsMs: (agent: string) => number) {
+  constructor(decisions: Decisions, delay: PlacementDelay) {
     this.#decisions = decisions;
-    this.#waitsMs = waitsMs;
+    this.#delay = delay;
   }
 
   reset(): void {
@@ -36,6 +44,7 @@ export class CrashLoopController {
     const { crashLoop } = agent;
     if (failures === 0) {
       this.#streaks.delete(id);
+      this.#delay.reset(id);
       if (crashLoop !== undefined) {
         this.#decisions.proposeOnce('crashLoop', id, { kind: 'agentHealed', agent: id, epoch });
       }
@@ -47,7 +56,7 @@ export class CrashLoopController {
     this.#streaks.set(id, streak);
     const total = streak.earlier + failures;
     if (total < crashLoopFailures || total <= (crashLoop?.failures ?? 0)) return;
-    const waitMs = Math.round(Math.max(retryInMs, this.#waitsMs(id)));
+    const waitMs = Math.round(Math.max(retryInMs, this.#delay.leftMs(agent)));
     const shortReason = reason.slice(0, limits.reasonLengthMax);
     this.#decisions.proposeOnce('crashLoop', id, {
       kind: 'agentCrashLooping',

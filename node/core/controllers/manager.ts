@@ -43,7 +43,7 @@ import { versionPlaced } from '../state-machine/version-rollback.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AgentDeletion } from './agent-deletion.ts';
 import { BrokenLinks } from './broken-links.ts';
-import { CrashLoopController } from './crash-loop-controller.ts';
+import { CrashLoopController, type PlacementDelay } from './crash-loop-controller.ts';
 import { DegradedNodeEvacuation } from './degraded-node-evacuation.ts';
 import { DrainController } from './drain-controller.ts';
 import type { BarredFor } from './drain-progress.ts';
@@ -267,7 +267,7 @@ export class Manager {
     this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, (node) =>
       this.voters.beingRemoved.has(node),
     );
-    this.crashLoops = new CrashLoopController(decisions, (agent) => this.#backoff.leftMs(agent, context.nowMs));
+    this.crashLoops = new CrashLoopController(decisions, this.#placementDelay());
     const movers = { ...observers, loads, migrations, placer, moveCosts: () => this.rebalancer.moveCosts() };
     this.#groups = new GroupController(context, decisions, { ...movers, lastResort: this.#lastResort });
     this.plans = new PlanController(context, decisions, movers);
@@ -374,6 +374,14 @@ export class Manager {
     const { placements = 0, epoch: last = epoch } = record.crashLoop ?? {};
     this.#backoff.fail(agent, this.#context.nowMs, last === epoch ? placements : placements + 1);
     this.touch();
+  }
+
+  #placementDelay(): PlacementDelay {
+    return {
+      leftMs: (agent) =>
+        this.#whyGivenUp(agent) === undefined ? 0 : this.#backoff.leftMs(agent.id, this.#context.nowMs),
+      reset: (agent) => this.#backoff.forget(agent),
+    };
   }
 
   /** Counts a failed start against the registrant of a remote agent, and against the host of any other. */

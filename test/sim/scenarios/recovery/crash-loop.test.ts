@@ -4,25 +4,24 @@ import { Cluster } from '../../cluster.ts';
 
 const agent = 'counter';
 
-/** One agent that crashes at each start, for this time. */
-function crashing(seed: string, forMs: number) {
+/** One agent that crashes at each start, for this time. With a longer `everyMs` its starts succeed first. */
+function crashing(seed: string, forMs: number, everyMs = 5) {
   const cluster = new Cluster(seed, {}, { agents: 1 }).begin();
   const { world, leader } = cluster;
   cluster.progress(10, 10_000);
   const host = cluster.hostOf(agent);
   const [asked = ''] = world.nodes.filter((node) => node !== leader && node !== host);
-  const endMs = world.nowMs + forMs;
-  const crash = (): void => {
+  const crashUntil = (endMs: number): void => {
     for (const { node, epoch } of world.instances()) world.host(node).failAgent(agent, epoch, 'it crashed again');
-    if (world.nowMs < endMs) world.timeline.after(5, crash);
+    if (world.nowMs < endMs) world.timeline.after(everyMs, () => crashUntil(endMs));
   };
-  crash();
+  crashUntil(world.nowMs + forMs);
   const view = (): AgentView => {
     const outcome = cluster.ask(asked, { type: 'agent', agent });
     if (!outcome.ok) throw world.failure(outcome.error.message);
     return outcome.result as AgentView;
   };
-  return { cluster, world, view };
+  return { cluster, world, view, crashUntil };
 }
 
 describe('an agent in a crash loop', () => {
@@ -55,6 +54,27 @@ describe('an agent in a crash loop', () => {
     const told = [...world.reports.values()].flat().map(({ kind }) => kind);
     expect(told).toContain('agentHealed');
     cluster.finish();
+  });
+
+  test('an agent that has recovered begins with the shortest pause again', () => {
+    const { world, view, crashUntil } = crashing('second loop', 30_000);
+    world.runFor(30_000);
+    world.runUntil(() => view().status === 'active', 60_000, 'the end of the first loop');
+    const { epoch } = view();
+    crashUntil(world.nowMs + 10_000);
+    world.runUntil(() => view().crashLoop?.failures === 6, 10_000, 'the sixth failure');
+    world.runUntil(() => view().epoch !== epoch, 1_000, 'the next placement');
+  });
+
+  test('the next try is that of the new host when the agent has lost its host during a pause', () => {
+    const { cluster, world, view } = crashing('next try', 120_000, 300);
+    const last = () => world.reports.get(cluster.leader)?.findLast(({ kind }) => kind === 'agentCrashLooping')?.details;
+    const isPaused = (): boolean => Number(last()?.retryInMs) > 15_000 && view().host !== cluster.leader;
+    world.runUntil(isPaused, 100_000, 'a long pause on a follower');
+    const epoch = last()?.epoch;
+    world.crash(view().host ?? '', 'noticed');
+    world.runUntil(() => last()?.epoch !== epoch, 5_000, 'a failure on the next host');
+    expect(last()?.retryInMs).toBeLessThan(2_000);
   });
 
   test('the pauses continue under the next leader', () => {
