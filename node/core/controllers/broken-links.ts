@@ -98,15 +98,18 @@ export class BrokenLinks {
   }
 
   /**
-   * Forgets the links on which a host has heard a holder since a recovery missed it. A few lost messages also let a
-   * recovery time out, and must not keep the two nodes from sharing agents.
+   * Forgets a link when one end has heard from the other after the link was marked as broken. A few lost messages are
+   * enough to time a recovery out, so the mark may be wrong.
    */
   onHoldersReport(host: NodeId, { agents }: Pick<MessageOf<'holdersReport'>, 'agents'>): void {
     const ends = this.#links.get(host);
     if (ends === undefined) return;
     for (const { node, known, ageMs } of agents.flatMap(({ holders }) => holders)) {
       const untilMs = ends.get(node);
-      if (untilMs === undefined || !known || this.#context.nowMs - ageMs <= untilMs - brokenMs) continue;
+      if (untilMs === undefined || !known) continue;
+      const heardMs = this.#context.nowMs - ageMs;
+      const markedMs = untilMs - brokenMs;
+      if (heardMs <= markedMs) continue;
       ends.delete(node);
       this.#links.get(node)?.delete(host);
     }

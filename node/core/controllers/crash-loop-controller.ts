@@ -13,11 +13,11 @@ interface FailureStreak {
   placements: number;
 }
 
-/** The delay before this leader places an agent again that its host gave up. */
+/** The back-off between a host giving an agent up and the agent's next placement. */
 export interface PlacementDelay {
-  /** In ms; 0 while the host itself restarts the agent. */
+  /** The remaining time, ms; 0 while the host still restarts the agent. */
   leftMs(agent: AgentRecord): number;
-  /** The next delay is the shortest again. */
+  /** Resets the back-off to its minimum. */
   reset(agent: string): void;
 }
 

@@ -251,8 +251,8 @@ export class HolderSteps {
   }
 
   /**
-   * Whether an agent may go on without silent holders that no node can replace. Only of its own agents does the leader
-   * know that the host does not reach them either.
+   * Whether an agent may go on without silent holders that no node can replace. The leader must be the host: another
+   * host may still reach a holder that the leader does not.
    */
   #mayDropSilent(agent: AgentRecord, host: NodeId, unfit: ReadonlySet<NodeId>): boolean {
     const answers = (node: NodeId): boolean => this.#answers(node);

@@ -69,7 +69,7 @@ export class RolloutAbsences {
     this.#sinceMs.set(agent.id, this.#context.nowMs);
   }
 
-  /** Grants a failing agent a last try, however short its absence has been. The measurement starts again, once. */
+  /** Grants a failing agent a last try, however short its absence has been. A new grant restarts its timer. */
   grantLastTry({ id, active }: AgentRecord): void {
     const epoch = active?.epoch ?? 0;
     if (this.#lastTries.get(id) !== epoch) this.#sinceMs.set(id, this.#context.nowMs);

@@ -31,7 +31,7 @@ export interface StartConditions {
   isOnTrial(node: NodeId): boolean;
   /** Whether a living member has long not answered this leader. */
   isSilent(node: NodeId): boolean;
-  /** Above 1 while this leader is late. */
+  /** The timeout factor: above 1 while the leader of a large cluster runs late. */
   patience(): number;
 }
 
