@@ -60,7 +60,7 @@ export class HolderCopies {
   #tickedMs = 0;
   /** When the last copy was completed, which is a pass over its parts, too. */
   #copiedMs: number | undefined;
-  /** When a completed copy made room for queued offers that have not been looked at since. */
+  /** When the end of a copy made room for queued offers that have not been looked at since. */
   #freedMs = Number.POSITIVE_INFINITY;
 
   /** Total size of the states that are stored here. */
@@ -236,7 +236,7 @@ export class HolderCopies {
     else {
       this.#incomingCopies.delete(offer.agent);
       this.#copiedMs = this.#context.nowMs;
-      if (this.#queue.size > 0) this.#freedMs = Math.min(this.#freedMs, this.#copiedMs);
+      this.#onRoomFreed();
       done(incoming.whole.state, incoming.ahead);
       return;
     }
@@ -289,6 +289,7 @@ export class HolderCopies {
     this.stop(agent, Number.POSITIVE_INFINITY);
     this.#remove(agent);
     this.#turnedAway.delete(agent);
+    this.#onRoomFreed();
   }
 
   /** Gives up a copy. A newer offer of its agent keeps waiting for its turn. */
@@ -297,6 +298,11 @@ export class HolderCopies {
     incoming.copy.end();
     this.#remove(agent);
     this.#take(agent, incoming.stored.unstage());
+    this.#onRoomFreed();
+  }
+
+  #onRoomFreed(): void {
+    if (this.#queue.size > 0) this.#freedMs = Math.min(this.#freedMs, this.#context.nowMs);
   }
 
   /**

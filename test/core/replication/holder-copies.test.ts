@@ -79,7 +79,7 @@ class Stage {
     return true;
   }
 
-  answerAll(state: StateBytes): void {
+  answerAll(state: StateBytes | undefined): void {
     while (this.answer(state)) {
       // The next one.
     }
@@ -423,14 +423,17 @@ describe('an offer with many results', () => {
   });
 });
 
-test('an offer that waits for room begins in the turn after a copy is complete, without a tick', () => {
+test.each([
+  { end: 'is complete', answered: stateOf(long), kept: long },
+  { end: 'has lost its source', answered: undefined, kept: undefined },
+])('an offer that waits for room begins in the turn after a copy $end, without a tick', ({ answered, kept }) => {
   const stage = new Stage(undefined, long.length);
   const { holder, context } = stage;
   stage.offer(offerOf(stateOf(long), 4));
   stage.offer({ ...offerOf(stateOf(long), 4), agent: 'b' });
   expect(holder.laterMs).toBe(Number.POSITIVE_INFINITY);
-  stage.answerAll(stateOf(long));
-  expect([stage.kept, holder.laterMs]).toEqual([long, context.nowMs + 1]);
+  stage.answerAll(answered);
+  expect([stage.kept, holder.laterMs]).toEqual([kept, context.nowMs + 1]);
   context.nowMs += 1;
   holder.runLater();
   stage.settle();
