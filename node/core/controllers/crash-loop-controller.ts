@@ -11,6 +11,8 @@ interface FailureStreak {
   earlier: number;
   failures: number;
   placements: number;
+  /** Whether the log has the pause that this leader makes after `epoch`. */
+  isPauseLogged?: boolean;
 }
 
 /** The back-off between a host giving an agent up and the agent's next placement. */
@@ -55,8 +57,13 @@ export class CrashLoopController {
     const streak = streakAfter(this.#streaks.get(id) ?? streakIn(crashLoop), epoch, failures);
     this.#streaks.set(id, streak);
     const total = streak.earlier + failures;
-    if (total < crashLoopFailures || total <= (crashLoop?.failures ?? 0)) return;
-    const waitMs = Math.round(Math.max(retryInMs, this.#delay.leftMs(agent)));
+    const pauseMs = this.#delay.leftMs(agent);
+    // The last failure may be in the log before the leader hears that the host has given up.
+    const isPauseNew = total === crashLoop?.failures && pauseMs > 0 && streak.isPauseLogged !== true;
+    const isNews = total > (crashLoop?.failures ?? 0) || isPauseNew;
+    if (total < crashLoopFailures || !isNews || this.#decisions.isProposed('crashLoop', id)) return;
+    streak.isPauseLogged = pauseMs > 0;
+    const waitMs = Math.round(Math.max(retryInMs, pauseMs));
     const shortReason = reason.slice(0, limits.reasonLengthMax);
     this.#decisions.proposeOnce('crashLoop', id, {
       kind: 'agentCrashLooping',

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { AgentView } from '../../../../node/core/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 
@@ -75,6 +75,23 @@ describe('an agent in a crash loop', () => {
     world.crash(view().host ?? '', 'noticed');
     world.runUntil(() => last()?.epoch !== epoch, 5_000, 'a failure on the next host');
     expect(last()?.retryInMs).toBeLessThan(2_000);
+  });
+
+  test('the next try is corrected when the leader hears late that the host has given up', () => {
+    const { cluster, world } = crashing('late relinquish', 120_000);
+    const lost = new Set<string>();
+    const send = world.network.send.bind(world.network);
+    const entries = () => (world.reports.get(cluster.leader) ?? []).filter(({ kind }) => kind === 'agentCrashLooping');
+    const zero = () => entries().find(({ details }) => Number(details.failures) > 12 && details.retryInMs === 0);
+    vi.spyOn(world.network, 'send').mockImplementation((...frame) => {
+      const key = `${frame[0]} ${entries().at(-1)?.details.epoch}`;
+      if (frame[3] === 'relinquish' && !lost.has(key)) lost.add(key);
+      else send(...frame);
+    });
+    world.runUntil(() => zero() !== undefined, 100_000, 'a failure that is logged without a pause');
+    const { failures } = zero()?.details ?? {};
+    const isCorrected = () => entries().some(({ details }) => details.failures === failures && details.retryInMs !== 0);
+    world.runUntil(isCorrected, 5_000, 'the pause in the log');
   });
 
   test('the pauses continue under the next leader', () => {
