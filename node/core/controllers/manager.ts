@@ -264,9 +264,9 @@ export class Manager {
     this.drains = new DrainController(context, decisions, placer, holders, init.branches, deadMembers, barredFor);
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.#whyGivenUp(agent) };
-    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, (node) =>
-      this.voters.beingRemoved.has(node),
-    );
+    const isBeingRemoved = (node: NodeId): boolean => this.voters.beingRemoved.has(node);
+    const members = { isBeingRemoved, logUpgrade: this.logUpgrade };
+    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, members);
     this.crashLoops = new CrashLoopController(decisions, this.#placementDelay());
     const movers = { ...observers, loads, migrations, placer, moveCosts: () => this.rebalancer.moveCosts() };
     this.#groups = new GroupController(context, decisions, { ...movers, lastResort: this.#lastResort });

@@ -1,12 +1,13 @@
 import { offers } from '../../../strategies/capability.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { Rollout } from '../model/rollout.ts';
 import { limits } from '../model/settings.ts';
 import { noWayBack } from '../model/version-change.ts';
 import { isTransientRefusal } from '../state-machine/applied.ts';
-import { isAway, isBusy, isDone, whyNotVersion } from '../state-machine/appliers/rollout-apply.ts';
+import { isAway, isBusy, isDone, whyNotVersion, writersAfterRollout } from '../state-machine/appliers/rollout-apply.ts';
 import type { AgentRecord, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { capabilitiesAt, versionOf } from '../state-machine/type-version.ts';
 import { isOnItsWayBack, versionThatGives } from '../state-machine/version-rollback.ts';
@@ -25,6 +26,12 @@ export interface VersionOverride {
 }
 
 type Override = Omit<VersionOverride, 'isHostFit'>;
+
+/** What the leader knows and decides about the members. */
+interface Members {
+  isBeingRemoved(node: NodeId): boolean;
+  logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
+}
 
 interface Watch {
   epoch: number;
@@ -49,7 +56,7 @@ export class RolloutController {
   readonly #migrations: MigrationController;
   /** Why the host of an agent gave up its placement, if it did. */
   readonly #whyGivenUp: (agent: AgentRecord) => string | undefined;
-  readonly #isBeingRemoved: (node: NodeId) => boolean;
+  readonly #members: Members;
   readonly #watches = new Map<string, Watch>();
   /** What hosts last reported about the tasks of watched agents. */
   readonly #refusalReports = new Map<string, MessageOf<'refusing'>>();
@@ -67,9 +74,9 @@ export class RolloutController {
     decisions: Decisions,
     migrations: MigrationController,
     reasons: AwayReasons,
-    isBeingRemoved: (node: NodeId) => boolean,
+    members: Members,
   ) {
-    this.#isBeingRemoved = isBeingRemoved;
+    this.#members = members;
     this.#context = context;
     this.#decisions = decisions;
     this.#migrations = migrations;
@@ -285,11 +292,19 @@ export class RolloutController {
       if (type.rollout === undefined || this.#decisions.isProposed('rollout', type.type)) continue;
       const open = waited(type);
       if (this.#leave(type.type, type.rollout, open)) continue;
-      if (open.length === 0)
-        this.#propose(type.type, { kind: 'rolloutEnd', type: type.type, since: type.rollout.since });
+      if (open.length === 0) this.#end(type.type, type.rollout);
       else if (type.rollout.phase === 'forward') this.#goOn(type, type.rollout, open);
       else this.#goBack(type, open);
     }
+  }
+
+  /** The version of the log is raised only if the older rules would drop code that an agent's state may need. */
+  #end(type: string, rollout: Rollout): void {
+    const { state } = this.#decisions;
+    const writers = state.agents.ofType(type).map((agent) => writersAfterRollout(state, agent, rollout));
+    if (writers.some(({ firstWrittenBy }) => firstWrittenBy !== undefined))
+      this.#members.logUpgrade.raiseUnasked('firstWriter');
+    this.#propose(type, { kind: 'rolloutEnd', type, since: rollout.since });
   }
 
   /** Continues without an agent that has not answered for long. Returns whether there is one. */
@@ -365,7 +380,7 @@ export class RolloutController {
    */
   #beginUpgrade(agent: AgentRecord, version: number, reason: string): void {
     const host = agent.placement?.host ?? '';
-    if (!this.#isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });
+    if (!this.#members.isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });
   }
 
   #whatHostLacks(agent: AgentRecord, version: number): string | undefined {

@@ -417,6 +417,8 @@ export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 30
  * `takenOverMembers`: a site's take-over gives home the agents that its groups have got since the restore.
  * `replacedAgentsOfHome`: an agent of home stays home's when a restore at its site replaces it.
  * `usageOfFormerMembers`: a forgotten node that returns and repeats its last batch of usage is not counted twice.
+ * `firstWriter`: later rollouts without an agent keep the first version that may have written its state.
+ * `recoveredAgentsMove`: an agent that has answered since a rollout ended without it may move to another cluster.
  */
 export const logVersionFor = {
   largeCluster: 2,
@@ -436,6 +438,8 @@ export const logVersionFor = {
   takenOverMembers: 8,
   replacedAgentsOfHome: 9,
   usageOfFormerMembers: 10,
+  firstWriter: 11,
+  recoveredAgentsMove: 11,
 } as const;
 export type LogFeature = keyof typeof logVersionFor;
 

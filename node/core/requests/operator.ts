@@ -87,7 +87,7 @@ export class Operator {
     );
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
-    this.siteAgents = new SiteAgentRequests(context, decisions, views);
+    this.siteAgents = new SiteAgentRequests(context, decisions, views, manager.logUpgrade);
   }
 
   get #state(): ClusterState {

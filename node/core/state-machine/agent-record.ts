@@ -64,6 +64,11 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    * had answered again.
    */
   readonly writtenBy?: number | undefined;
+  /**
+   * The first `writtenBy` that a later rollout has replaced. The log does not know which of the two wrote the state. The
+   * versions between them are not kept, so that an agent that keeps failing cannot use up the versions of its type.
+   */
+  readonly firstWrittenBy?: number | undefined;
   /** The last decision of an operator to let the agent go on without a majority of its holders. */
   readonly loss?: AgentLoss | undefined;
   /**

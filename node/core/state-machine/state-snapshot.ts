@@ -102,6 +102,7 @@ function jsonOf(agent: AgentRecord): string {
     version: agent.version,
     upgrade: agent.upgrade && upgradeInOrder(agent.upgrade),
     writtenBy: agent.writtenBy,
+    firstWrittenBy: agent.firstWrittenBy,
     loss: agent.loss,
     wentOnAt: agent.wentOnAt,
     sinceMs: agent.sinceMs,

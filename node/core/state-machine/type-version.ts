@@ -106,7 +106,7 @@ export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
   const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to, ...state.sites.versionsAway(type.type)]);
   for (const agent of state.agents.ofType(type.type)) {
     needed.add(versionOf(agent));
-    needed.add(agent.writtenBy);
+    needed.add(agent.writtenBy).add(agent.firstWrittenBy);
     if (agent.upgrade !== undefined) needed.add(agent.upgrade.from);
   }
   const others = type.others?.filter(({ version }) => needed.has(version) && version !== versionOf(type));

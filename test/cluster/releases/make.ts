@@ -185,6 +185,25 @@ async function forgetNodeWithUsage(): Promise<void> {
   await mock.close();
 }
 
+/** Leaves two rollbacks in the log that end without an agent. Both newer versions are kept for its state. */
+async function leaveAgentTwice(): Promise<void> {
+  const marker = join(home, 'is-failing');
+  const agent = 'export default { init: () => 0, handle: () => ({ state: 1 }) };';
+  const first = `import { existsSync } from 'node:fs'; if (existsSync('${marker}')) throw new Error('not now'); ${agent}`;
+  await ask('POST', '/agents/deploy', { name: 'failing', agent_type: 'failing', source: first });
+  conclave(['task', 'failing', '{}']);
+  const folder = join(home, 'failing');
+  mkdirSync(folder);
+  writeFileSync(marker, '');
+  for (const to of [2, 3]) {
+    writeFileSync(join(folder, 'agent.js'), `setTimeout(() => { throw new Error('bug ${to}'); }, 3000); ${agent}`);
+    conclave(['upgrade', folder, '--max-failures', '0']);
+    await waitFor('/events?follow=false', `version ${to} of failing was rolled back`);
+  }
+  rmSync(marker);
+  await waitFor('/agents/failing', '"status":"active"');
+}
+
 /** So much makes the node compact its log into a snapshot. */
 async function compact(): Promise<void> {
   for (let written = 0; written < 34 * 1024 * 1024; written += 60_000)
@@ -198,6 +217,7 @@ try {
   for (let brought = 2; brought <= version; brought++) await features[brought]?.();
   if (version !== 6) await compact();
   if (version >= 7) await returnToKeptCode();
+  if (version >= 11) await leaveAgentTwice();
   if (version >= 10) await forgetNodeWithUsage();
   if (version >= 9) await replaceAgentOfHome();
   if (version >= 8) await restoreAtLimitOfTypes();

@@ -34,4 +34,5 @@ export const views: readonly View[] = [
   { path: '/../usage', since: 5, pick: whole },
   { path: '/types/kept', since: 7, pick: listed('versions', 'version') },
   { path: '/types', since: 8, pick: listed('types', 'type') },
+  { path: '/types/failing', since: 11, pick: listed('versions', 'version') },
 ];

@@ -32,9 +32,10 @@ class Scene {
     const migrations = { isProposed: () => false, mayBegin: () => true, begin } as unknown as MigrationController;
     const reasons = { isStuck: () => false, whyGivenUp: () => this.whyGivenUp };
     const decisions = { state, ...proposals(() => {}) } as unknown as Decisions;
-    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, (node) =>
-      beingRemoved.has(node),
-    );
+    this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, {
+      isBeingRemoved: (node) => beingRemoved.has(node),
+      logUpgrade: { raiseUnasked: () => 'a member is too old' },
+    });
     for (const [node, images] of [
       ['n1', ['box:1', 'box:2']],
       ['n2', ['box:2']],

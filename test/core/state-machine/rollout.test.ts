@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { typeView } from '../../../node/core/requests/type-views.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { codeOf } from '../../../node/core/state-machine/type-version.ts';
 import { codeIn, Log } from './rollout-log.ts';
@@ -325,5 +326,74 @@ describe('versions of a type', () => {
     expect(copy.types.get('t')).toEqual(log.type);
     expect(copy.agents.get('a')?.upgrade).toEqual(log.agent('a').upgrade);
     expect(encodeState(copy)).toEqual(encodeState(log.state));
+  });
+});
+
+describe('an agent that a return has left with the state of a newer version', () => {
+  function rollOut(log: Log, source: string, version: number): void {
+    log.begin(source);
+    for (const id of ['a', 'b', 'c']) {
+      log.upgrade(id, version);
+      log.settle(id);
+    }
+    log.end();
+  }
+
+  /** Rolls out the code, or returns to the previous version. The agent a is placed in it, and does not answer. */
+  function rollOutWithoutA(log: Log, source: string | undefined, version: number): void {
+    log.begin(source, { previous: source === undefined });
+    log.place('a', { version }, false);
+    log.apply({ kind: 'rolloutLeave', type: 't', since: log.since, agent: 'a', reason: 'it keeps failing' });
+    for (const id of ['b', 'c']) {
+      log.upgrade(id, version);
+      log.settle(id);
+    }
+    expect(log.end()).toMatchObject({ ok: true, details: { left: ['a'] } });
+  }
+
+  /** The agent a is in version 1, with a state of version 2. */
+  function afterReturn(logVersion: number): Log {
+    const log = new Log();
+    log.apply({ kind: 'logVersionRaise', version: logVersion });
+    rollOut(log, 'v2', 2);
+    rollOutWithoutA(log, undefined, 1);
+    return log;
+  }
+
+  const kept = (log: Log): number[] => typeView(log.state, log.type).versions.map(({ version }) => version);
+
+  test.each([
+    { logVersion: 10, versions: [1, 3] },
+    { logVersion: 11, versions: [1, 2, 3] },
+  ])('at log version $logVersion, an upgrade and a return without it keep the versions $versions', (row) => {
+    const log = afterReturn(row.logVersion);
+    rollOutWithoutA(log, 'v3', 3);
+    rollOutWithoutA(log, undefined, 1);
+    expect([log.agent('a').writtenBy, kept(log)]).toEqual([3, row.versions]);
+    const copy = new ClusterState();
+    loadState(copy, encodeState(log.state));
+    expect(copy.agents.get('a')).toEqual(log.agent('a'));
+  });
+
+  test('however many rollouts end without it, two versions are kept for it, until one ends with it', () => {
+    const log = afterReturn(11);
+    for (let version = 3; version <= 12; version++) {
+      rollOutWithoutA(log, `v${version}`, version);
+      rollOutWithoutA(log, undefined, 1);
+    }
+    expect(kept(log)).toEqual([1, 2, 12]);
+    log.place('a');
+    rollOut(log, 'v13', 13);
+    expect(kept(log)).toEqual([1, 13]);
+  });
+
+  test.each([
+    { logVersion: 10, away: 'its type is being upgraded', answering: 'its type is being upgraded; move it afterwards' },
+    { logVersion: 11, away: 'move it once it answers again', answering: undefined },
+  ])('at log version $logVersion, a move to a site is refused with "$away"', (row) => {
+    const log = afterReturn(row.logVersion);
+    expect(whyImmovable(log.state, log.agent('a'))).toContain(row.away);
+    log.place('a');
+    expect(whyImmovable(log.state, log.agent('a'))).toBe(row.answering);
   });
 });

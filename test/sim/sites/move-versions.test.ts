@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { logVersionFor } from '../../../node/core/model/settings.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { needs } from '../../core/sites/pair.ts';
@@ -50,4 +51,30 @@ test('an upgrade to a changed copy migrates older code that has got the higher n
   expect([roaming.move('eu-1'), roaming.view(roamer, roaming.site).version]).toEqual(['ok', 2]);
   upgradeAt('new, changed');
   expect([...changes].sort()).toEqual([`${roamer} up to new, changed`, 'team-1 up to new, changed']);
+});
+
+test('an agent that a rollback has left moves to a site once it answers again', () => {
+  let isFailing = false;
+  const start: Program['start'] = (context, state) => {
+    if (isFailing) throw new Error('it cannot start');
+    return counter.start({ ...context, version: 1 }, state);
+  };
+  const program = { ...counter, start };
+  const roaming = new Roaming('left', { nodes: 1, programs: { roamer: { ...program, version: () => program } } });
+  const { home, sites } = roaming;
+  const type = () => home.result({ type: 'agentType', agentType: 'roamer' });
+  roaming.progress(1);
+  home.result({ type: 'upgrade', agentType: 'roamer', source: 'new', settleMs: 20_000, maxFailures: 0 });
+  sites.poll(() => roaming.view().version === 2 && roaming.view().status === 'active');
+  isFailing = true;
+  for (const { node, agent, epoch } of home.world.instances())
+    home.world.host(node).failAgent(agent, epoch, 'it crashed');
+  sites.runFor(35_000);
+  expect(type().rolloutEnd).toMatchObject({ outcome: 'rolledBack', left: [{ agent: roamer }] });
+  expect(roaming.move('eu-1')).toContain('move it once it answers again');
+  expect(home.result({ type: 'status' }).logVersion).toBe(logVersionFor.sites);
+  isFailing = false;
+  roaming.progress(2);
+  expect(roaming.move('eu-1')).toBe('ok');
+  expect(roaming.miscounted()).toEqual([]);
 });

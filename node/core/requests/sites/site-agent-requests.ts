@@ -2,7 +2,9 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
+import type { LogUpgrade } from '../../membership/log-upgrade.ts';
 import { errors, refusal } from '../../model/errors.ts';
+import { logVersionFor } from '../../model/settings.ts';
 import { hasEnded } from '../../model/sites/move.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
@@ -26,13 +28,20 @@ export class SiteAgentRequests {
   readonly #decisions: Decisions;
   readonly #state: ClusterState;
   readonly #views: { agent(id: string): AgentView | undefined };
+  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
   #waiters: { untilMs: number; answer: Waiter }[] = [];
 
-  constructor(context: Context, decisions: Decisions, views: { agent(id: string): AgentView | undefined }) {
+  constructor(
+    context: Context,
+    decisions: Decisions,
+    views: { agent(id: string): AgentView | undefined },
+    logUpgrade: Pick<LogUpgrade, 'raise'>,
+  ) {
     this.#context = context;
     this.#decisions = decisions;
     this.#state = decisions.state;
     this.#views = views;
+    this.#logUpgrade = logUpgrade;
   }
 
   #viewOf(agent: string): Outcome<'siteMove'> {
@@ -63,8 +72,11 @@ export class SiteAgentRequests {
     if (same !== undefined || (isThere && !isMoving(this.#state, agent)))
       return conclude(this.#decisions, undefined, by, onResult);
     // Also keeps the command out of a log whose readers may not know it: a cluster with a site has the version.
-    const found = siteToMove(this.#state, agent, site);
-    if ('code' in found) conclude(this.#decisions, found, by, onResult);
+    const found = siteToMove(this.#state, agent, site, logVersionFor.recoveredAgentsMove);
+    if ('code' in found) return conclude(this.#decisions, found, by, onResult);
+    const reason =
+      agents.get(agent)?.writtenBy === undefined ? undefined : this.#logUpgrade.raise('recoveredAgentsMove');
+    if (reason !== undefined) conclude(this.#decisions, errors.agentImmovable({ agent, reason }), by, onResult);
     else this.#decisions.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
   }
 

@@ -1,7 +1,7 @@
 import { askedBefore } from '../../model/asked-before.ts';
 import { errors } from '../../model/errors.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../../model/rollout.ts';
-import { limits } from '../../model/settings.ts';
+import { limits, logVersionFor } from '../../model/settings.ts';
 import { runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
@@ -171,17 +171,28 @@ function end(state: ClusterState, type: TypeRecord, rollout: Rollout, agents: re
   );
 }
 
-/**
- * Ends the upgrade of an agent. An agent that does not answer may have state written by the newer version that it came
- * from, so that version is noted and kept.
- */
 function endUpgrade(state: ClusterState, agent: AgentRecord, rollout: Rollout): void {
-  const { upgrade, writtenBy: before } = agent;
-  if (upgrade === undefined && before === undefined) return;
+  if ((agent.upgrade ?? agent.writtenBy ?? agent.firstWrittenBy) === undefined) return;
+  const { writtenBy, firstWrittenBy } = writersAfterRollout(state, agent, rollout);
+  const keepsFirst = state.logVersion >= logVersionFor.firstWriter;
+  state.changeAgent(agent, { upgrade: undefined, writtenBy, ...(keepsFirst && { firstWrittenBy }) });
+}
+
+/**
+ * The versions that are kept for an agent's state once a rollout has ended. An agent that does not answer may have state
+ * written by the newer version that it came from.
+ */
+export function writersAfterRollout(
+  state: ClusterState,
+  agent: AgentRecord,
+  rollout: Rollout,
+): Pick<AgentRecord, 'writtenBy' | 'firstWrittenBy'> {
+  if (!isAway(state, agent)) return {};
+  const { upgrade, writtenBy: before, firstWrittenBy } = agent;
   const version = versionOf(agent);
   const cameFrom = upgrade && versionBefore(upgrade.from, version, rollout);
-  const after = cameFrom !== undefined && cameFrom > version ? cameFrom : before;
-  state.changeAgent(agent, { upgrade: undefined, writtenBy: isAway(state, agent) ? after : undefined });
+  const writtenBy = cameFrom !== undefined && cameFrom > version ? cameFrom : before;
+  return { writtenBy, firstWrittenBy: firstWrittenBy ?? (writtenBy === before ? undefined : before) };
 }
 
 /** The version that an agent had before a rollout brought it to its present one. */

@@ -2,13 +2,20 @@ import { isInbox } from '../../hub/inbox-name.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import { isOfBlobs } from '../../model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../model/flows/node-code.ts';
+import { logVersionFor } from '../../model/settings.ts';
+import { isAway } from '../appliers/rollout-apply.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 
 export const ofGroup = (group: string): string =>
   `it belongs to the group ${group}, which would replace it; scale groups on both sides instead`;
 
 /** Why an agent cannot move to another cluster; undefined when it can. */
-export function whyImmovable({ types }: ClusterState, agent: AgentRecord): string | undefined {
+export function whyImmovable(
+  state: ClusterState,
+  agent: AgentRecord,
+  logVersion = state.logVersion,
+): string | undefined {
+  const { types } = state;
   const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
   if (isInbox(id)) return "it is a container's inbox";
   if (isOfBlobs(id)) return "it keeps this cluster's blobs";
@@ -24,5 +31,9 @@ export function whyImmovable({ types }: ClusterState, agent: AgentRecord): strin
   if (topics.length > 0) return 'it subscribes to topics, which do not reach another cluster; remove them first';
   if (active === undefined || arrival !== undefined) return 'it has not run yet';
   const isUpgrading = types.get(agent.type)?.rollout !== undefined || upgrade?.settled === false;
-  return isUpgrading || writtenBy !== undefined ? 'its type is being upgraded; move it afterwards' : undefined;
+  if (isUpgrading || (writtenBy !== undefined && logVersion < logVersionFor.recoveredAgentsMove))
+    return 'its type is being upgraded; move it afterwards';
+  // An agent that answers has converted its state. A sealed one runs no code, so it could not do that later.
+  const mayNeedOtherCode = (writtenBy ?? agent.firstWrittenBy) !== undefined && isAway(state, agent);
+  return mayNeedOtherCode ? 'a rollout has ended without it; move it once it answers again' : undefined;
 }

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Outcome, StatusView } from '../../../../node/core/interface/operation.ts';
 import type { TypeView } from '../../../../node/core/model/rollout.ts';
+import { logVersionFor } from '../../../../node/core/model/settings.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
@@ -41,7 +42,11 @@ function begin(seed: string, plan: Partial<Plan> = {}) {
       const outcome = cluster.ask(asked, { type: 'agent', agent, consistency: 'leader' });
       return outcome.ok ? (outcome.result as AgentView).version : undefined;
     });
-  return { cluster, world, asked, upgrade, view, over, versions };
+  const logVersion = (): number | undefined => {
+    const outcome = cluster.ask(asked, { type: 'status' });
+    return outcome.ok ? (outcome.result as StatusView).logVersion : undefined;
+  };
+  return { cluster, world, asked, upgrade, view, over, versions, logVersion };
 }
 
 describe('a new version of the code', () => {
@@ -512,8 +517,10 @@ describe('an agent that cannot start, while the others take longer to settle tha
     cluster.finish();
   });
 
-  test('it does not undo that return either if its crash loop has only just begun', () => {
-    const { cluster, world, asked, upgrade, over, versions } = begin('young crash loop');
+  /** All agents work in version 2. Then the first one fails each start, until `repair` is called. */
+  function failAfterUpgrade(seed: string) {
+    const scene = begin(seed);
+    const { cluster, world, upgrade, over } = scene;
     const [agent = ''] = cluster.agents;
     upgrade({});
     over();
@@ -529,10 +536,37 @@ describe('an agent that cannot start, while the others take longer to settle tha
     for (const each of world.instances())
       if (each.agent === agent) world.host(each.node).failAgent(agent, each.epoch, 'it crashed');
     world.runUntil(() => isLooping, 30_000, 'a crash loop');
+    const repair = (): void => {
+      isFailing = false;
+    };
+    return { ...scene, agent, repair };
+  }
+
+  test('it does not undo that return either if its crash loop has only just begun', () => {
+    const { cluster, asked, agent, over, versions, repair } = failAfterUpgrade('young crash loop');
     expect(cluster.ask(asked, quickReturn)).toMatchObject({ ok: true });
     expect(over().rolloutEnd).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
     expect(versions()).toEqual([1, 1, 1]);
-    isFailing = false;
+    repair();
+    cluster.finish();
+  });
+
+  test('its state can still be converted back after it has failed through a return, an upgrade and a return', () => {
+    const { cluster, asked, agent, upgrade, over, versions, logVersion, repair } = failAfterUpgrade('to and fro');
+    const goBack = (): void => {
+      cluster.ask(asked, quickReturn);
+      expect(over().rolloutEnd).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
+    };
+    goBack();
+    upgrade({ serial: 2 }, { settleMs: 40_000 } as Partial<Operation>);
+    expect(over(200_000).rolloutEnd).toMatchObject({ to: 3, outcome: 'complete', left: [{ agent }] });
+    // The nodes can still go back to an earlier program.
+    expect(logVersion()).toBe(1);
+    goBack();
+    repair();
+    cluster.progress(10, 120_000, agent);
+    expect(versions()).toEqual([1, 1, 1]);
+    expect(logVersion()).toBe(logVersionFor.firstWriter);
     cluster.finish();
   });
 
