@@ -138,12 +138,8 @@ export class HolderNeeds {
     if (this.#isHeldUpBySilence(agent, host, holders, stateCounts)) return 'too few of its holders answer';
     const apart = this.#furtherApart(agent, host, stateCounts);
     if (apart !== undefined) return `its holders can be on more ${apart} now`;
-    const cutOff = holders.filter((node) => this.#events.links.suspectedOf(host).has(node));
-    if (turnedAwayBy.length + cutOff.length > 0 && agent.migration === undefined && !state.isDraining(host)) {
-      const others = this.steps.last(agent, host, stateCounts);
-      if (turnedAwayBy.some((node) => !others.includes(node))) return 'a holder has no room for its state';
-      if (cutOff.some((node) => !others.includes(node))) return 'a holder has no connection to its host';
-    }
+    const unfit = this.#whyUnfit(agent, host, stateCounts, turnedAwayBy);
+    if (unfit !== undefined) return unfit;
     const draining = holders.filter((node) => node !== host && state.isDraining(node));
     // This happens when the agent's group was declared again with fewer holders.
     if (holders.length - draining.length > agent.holdersWanted) return 'it should have fewer holders';
@@ -155,6 +151,22 @@ export class HolderNeeds {
     if (draining.every((node) => better.includes(node))) return undefined;
     if (state.isDraining(host) && this.#waitsForMove(agent, better)) return undefined;
     return 'a holder is drained';
+  }
+
+  /**
+   * Why a holder that gets no steps from the host is replaced. An agent that moves changes its holders with the move,
+   * unless the others are no majority: the move waits until the last step is durable.
+   */
+  #whyUnfit(agent: AgentRecord, host: NodeId, stateCounts: StateCounts, full: readonly NodeId[]): string | undefined {
+    const holders = agent.placement?.holders ?? [];
+    const cutOff = holders.filter((node) => this.#events.links.suspectedOf(host).has(node));
+    if (full.length + cutOff.length === 0) return undefined;
+    const isMoving = agent.migration !== undefined || this.#decisions.state.isDraining(host);
+    const fit = holders.filter((node) => !full.includes(node) && !cutOff.includes(node));
+    if (isMoving && fit.length >= majorityOf(holders.length)) return undefined;
+    const others = this.steps.last(agent, host, stateCounts);
+    if (full.some((node) => !others.includes(node))) return 'a holder has no room for its state';
+    return cutOff.some((node) => !others.includes(node)) ? 'a holder has no connection to its host' : undefined;
   }
 
   /**

@@ -143,6 +143,24 @@ describe('a broken link between two followers', () => {
     world.runUntil(() => agents.every((agent) => activeOf(agent)?.host !== one), 20_000, 'the moves');
   });
 
+  test('does not hold up the drain of a host whose agent needs its other holder for a majority', () => {
+    const { cluster, world, leader, one, other, activeOf, read } = withFollowers({ nodes: 3 });
+    const affinities = [{ kind: 'node', to: one, weight: 100 }] as const;
+    cluster.ask(leader, { type: 'drain', node: leader });
+    cluster.ask(leader, deployment('a', { holders: 2, strategy: 'affinity_based', constraints: { affinities } }));
+    read('a');
+    cluster.ask(leader, { type: 'undrain', node: leader });
+    expect([cluster.leader, activeOf('a')?.holders]).toEqual([leader, [one, other]]);
+    world.cut(one, other);
+    world.cut(other, one);
+    world.network.reset(one, other);
+    const payload = toBytes(JSON.stringify({ serial: 1 }));
+    const task = world.request(one, { type: 'task', agent: 'a', task: 't', payload, ttlMs: 60_000 });
+    cluster.ask(leader, { type: 'drain', node: one });
+    world.runUntil(() => activeOf('a')?.host === leader && task.state !== 'waiting', 30_000, 'the move and the answer');
+    expect(task.outcome).toMatchObject({ ok: true });
+  });
+
   test('does not hold up the drain of a holder when it keeps the agent on a drained host', () => {
     const { cluster, world, leader, one, other, activeOf, read } = withFollowers({ nodes: 6 });
     const barred = world.nodes.filter((node) => node !== one && node !== other);
