@@ -175,7 +175,7 @@ export class Handover {
     const { target = '' } = this.#migration ?? {};
     const { sequence } = this.#init.history.newest();
     const lacks = Math.max(0, sequence - replication.ackedBy(target));
-    const why = lacks > 0 ? 'its target did not receive its last changes' : 'the leader did not confirm the switch';
+    const why = whyPutOff(lacks, replication.durableSequence() >= sequence);
     const text = `${agent} stays on its host, because ${why}; the move is tried again`;
     reportLocally(context, 'handoverPutOff', text, { agent, target, lacks });
     this.#notBeforeMs = context.nowMs + context.settings.handoverHoldMs;
@@ -191,4 +191,10 @@ export class Handover {
     this.#reportedMs = Number.NEGATIVE_INFINITY;
     if (held) this.#init.tasks.pump();
   }
+}
+
+/** `lacks`: the number of steps that the target does not have. */
+function whyPutOff(lacks: number, isDurable: boolean): string {
+  if (lacks > 0) return 'its target did not receive its last changes';
+  return isDurable ? 'the leader did not confirm the switch' : 'too few of its holders received its last changes';
 }

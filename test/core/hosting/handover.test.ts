@@ -151,6 +151,13 @@ describe('an agent that pauses before a switch', () => {
       'a stays on its host, because the leader did not confirm the switch; the move is tried again',
     ]);
   });
+
+  test('a pause that ends without a majority of the holders names them as the cause', () => {
+    const stage = new Stage();
+    stage.isDurable = false;
+    stage.begin().after(handoverHoldMs);
+    expect(stage.reasons()).toEqual([expect.stringContaining('too few of its holders received its last changes')]);
+  });
 });
 
 describe('a target without room for the state', () => {
