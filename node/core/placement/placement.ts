@@ -112,7 +112,8 @@ function shortened(decision: Decision): Decision {
 /** The same decision with another node than the best, and the reason for that node. */
 export function instead(decision: Decision, node: NodeId, reason: string): Decision {
   if (node === decision.node) return decision;
-  const ranked = decision.ranked.map((one) => (one.node === node ? { ...one, why: `${reason}; ${one.why}` } : one));
+  const withReason = (why: string): string => (why === '' ? reason : `${reason}; ${why}`);
+  const ranked = decision.ranked.map((one) => (one.node === node ? { ...one, why: withReason(one.why) } : one));
   return { ...decision, node, ranked };
 }
 
