@@ -653,7 +653,7 @@ export class Node {
     probe: (from, body) => this.#detector.onProbe(from, body),
     probeAck: (from, body) => this.#detector.onProbeAck(from, body),
     probeAsk: (from, body) => this.#detector.onProbeAsk(from, body),
-    rumor: (from, body) => body.accuser === from && this.#detector.onRumor(body),
+    rumor: (from, body) => body.accuser === from && this.#detector.onDirectRumor(body),
     unreached: (from, { nodes }) => this.#manager.onUnreached(from, nodes),
     load: (from, body) => this.#loads.onLoad(from, body, this.#decisions.state.members.has(from)),
     digest: (from, body) => this.#membership.onDigest(from, body),

@@ -337,6 +337,19 @@ export class Detector {
     this.#hangUpIfStale(watched);
   }
 
+  /**
+   * A rumor that came over the connection to its author. A suspected node is not probed, so after a few lost probes only
+   * its own next one would end the suspicion, and a working connection might be closed first. Its refutation shows that
+   * another probe is worthwhile. One by gossip does not: a probe tells its receiver that the sender hears it.
+   */
+  onDirectRumor(rumor: Rumor): void {
+    const watched = this.#watchedNodes.get(rumor.subject);
+    const incarnation = watched?.incarnation ?? 0;
+    this.onRumor(rumor);
+    const isRefuted = rumor.accuser === rumor.subject && (watched?.incarnation ?? 0) > incarnation;
+    if (isRefuted && watched?.suspect) this.#sendProbe(watched.node);
+  }
+
   onRumor(rumor: Rumor): void {
     const { self, boot, nowMs, settings } = this.#context;
     if (rumor.subject === self) {
@@ -438,10 +451,14 @@ export class Detector {
   }
 
   #probe(watched: Watched): void {
-    const { nowMs, out } = this.#context;
+    watched.probe = { sequence: this.#sendProbe(watched.node), deadlineMs: this.#context.nowMs + this.#probeTimeoutMs };
+  }
+
+  /** Returns the sequence number of the probe. */
+  #sendProbe(node: NodeId): number {
     this.#sequence += 1;
-    watched.probe = { sequence: this.#sequence, deadlineMs: nowMs + this.#probeTimeoutMs };
-    out.sendUrgent(watched.node, { type: 'probe', body: { sequence: this.#sequence } });
+    this.#context.out.sendUrgent(node, { type: 'probe', body: { sequence: this.#sequence } });
+    return this.#sequence;
   }
 
   #probeThroughOthers(watched: Watched): void {

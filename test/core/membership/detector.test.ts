@@ -172,6 +172,21 @@ test('a node that missed a refutation repeats its suspicion as soon as it learns
   expect(sent).toMatchObject([0, 1].map((incarnation) => ({ accuser: 'b', subject: 'c', suspect: true, incarnation })));
 });
 
+test('a suspected node is probed once more for each refutation that comes over its connection', () => {
+  const context = nodeContext({ self: 'b' });
+  const detector = watching(context, ['a', 'b', 'c'], true, 'a');
+  const probesAfter = (receive: 'onRumor' | 'onDirectRumor', incarnation: number): number => {
+    detector[receive]({ accuser: 'c', subject: 'c', boot: 1, incarnation, suspect: false, ttlMs: 5_000 });
+    return context.out.take().filter((effect) => 'message' in effect && effect.message.type === 'probe').length;
+  };
+  expect(probesAfter('onDirectRumor', 1)).toBe(0);
+  detector.onDisconnected('c');
+  expect([probesAfter('onRumor', 2), probesAfter('onDirectRumor', 3), probesAfter('onDirectRumor', 3)]).toEqual([
+    0, 1, 0,
+  ]);
+  expect(detector.isSuspect('c')).toBe(true);
+});
+
 test.each([false, true])(
   'a neighbour without a connection is suspected unless the cluster is overloaded (%s)',
   (isOverloaded) => {
