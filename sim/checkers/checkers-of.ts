@@ -178,13 +178,14 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
   new SoundInstances(eligibility, (node) => world.host(node).runner?.instances() ?? []),
   ...(plan.picky ? [new AllOrNone(ledger, eligibility)] : []),
   ...(plan.picky || plan.extensions ? [new JustPreemption(ledger, eligibility)] : []),
-  ...(plan.picky?.varying ? [asDeclared(plan.picky.varying.type, ledger, eligibility)] : []),
+  ...(plan.picky?.varying ? [asDeclared(plan.picky.varying.type, world, ledger, eligibility)] : []),
   ...(plan.inspector?.resends ? [new DrainedOnce((index) => ledger.raftIndexOf(index))] : []),
 ];
 
-const asDeclared = (group: string, ledger: Ledger, eligibility: Eligibility): Checker =>
+const asDeclared = (group: string, world: World, ledger: Ledger, eligibility: Eligibility): Checker =>
   new AsDeclared({
     group,
+    nowMs: () => world.nowMs,
     offered: (node) => eligibility.offered(node),
     raftIndexOf: (index) => ledger.raftIndexOf(index),
   });

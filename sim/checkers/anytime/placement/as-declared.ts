@@ -1,6 +1,6 @@
 import type { Effect, Report, Write } from '../../../../node/core/interface/effect.ts';
 import type { CommandOf } from '../../../../node/core/state-machine/command.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
 import { reasonText } from '../../../../strategies/reason.ts';
 import { type Offered, whatIsMissing } from '../../../agents/picky.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
@@ -8,6 +8,11 @@ import { LoggedCommands } from '../../../oracle/logged-commands.ts';
 
 /** The reasons for which a leader passes a node over, whatever the agent requires. */
 const closed = (['draining', 'silent', 'degraded'] as const).map((code) => reasonText({ code }));
+
+/** For how long after its last suspicion a leader may take a link for broken, with room for delays, ms. */
+const suspectedMs = 10_000;
+
+const linkOf = (one: NodeId, other: NodeId): string => [one, other].sort().join();
 
 const policyOf = ({ partition }: { partition?: string | undefined }): string => partition ?? 'fenced';
 
@@ -17,11 +22,13 @@ interface AsDeclaredInit {
   offered(node: NodeId): Offered;
   /** Translates the index that a report names. */
   raftIndexOf(index: number): number;
+  nowMs(): number;
 }
 
 /**
  * The leader treats a group as it is declared at that index of the log. Its agents have its partition policy, only the
  * youngest are deleted as surplus, and a drain moves agents by the present requirements if an open node meets them.
+ * A node is not open to an agent whose host may have no connection to it.
  */
 export class AsDeclared implements Checker {
   readonly name = 'anytime-as-declared';
@@ -29,6 +36,8 @@ export class AsDeclared implements Checker {
   readonly #commands: LoggedCommands;
   /** The policy of each agent, oldest first. */
   readonly #agents = new Map<string, string | undefined>();
+  /** When one end of a link last suspected the other, ms. */
+  readonly #suspectedLinks = new Map<string, number>();
   #declaration: CommandOf<'groupSet'> | undefined;
   #replicas = 0;
   #index = 0;
@@ -52,6 +61,16 @@ export class AsDeclared implements Checker {
     const wrong = this.#isOver ? undefined : this.#follow(report);
     if (wrong !== undefined) throw new Violation(this.name, `entry ${report.index} ${wrong}`);
     this.#commands.forgetThrough(report);
+  }
+
+  sent(node: NodeId, _cluster: string, { type, body }: Message): void {
+    const note = (other: NodeId): void => void this.#suspectedLinks.set(linkOf(node, other), this.#init.nowMs());
+    if (type === 'rumor' && body.suspect) note(body.subject);
+    else if (type === 'unreached') body.nodes.forEach(note);
+  }
+
+  #mayBeBroken(link: string): boolean {
+    return this.#init.nowMs() - (this.#suspectedLinks.get(link) ?? Number.NEGATIVE_INFINITY) < suspectedMs;
   }
 
   #follow(report: Report): string | undefined {
@@ -109,7 +128,8 @@ export class AsDeclared implements Checker {
     if (drains !== true || decision === undefined) return undefined;
     // Only the leader knows which nodes it suspected at that moment, and its decision lists them.
     const open = [...decision.ranked, ...decision.rejected.filter(({ reason }) => !closed.includes(reason))];
-    const better = open.find(({ node }) => lackOf(node) === undefined);
+    const host = String(report.details['host']);
+    const better = open.find(({ node }) => lackOf(node) === undefined && !this.#mayBeBroken(linkOf(host, node)));
     return better && `drains ${agent} to ${target}, which ${lack}, though ${better.node} suits its group`;
   }
 }
