@@ -298,7 +298,7 @@ export class RolloutController {
     }
   }
 
-  /** The version of the log is raised only if the older rules would drop code that an agent's state may need. */
+  /** The version of the log is raised only if a second version is to be kept for an agent's state. */
   #end(type: string, rollout: Rollout): void {
     const { state } = this.#decisions;
     const writers = state.agents.ofType(type).map((agent) => writersAfterRollout(state, agent, rollout));

@@ -65,8 +65,8 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    */
   readonly writtenBy?: number | undefined;
   /**
-   * The first `writtenBy` that a later rollout has replaced. The log does not know which of the two wrote the state. The
-   * versions between them are not kept, so that an agent that keeps failing cannot use up the versions of its type.
+   * The first version that may have written the state, if later rollouts have changed `writtenBy`. The versions between
+   * the two are not kept, so that an agent that keeps failing cannot use up the versions of its type.
    */
   readonly firstWrittenBy?: number | undefined;
   /** The last decision of an operator to let the agent go on without a majority of its holders. */

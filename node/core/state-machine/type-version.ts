@@ -106,7 +106,9 @@ export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
   const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to, ...state.sites.versionsAway(type.type)]);
   for (const agent of state.agents.ofType(type.type)) {
     needed.add(versionOf(agent));
-    needed.add(agent.writtenBy).add(agent.firstWrittenBy);
+    needed.add(agent.writtenBy);
+    // Agents that failed in different rollouts must not use up the versions of their type once they answer again.
+    if (agent.active?.epoch !== agent.placement?.epoch) needed.add(agent.firstWrittenBy);
     if (agent.upgrade !== undefined) needed.add(agent.upgrade.from);
   }
   const others = type.others?.filter(({ version }) => needed.has(version) && version !== versionOf(type));

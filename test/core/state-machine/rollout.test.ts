@@ -383,8 +383,11 @@ describe('an agent that a return has left with the state of a newer version', ()
     }
     expect(kept(log)).toEqual([1, 2, 12]);
     log.place('a');
-    rollOut(log, 'v13', 13);
-    expect(kept(log)).toEqual([1, 13]);
+    log.deploy('other', ['d']);
+    expect(kept(log)).not.toContain(2);
+    log.apply({ kind: 'agentDelete', agent: 'd' });
+    rollOut(log, 'v14', 14);
+    expect(kept(log)).toEqual([13, 14]);
   });
 
   test.each([
