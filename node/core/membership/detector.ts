@@ -340,7 +340,8 @@ export class Detector {
   /**
    * A rumor that came over the connection to its author. A suspected node is not probed, so after a few lost probes only
    * its own next one would end the suspicion, and a working connection might be closed first. Its refutation shows that
-   * another probe is worthwhile. One by gossip does not: a probe tells its receiver that the sender hears it.
+   * another probe is worthwhile. A gossiped refutation does not show that this node hears its author, and a probe would
+   * claim that.
    */
   onDirectRumor(rumor: Rumor): void {
     const watched = this.#watchedNodes.get(rumor.subject);
