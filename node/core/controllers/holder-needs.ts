@@ -154,8 +154,8 @@ export class HolderNeeds {
   }
 
   /**
-   * Why a holder that gets no steps from the host is replaced. An agent that moves changes its holders with the move,
-   * unless the others are no majority: the move waits until the last step is durable.
+   * Why a holder that gets no steps from the host is replaced. An agent that moves changes its holders with the move.
+   * But the move waits until the last step is durable, so a holder that keeps a step from that is replaced first.
    */
   #whyUnfit(agent: AgentRecord, host: NodeId, stateCounts: StateCounts, full: readonly NodeId[]): string | undefined {
     const holders = agent.placement?.holders ?? [];
@@ -163,21 +163,29 @@ export class HolderNeeds {
     if (full.length + cutOff.length === 0) return undefined;
     const isMoving = agent.migration !== undefined || this.#decisions.state.isDraining(host);
     const fit = holders.filter((node) => !full.includes(node) && !cutOff.includes(node));
-    if (isMoving && fit.length >= majorityOf(holders.length)) return undefined;
+    if (isMoving && (fit.length >= majorityOf(holders.length) || this.#isLastStepDurable(agent))) return undefined;
     const others = this.steps.last(agent, host, stateCounts);
+    if (isMoving && this.#wouldOnlyLose(agent, others)) return undefined;
     if (full.some((node) => !others.includes(node))) return 'a holder has no room for its state';
     return cutOff.some((node) => !others.includes(node)) ? 'a holder has no connection to its host' : undefined;
   }
 
-  /**
-   * An agent on a drained host changes its holders with its move. One that cannot move gets the `better` holders at once,
-   * unless too few of them stay: when all nodes stop, it would only lose replicas.
-   */
+  /** Whether no holder, the host included, has a step beyond the durable one. */
+  #isLastStepDurable(agent: AgentRecord): boolean {
+    const { sequence = 0, holders = [] } = this.#events.board.of(agent)?.holders ?? {};
+    return holders.every((step) => step.sequence <= sequence);
+  }
+
+  /** An agent on a drained host changes its holders with its move. One that cannot move gets the `better` holders at once. */
   #waitsForMove(agent: AgentRecord, better: readonly NodeId[]): boolean {
-    const staying = better.filter((node) => !this.#decisions.state.isDraining(node)).length;
-    const losesNone = better.length >= Math.min(agent.holdersWanted, agent.placement?.holders.length ?? 0);
-    const isEnough = losesNone || staying >= majorityOf(better.length);
-    return !isEnough || !this.#events.isUnmovable(agent);
+    return this.#wouldOnlyLose(agent, better) || !this.#events.isUnmovable(agent);
+  }
+
+  /** Whether other holders would be fewer, and too few of them stay, as when all nodes stop. */
+  #wouldOnlyLose(agent: AgentRecord, others: readonly NodeId[]): boolean {
+    const staying = others.filter((node) => !this.#decisions.state.isDraining(node)).length;
+    const isFewer = others.length < Math.min(agent.holdersWanted, agent.placement?.holders.length ?? 0);
+    return isFewer && staying < majorityOf(others.length);
   }
 
   /**
