@@ -485,6 +485,8 @@ export class Manager {
       lacksEngine: (agent) => lacksEngine(this.#loads, agent),
       isLate: (agent) => this.#timeouts.isLate(agent),
       whyOtherHolders: (agent) => this.#holderNeeds.of(agent, stateCounts),
+      isCutOffFromHolders: (agent, host) =>
+        !hasRecoveryQuorum(agent, (node) => !this.#links.suspectedOf(host).has(node)),
       lacksHolders: (agent) => this.#holderNeeds.areLost(agent, stateCounts) && this.holders.stuck(agent) === undefined,
       mayMove: (agent) => this.migrations.mayBegin(agent.id),
     };
@@ -518,7 +520,7 @@ export class Manager {
   }
 
   #place(agent: AgentRecord, step: Extract<NextStep, { type: 'place' }>, pass: Pass): void {
-    const { reason, keepsRunning, leavesMachine } = step;
+    const { reason, keepsRunning, leavesMachine, needsHolders } = step;
     const { state } = this.#decisions;
     const reserved = reservedNodeOf(state, agent, (node) => this.#placer.isOpen(node));
     const placed = this.rollouts.placedAs(agent);
@@ -529,6 +531,7 @@ export class Manager {
       found.decision = this.#whereStateIs(agent, found.decision, unheard);
     const { node } = found.decision;
     if (node !== undefined && leavesMachine && areOnOneMachine(state, [node, agent.placement?.host ?? ''])) return;
+    if (node !== undefined && needsHolders && !this.#mayRecover(agent, node)) return;
     if (node !== undefined) return this.#start(agent, reason, found, pass, reserved);
     this.rollouts.onNoPlace(agent);
     // A rollout can leave out only an agent that is not active, and a silent host activates no new epoch.

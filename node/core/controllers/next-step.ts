@@ -25,6 +25,8 @@ export type NextStep =
        * not notice its end and its return at the same time.
        */
       leavesMachine?: boolean;
+      /** The agent stays unless a node that reaches enough of its holders can take it. */
+      needsHolders?: boolean;
       /** The present placement timed out, for which the host or a new version of the code may be to blame. */
       isLate?: boolean;
     }
@@ -50,6 +52,8 @@ export interface LeaderKnowledge {
   isLate(agent: AgentRecord): boolean;
   /** Why a running agent needs other holders now; undefined when it needs none. */
   whyOtherHolders(agent: AgentRecord): string | undefined;
+  /** Whether an agent's host has no connection to so many holders that it cannot seal enough of them. */
+  isCutOffFromHolders(agent: AgentRecord, host: NodeId): boolean;
   /** Whether too many holders of the present epoch are lost for it to become active, and others can take their place. */
   lacksHolders(agent: AgentRecord): boolean;
   /** Whether a move of the agent that no operator asked for may begin now. */
@@ -84,8 +88,8 @@ export function nextStep(agent: AgentRecord, leader: LeaderKnowledge): NextStep 
     return { type: 'place', reason: engineDownText(state, host), keepsRunning: true, leavesMachine: true };
   if (agent.active?.epoch === epoch) return nextOfActive(agent, host, leader);
   if (leader.lacksHolders(agent)) return { type: 'renew', host, reason: 'a holder was lost' };
-  if (!leader.isLate(agent)) return wait('it is about to become active');
-  return { type: 'place', reason: 'its recovery did not end in time', isLate: true };
+  if (leader.isLate(agent)) return { type: 'place', reason: 'its recovery did not end in time', isLate: true };
+  return leader.isCutOffFromHolders(agent, host) ? nearHolders : wait('it is about to become active');
 }
 
 /** The next step of an agent that is active on a living host. */
@@ -100,6 +104,12 @@ function nextOfActive(agent: AgentRecord, host: NodeId, leader: LeaderKnowledge)
 }
 
 const stay: NextStep = { type: 'stay' };
+const nearHolders: NextStep = {
+  type: 'place',
+  reason: 'its host has no connection to most of its holders',
+  keepsRunning: true,
+  needsHolders: true,
+};
 const place = (reason: string): NextStep => ({ type: 'place', reason });
 const wait = (reason: string): NextStep => ({ type: 'wait', reason });
 

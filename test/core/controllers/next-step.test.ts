@@ -39,6 +39,7 @@ function next({ agent = {}, host = {}, view = {}, planned = false }: Scene) {
     lacksEngine: () => false,
     isLate: () => false,
     whyOtherHolders: () => undefined,
+    isCutOffFromHolders: () => false,
     lacksHolders: () => false,
     mayMove: () => true,
     ...view,
@@ -108,6 +109,16 @@ describe('the next step of an agent', () => {
       'lost a holder',
       { view: { whyOtherHolders: () => 'a holder was lost' } },
       { type: 'renew', host: 'n1', reason: 'a holder was lost' },
+    ],
+    [
+      'is not active, on a host that cannot seal its holders',
+      { agent: { active: undefined }, view: { isCutOffFromHolders: () => true } },
+      {
+        type: 'place',
+        reason: 'its host has no connection to most of its holders',
+        keepsRunning: true,
+        needsHolders: true,
+      },
     ],
     ['has a draining host', { host: { drain: {} } }, { type: 'move', reason: 'its host one is drained' }],
     [

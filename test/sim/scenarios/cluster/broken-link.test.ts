@@ -143,24 +143,6 @@ describe('a broken link between two followers', () => {
     world.runUntil(() => agents.every((agent) => activeOf(agent)?.host !== one), 20_000, 'the moves');
   });
 
-  test('does not hold up the drain of a host whose agent needs its other holder for a majority', () => {
-    const { cluster, world, leader, one, other, activeOf, read } = withFollowers({ nodes: 3 });
-    const affinities = [{ kind: 'node', to: one, weight: 100 }] as const;
-    cluster.ask(leader, { type: 'drain', node: leader });
-    cluster.ask(leader, deployment('a', { holders: 2, strategy: 'affinity_based', constraints: { affinities } }));
-    read('a');
-    cluster.ask(leader, { type: 'undrain', node: leader });
-    expect([cluster.leader, activeOf('a')?.holders]).toEqual([leader, [one, other]]);
-    world.cut(one, other);
-    world.cut(other, one);
-    world.network.reset(one, other);
-    const payload = toBytes(JSON.stringify({ serial: 1 }));
-    const task = world.request(one, { type: 'task', agent: 'a', task: 't', payload, ttlMs: 60_000 });
-    cluster.ask(leader, { type: 'drain', node: one });
-    world.runUntil(() => activeOf('a')?.host === leader && task.state !== 'waiting', 30_000, 'the move and the answer');
-    expect(task.outcome).toMatchObject({ ok: true });
-  });
-
   test('does not hold up the drain of a holder when it keeps the agent on a drained host', () => {
     const { cluster, world, leader, one, other, activeOf, read } = withFollowers({ nodes: 6 });
     const barred = world.nodes.filter((node) => node !== one && node !== other);
@@ -351,4 +333,69 @@ test('a request for an agent whose host is dead waits at its entry node', () => 
   world.network.onFrame = (from, _to, type) => void (from === one && type === 'forward' && forwards++);
   const outcome = cluster.ask(one, { type: 'taskCancel', agent: 'bound', task: 'any', ttlMs: 5_000 });
   expect({ outcome, forwards }).toMatchObject({ outcome: { error: { code: 'agentNotReady' } }, forwards: 0 });
+});
+
+describe('a host that does not reach a majority of the holders', () => {
+  /** The agent runs on a follower, whose links to all other holders have just broken. A task may wait for them. */
+  function cutOffHost(nodes: number, holders: number, isBusy: boolean, apartMs = 0, required = false) {
+    const { cluster, world, leader, one: host, activeOf, read } = withFollowers({ nodes });
+    const affinities = [{ kind: 'node', to: host, weight: 100, required }] as const;
+    cluster.ask(leader, { type: 'drain', node: leader });
+    cluster.ask(leader, deployment('a', { holders, strategy: 'affinity_based', constraints: { affinities } }));
+    read('a');
+    cluster.ask(leader, { type: 'undrain', node: leader });
+    const others = activeOf('a')?.holders.filter((node) => node !== host) ?? [];
+    expect([cluster.leader, others.length, others.includes(leader)]).toEqual([leader, holders - 1, false]);
+    for (const other of others) {
+      world.runFor(apartMs);
+      world.cut(host, other);
+      world.cut(other, host);
+      world.network.reset(host, other);
+    }
+    const payload = toBytes(JSON.stringify({ serial: 1 }));
+    const task = isBusy
+      ? world.request(host, { type: 'task', agent: 'a', task: 't', payload, ttlMs: 60_000 })
+      : undefined;
+    return { cluster, world, leader, host, task, active: () => activeOf('a') };
+  }
+
+  test('can be drained, although the move waits for a step that the other holder does not get', () => {
+    const { cluster, world, leader, host, task, active } = cutOffHost(3, 2, true);
+    cluster.ask(leader, { type: 'drain', node: host });
+    world.runUntil(() => active()?.host === leader && task?.state !== 'waiting', 30_000, 'the move and the answer');
+    expect(task?.outcome).toMatchObject({ ok: true });
+  });
+
+  test.each([true, false])('loses no holder when all nodes are drained (busy: %s)', (isBusy) => {
+    const { world, leader, active } = cutOffHost(3, 2, isBusy);
+    for (const node of world.nodes) world.request(leader, { type: 'drain', node });
+    world.runFor(15_000);
+    expect(active()?.holders).toHaveLength(2);
+  });
+
+  test('is drained by a planned move while its agent is idle', () => {
+    const { cluster, world, leader, host, active } = cutOffHost(5, 3, false);
+    cluster.ask(leader, { type: 'drain', node: host });
+    world.runUntil(() => active()?.host !== host, 12_000, 'the move');
+    const placed = world.reports.get(leader)?.findLast(({ kind }) => kind === 'agentPlaced');
+    expect(placed?.text).toContain('is drained');
+  });
+
+  test.each([0, 1_500])(
+    'loses its agent to a node that reaches them, also if the links break %i ms apart',
+    (apartMs) => {
+      const { world, host, task, active } = cutOffHost(5, 3, true, apartMs);
+      world.runUntil(() => task?.state !== 'waiting', 10_000, 'the answer, before a recovery has timed out');
+      expect([task?.outcome?.ok, active()?.host === host]).toEqual([true, false]);
+    },
+  );
+
+  test('begins no series of epochs if no other node may take its agent', () => {
+    const { world, leader, host } = cutOffHost(5, 3, true, 0, true);
+    const placements = () => world.reports.get(leader)?.filter(({ kind }) => kind === 'agentPlaced').length ?? 0;
+    const before = placements();
+    world.runFor(20_000);
+    expect(placements() - before).toBeLessThanOrEqual(2);
+    expect(world.instances().filter(({ agent, node }) => agent === 'a' && node !== host)).toEqual([]);
+  });
 });
