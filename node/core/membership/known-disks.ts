@@ -139,7 +139,8 @@ export class KnownDisks {
   /**
    * Whether a join request comes from an older copy of its node's disk. Another node may have forwarded the request, so
    * this node may never have met that start. If the node is within reach or has started since, such a request is
-   * taken to be late and is dropped without a report: it may come from an earlier start on a complete disk.
+   * taken to be late and is dropped without a report: it may come from an earlier start on a complete disk. The same
+   * holds until this start has heard of the node, and so knows its boot number.
    */
   refusesJoin(from: NodeId, join: MessageOf<'join'>): boolean {
     const { node, start, foundBatch: found } = join;
@@ -147,7 +148,8 @@ export class KnownDisks {
     if (known === undefined || found === undefined || known.start === start) return false;
     if (comparedBatch(known, found, join.firstFound) >= known.batch) return false;
     if (this.#replacedStarts.get(node) === start) return false;
-    const isLate = from !== node && (this.#peers.canReach(node) || join.boot < this.#peers.bootOf(node));
+    const boot = this.#peers.bootOf(node);
+    const isLate = from !== node && (this.#peers.canReach(node) || boot === 0 || join.boot < boot);
     if (!isLate) this.#reportRefused(node, join, found, known);
     return true;
   }
