@@ -19,7 +19,7 @@ const storm = ['test/cluster/{storm,many-nodes}.test.ts'];
 const longest =
   /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|first-release\/clients|quickest|two-sites)\.test\.ts$/;
 /** So are these, but they take half the time in a worker that has already simulated a while and compiled that code. */
-const simulated = /\/sim\/(regressions|fresh-seeds)\.test\.ts$/;
+const simulated = /\/sim\/(regressions-\d|fresh-seeds)\.test\.ts$/;
 const minuteMs = 60_000;
 /** Some take a CI for a terminal with colours; the tests read plain text. */
 const env = { NO_COLOR: '1' };

@@ -34,16 +34,14 @@ function expectNotBack(file: string, run: (plan: Plan) => Verdict): void {
   expect(ok, `${found} Now: ${violation?.checker}: ${violation?.what}`).toBe(true);
 }
 
-describe('runs of the whole system that once failed', () => {
-  test.each(filesIn(folder))('%s', (name) => expectNotBack(join(folder, name), runPlan));
-});
-
-describe('runs of consensus alone that once failed', () => {
-  const alone = join(folder, 'consensus');
-  test.each(filesIn(alone))('%s', (name) => expectNotBack(join(alone, name), runConsensusPlan));
-});
-
-describe('runs with sites that once failed', () => {
-  const sites = join(folder, 'sites');
-  test.each(filesIn(sites))('%s', (name) => expectNotBack(join(sites, name), runSitesPlan));
-});
+/** Declares the tests of every second plan. One file with all of them would run alone at the end, beside an idle core. */
+export function testRegressions(half: 0 | 1): void {
+  describe.each([
+    ['of the whole system', folder, runPlan],
+    ['of consensus alone', join(folder, 'consensus'), runConsensusPlan],
+    ['with sites', join(folder, 'sites'), runSitesPlan],
+  ] as const)('runs %s that once failed', (_kind, place, run) => {
+    const names = filesIn(place).filter((_, at) => at % 2 === half);
+    test.each(names)('%s', (name) => expectNotBack(join(place, name), run));
+  });
+}

@@ -1,0 +1,3 @@
+import { testRegressions } from './regression-runs.ts';
+
+testRegressions(0);
