@@ -6,7 +6,11 @@ const exclude = [...configDefaults.exclude, 'dist/**'];
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = ['test/{consensus,core,strategies,sim}/**/*.test.ts'];
 /** Tests that run the simulator and look at their whole process: its heap, or its functions that tell the time. */
-const simulator = ['test/sim/run/{determinism,short-lived-agents}.test.ts', 'test/cli/commands/sim.test.ts'];
+const simulator = [
+  'test/sim/run/determinism.test.ts',
+  'test/sim/**/short-lived-agents.test.ts',
+  'test/cli/commands/sim.test.ts',
+];
 /** Tests of the simulator that start a browser or threads. These have limits in real time. */
 const withServices = ['test/sim/report/report-browser.test.ts', 'test/sim/agents/agent-contract.test.ts'];
 /** They replace a module, which only works in a worker that has not loaded it yet. */
