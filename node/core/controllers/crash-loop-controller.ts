@@ -11,7 +11,7 @@ interface FailureStreak {
   earlier: number;
   failures: number;
   placements: number;
-  /** Whether the log has the pause that this leader makes after `epoch`. */
+  /** Whether this leader has proposed the entry that tells the back-off after `epoch`. */
   isPauseLogged?: boolean;
 }
 

@@ -154,8 +154,8 @@ export class HolderNeeds {
   }
 
   /**
-   * Why a holder that gets no steps from the host is replaced. An agent that moves changes its holders with the move.
-   * But the move waits until the last step is durable, so a holder that keeps a step from that is replaced first.
+   * Why a holder that is full, or cut off from the host, has to be replaced. A move usually replaces it. But a move waits
+   * until the last step is on a majority, so the holder is replaced first if the others are too few for that.
    */
   #whyUnfit(agent: AgentRecord, host: NodeId, stateCounts: StateCounts, full: readonly NodeId[]): string | undefined {
     const holders = agent.placement?.holders ?? [];
@@ -181,7 +181,7 @@ export class HolderNeeds {
     return this.#wouldOnlyLose(agent, better) || !this.#events.isUnmovable(agent);
   }
 
-  /** Whether other holders would be fewer, and too few of them stay, as when all nodes stop. */
+  /** Whether a change to `others` would drop replicas and leave no majority on nodes that are not drained. */
   #wouldOnlyLose(agent: AgentRecord, others: readonly NodeId[]): boolean {
     const staying = others.filter((node) => !this.#decisions.state.isDraining(node)).length;
     const isFewer = others.length < Math.min(agent.holdersWanted, agent.placement?.holders.length ?? 0);

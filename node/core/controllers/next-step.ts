@@ -52,7 +52,7 @@ export interface LeaderKnowledge {
   isLate(agent: AgentRecord): boolean;
   /** Why a running agent needs other holders now; undefined when it needs none. */
   whyOtherHolders(agent: AgentRecord): string | undefined;
-  /** Whether an agent's host has no connection to so many holders that it cannot seal enough of them. */
+  /** Whether an agent's host reaches too few holders for a recovery quorum. */
   isCutOffFromHolders(agent: AgentRecord, host: NodeId): boolean;
   /** Whether too many holders of the present epoch are lost for it to become active, and others can take their place. */
   lacksHolders(agent: AgentRecord): boolean;
