@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { errors } from '../../../node/core/model/errors.ts';
-import { groupViewOf } from '../../api/fake-node.ts';
+import { agentTypeView, agentView, groupViewOf } from '../../api/fake-node.ts';
 import { atNode } from '../run.ts';
 
 const here = atNode();
@@ -33,6 +33,18 @@ describe('a command that raises the version of the log', () => {
     expect(code).toBe(1);
     expect(err).toContain(note);
     expect(err).toContain('counter-1');
+  });
+
+  it('upgrade says so', async () => {
+    here.node.answers.upgrade = raising(() => ({ type: agentTypeView() }));
+    const result = await here.conclave('upgrade', 'counter', '--rollback');
+    expect(result).toMatchObject({ code: 0, err: expect.stringContaining(note) });
+  });
+
+  it('a move to a site says so', async () => {
+    here.node.answers.siteMove = raising(() => ({ agent: agentView('a') }));
+    const result = await here.conclave('migrate', 'a', '--at', 'eu-1');
+    expect(result).toMatchObject({ code: 0, err: expect.stringContaining(note) });
   });
 
   it('apply says so', async () => {
