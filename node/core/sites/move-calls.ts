@@ -3,6 +3,7 @@ import type { Operation } from '../interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../interface/operation-check.ts';
 import { restoreChecks } from '../interface/restore-operations.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { logVersionFor } from '../model/settings.ts';
 import { type Mover, originOf } from '../model/sites/move.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import { restoredCodeOf } from '../state-machine/backup/restored-agents.ts';
@@ -41,11 +42,19 @@ const passOn = ({ ask }: CallScope, operation: Fields, done: Answer, more: Field
     done(outcome.ok ? { ok: true, value: { ...outcome.result, ...more } } : outcome),
   );
 
-/** Answers with the code of an agent that may leave. */
+const logTooOld =
+  `a rollback once ended without it, and the site's log is below version ${logVersionFor.recoveredAgentsMove}; ` +
+  'upgrade its type at the site and at home first';
+
+/**
+ * Answers with the code of an agent that may leave. An older log blames an upgrade for an agent that a rollback has
+ * left, and must go on doing so on all nodes alike. Home is told the real cause.
+ */
 function ifLeaving(name: unknown, at: CallScope, done: Answer, then: (value: Fields) => void): void {
   const { state } = at.decisions;
-  const agent = leaving(state, at.home, String(name));
+  const agent = leaving(state, at.home, String(name), logVersionFor.recoveredAgentsMove);
   if (typeof agent === 'string') done(refused(at, agent));
+  else if (leaving(state, at.home, agent.id) !== agent) done(refused(at, logTooOld));
   else then({ code: restoredCodeOf(state, agent) });
 }
 

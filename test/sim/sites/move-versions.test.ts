@@ -3,6 +3,7 @@ import { logVersionFor } from '../../../node/core/model/settings.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { needs } from '../../core/sites/pair.ts';
+import type { Place } from '../sites.ts';
 import { Roaming, roamer } from './roaming.ts';
 
 /** Home's first version has the source `roamer`. `changes` lists the starts from a state of another version. */
@@ -53,28 +54,65 @@ test('an upgrade to a changed copy migrates older code that has got the higher n
   expect([...changes].sort()).toEqual([`${roamer} up to new, changed`, 'team-1 up to new, changed']);
 });
 
-test('an agent that a rollback has left moves to a site once it answers again', () => {
+/** An agent whose starts fail on demand. */
+function withFailures(seed: string) {
   let isFailing = false;
   const start: Program['start'] = (context, state) => {
     if (isFailing) throw new Error('it cannot start');
     return counter.start({ ...context, version: 1 }, state);
   };
   const program = { ...counter, start };
-  const roaming = new Roaming('left', { nodes: 1, programs: { roamer: { ...program, version: () => program } } });
-  const { home, sites } = roaming;
-  const type = () => home.result({ type: 'agentType', agentType: 'roamer' });
+  const roaming = new Roaming(seed, { nodes: 1, programs: { roamer: { ...program, version: () => program } } });
+  const { sites } = roaming;
+  /** Lets the agent fail once it runs a new version at `place`, until the rollback has ended without it. */
+  const failInNewVersion = (place: Place): void => {
+    const view = () => place.result({ type: 'agent', agent: roamer });
+    sites.poll(() => view().version === 2 && view().status === 'active');
+    isFailing = true;
+    for (const { node, agent, epoch } of place.world.instances())
+      place.world.host(node).failAgent(agent, epoch, 'it crashed');
+    sites.runFor(35_000);
+    const { rolloutEnd } = place.result({ type: 'agentType', agentType: 'roamer' });
+    expect(rolloutEnd).toMatchObject({ outcome: 'rolledBack', left: [{ agent: roamer }] });
+  };
+  const repair = (): void => {
+    isFailing = false;
+    roaming.progress(2);
+  };
+  return { roaming, failInNewVersion, repair };
+}
+
+const upgrade = { agentType: 'roamer', source: 'new', settleMs: 20_000, maxFailures: 0 };
+
+test('an agent that a rollback has left moves to a site once it answers again', () => {
+  const { roaming, failInNewVersion, repair } = withFailures('left');
+  const { home } = roaming;
   roaming.progress(1);
-  home.result({ type: 'upgrade', agentType: 'roamer', source: 'new', settleMs: 20_000, maxFailures: 0 });
-  sites.poll(() => roaming.view().version === 2 && roaming.view().status === 'active');
-  isFailing = true;
-  for (const { node, agent, epoch } of home.world.instances())
-    home.world.host(node).failAgent(agent, epoch, 'it crashed');
-  sites.runFor(35_000);
-  expect(type().rolloutEnd).toMatchObject({ outcome: 'rolledBack', left: [{ agent: roamer }] });
+  home.result({ type: 'upgrade', ...upgrade });
+  failInNewVersion(home);
   expect(roaming.move('eu-1')).toContain('move it once it answers again');
   expect(home.result({ type: 'status' }).logVersion).toBe(logVersionFor.sites);
-  isFailing = false;
-  roaming.progress(2);
+  repair();
   expect(roaming.move('eu-1')).toBe('ok');
+  expect(roaming.miscounted()).toEqual([]);
+});
+
+test('a site whose log is too old to release such an agent says so, and the advised upgrade frees the agent', () => {
+  const { roaming, failInNewVersion, repair } = withFailures('left at the site');
+  const { home, site, sites } = roaming;
+  roaming.progress(1);
+  expect(roaming.move('eu-1')).toBe('ok');
+  home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'upgrade', ...upgrade } });
+  failInNewVersion(site);
+  expect(roaming.move(undefined)).toContain('a rollout has ended without it; move it once it answers again');
+  repair();
+  expect(roaming.move(undefined)).toMatch(/the site's log is below version 11; upgrade its type at the site/);
+  expect(site.result({ type: 'status' }).logVersion).toBe(logVersionFor.sites);
+
+  const corrected = { ...upgrade, source: 'corrected', settleMs: 100 };
+  home.result({ type: 'upgrade', ...corrected });
+  home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'upgrade', ...corrected } });
+  sites.runFor(5_000);
+  expect(roaming.move(undefined)).toBe('ok');
   expect(roaming.miscounted()).toEqual([]);
 });
