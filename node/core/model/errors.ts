@@ -308,7 +308,7 @@ const definitions = {
     'the agents of the type run as many versions of its code as are kept',
     (d) =>
       `The agents of type "${d.type}" run, or may return to, ${d.max} versions of its code, which is the limit. ` +
-      'Nothing was changed. Upgrade all agents to one version, or delete the agents with the oldest one.',
+      'Nothing was changed. Upgrade all agents to one version, or delete those that have the oldest one or keep failing.',
   ),
   strategyUnknown: define<{ strategy: string; known: readonly string[] }>(
     422,
