@@ -39,7 +39,7 @@ export const flows: readonly Mutant[] = [
   for (const { key, kind, name, child } of run.open()) {`,
       },
     ],
-    foundAfter: 4,
+    foundAfter: 3,
   },
   {
     name: 'late-pieces-are-dropped',
@@ -47,7 +47,7 @@ export const flows: readonly Mutant[] = [
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
     edits: [{ from: "run.end?.status === 'succeeded' || run.bytes", to: 'run.end !== undefined || run.bytes' }],
-    foundAfter: 6,
+    foundAfter: 18,
   },
   {
     name: 'budget-ignores-steps-under-way',

@@ -10,7 +10,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 43,
+    foundAfter: 21,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -90,7 +90,7 @@ export const membership: readonly Mutant[] = [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
-    foundAfter: 92,
+    foundAfter: 110,
   },
   {
     name: 'log-version-follows-the-leader',

@@ -15,7 +15,7 @@ export const placement: readonly Mutant[] = [
         to: "if (agent?.placement === undefined) return refuse('the agent was placed again in the meantime');",
       },
     ],
-    foundAfter: 32,
+    foundAfter: 2,
   },
   {
     name: 'host-calls-a-closed-registrant',
@@ -23,6 +23,6 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/core/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
-    foundAfter: 3,
+    foundAfter: 10,
   },
 ];

@@ -12,7 +12,7 @@ export const sites: readonly Mutant[] = [
     edits: [
       { from: '({ number }) => number >= outcomesFrom', to: '({ number }) => receipt && number >= outcomesFrom' },
     ],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'sealed-agent-works-on',
