@@ -807,6 +807,7 @@ export class Node {
     if (changesMembers(applied.kind)) {
       const { node } = applied.details;
       this.#membership.onMembersChanged(this.#detector, this.#loads, typeof node === 'string' ? node : undefined);
+      this.#backups.pins.onMembersChanged();
     }
     if (applied.kind === 'memberJoined') {
       this.#detector.clearSuspicion(String(applied.details.node));
@@ -844,6 +845,7 @@ export class Node {
     this.#addressing.forget();
     this.#keys.touch();
     this.#membership.onMembersChanged(this.#detector, this.#loads);
+    this.#backups.pins.onMembersChanged();
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
     this.#hosting.onSnapshotInstalled();

@@ -73,10 +73,9 @@ export class Backups {
     return { ok: true, result: {} };
   }
 
-  /** A death makes every attempt void, so no message has to wait for the dead node's answer, or for its `release`. */
+  /** A death makes every attempt void, so no message has to wait for the dead node's answer. */
   onDead(node: NodeId): void {
     for (const { attempt } of this.#wanted.values()) attempt?.fail(`${nameOf(this.#init.state, node)} has died`);
-    this.pins.dropHolds();
   }
 
   /** An attempt that has to fail would hold messages back for nothing. */

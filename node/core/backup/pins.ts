@@ -21,6 +21,8 @@ export interface PinsInit {
 
 /** This node's part of one attempt. */
 interface Part {
+  /** This node's log index when the hold began. */
+  index: number;
   holdUntilMs: number;
   leaseUntilMs: number;
   /** The steps of this node's replicas when the hold began. */
@@ -84,7 +86,7 @@ export class Pins {
   }
 
   #lost(): Outcome<never> {
-    const reason = `${this.#init.context.profile.name} has restarted, has waited too long for the backup, or saw a node die`;
+    const reason = `${this.#init.context.profile.name} has restarted, has waited too long for the backup, or saw the members change`;
     return refusal(errors.backupFailed({ reason }));
   }
 
@@ -94,13 +96,14 @@ export class Pins {
   }
 
   #hold(backup: string): void {
-    const { context, holder, hold } = this.#init;
+    const { context, state, holder, hold } = this.#init;
     const replicas = new Map<string, string>();
     for (const agent of holder.agents()) {
       const step = this.#replicaStep(agent);
       if (step !== undefined) replicas.set(agent, step);
     }
     this.#parts.set(backup, {
+      index: state.index,
       holdUntilMs: context.nowMs + cutTimes(context.settings).holdMs,
       leaseUntilMs: 0,
       replicas,
@@ -160,9 +163,14 @@ export class Pins {
     return released;
   }
 
-  /** Drops the attempts that still hold messages back here; their next step fails. */
-  dropHolds(): void {
-    for (const [backup, { released }] of this.#parts) if (released === undefined) this.#drop(backup);
+  /**
+   * Drops the attempts that still hold messages back here although a member has joined, restarted or died since; their
+   * next step fails. They are void, and their entry node may be gone and never say so.
+   */
+  onMembersChanged(): void {
+    const { members } = this.#init.state;
+    for (const [backup, { index, released }] of this.#parts)
+      if (released === undefined && members.values().some(({ since }) => since > index)) this.#drop(backup);
   }
 
   #drop(backup: string): void {

@@ -50,9 +50,11 @@ export class Relays {
   readonly acknowledged: Hop[] = [];
   #parcels = 0;
 
-  constructor(seed: string, plan: Partial<Plan> = {}) {
+  constructor(seed: string, plan: Partial<Plan> = {}, isLost?: Parameters<Cluster['loseEvents']>[0]) {
     this.random = new Random(seed);
-    this.cluster = new Cluster(seed, plan, { agents: 1, clients: 0 }, { relay }).begin();
+    this.cluster = new Cluster(seed, plan, { agents: 1, clients: 0 }, { relay });
+    if (isLost) this.cluster.loseEvents(isLost);
+    this.cluster.begin();
     for (const agent of 'abcde') this.add(agent);
   }
 

@@ -190,6 +190,52 @@ describe('a backup of a running cluster', () => {
     expect(asked.outcome?.ok).toBe(victim === 'entry node' ? undefined : true);
   });
 
+  test.each([
+    ['from the log', 'memberJoined'],
+    ['from a snapshot', 'logPassedOver'],
+  ])('lets messages pass once a host learns %s that the entry node has restarted', (how, kind) => {
+    const isBehind = kind === 'logPassedOver';
+    let lagging: string | undefined;
+    const plan = isBehind ? { settings: { compactEntries: 5, keptEntries: 0 } } : {};
+    // Without rumors, the node is back before it is declared dead.
+    const relays = new Relays('backup-restart', plan, (event, node) => {
+      const type = 'message' in event ? event.message.type : undefined;
+      return type === 'rumor' || (type === 'appendRequest' && node === lagging);
+    });
+    const { cluster } = relays;
+    const { world } = cluster;
+    const sender = ['a', 'c', 'd'].find((agent) => cluster.hostOf(agent) !== cluster.leader) ?? '';
+    const host = cluster.hostOf(sender);
+    const [entry = ''] = world.nodes.filter((node) => ![host, cluster.hostOf('b'), cluster.leader].includes(node));
+    const reported: string[] = [];
+    let hasArrived = false;
+    let hasRejoined = false;
+    world.watch({
+      began: (_node, agent) => void (hasArrived ||= agent === 'b'),
+      reported(node, report) {
+        hasRejoined ||= report.kind === 'memberJoined';
+        if (node === host && !report.isHistory) reported.push(report.kind);
+      },
+    });
+    world.request(entry, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    world.runFor(0);
+    world.pause(entry);
+    world.runFor(20);
+    relays.send({ route: [sender, 'b'] }, host);
+    world.runFor(50);
+    expect(hasArrived).toBe(false);
+    if (isBehind) lagging = host;
+    world.crash(entry, 'silent');
+    world.restart(entry);
+    world.runUntil(() => hasRejoined, 3_000, 'the new start of the entry node');
+    for (let key = 0; isBehind && key < 10; key++)
+      cluster.ask(cluster.leader, { type: 'kvPut', key: `k${key}`, value: new Uint8Array(1) });
+    lagging = undefined;
+    world.runUntil(() => reported.includes(kind), 3_000, kind);
+    expect(reported).not.toContain('memberDead');
+    world.runUntil(() => hasArrived, 500, 'the message');
+  });
+
   test('is refused by a node without a majority', () => {
     const { cluster } = new Relays('backup-minority', { nodes: 3 });
     const [alone = '', ...others] = cluster.world.nodes;
