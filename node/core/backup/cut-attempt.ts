@@ -106,7 +106,7 @@ export class CutAttempt {
 
   #ask(node: NodeId, step: CutStep, agents: string[], done: Done<'backupStep'>): void {
     const ttlMs = cutTimes(this.#init.context.settings).stepMs;
-    this.#init.ask({ type: 'backupStep', node, backup: this.id, step, agents, ttlMs }, done);
+    this.#init.ask({ type: 'backupStep', node, backup: this.id, step, agents, index: this.#index, ttlMs }, done);
   }
 
   #askAll(step: CutStep, then: (answers: Answers) => void, agents = new Map<NodeId, string[]>()): void {

@@ -21,7 +21,7 @@ export interface PinsInit {
 
 /** This node's part of one attempt. */
 interface Part {
-  /** This node's log index when the hold began. */
+  /** The log index at which the attempt began. This node's own stands in for that of an older program. */
   index: number;
   holdUntilMs: number;
   leaseUntilMs: number;
@@ -59,7 +59,7 @@ export class Pins {
     this.#init = init;
   }
 
-  step({ backup, step, agents }: OperationOf<'backupStep'>, done: Done<'backupStep'>): void {
+  step({ backup, step, agents, index }: OperationOf<'backupStep'>, done: Done<'backupStep'>): void {
     if (step === 'drop') {
       this.#drop(backup);
       return done(this.#answer([]));
@@ -67,7 +67,9 @@ export class Pins {
     if (step === 'hold' && !this.#parts.has(backup) && !this.#ended.has(backup)) {
       const max = backupLimits.pinnedMax;
       if (this.#parts.size >= max) return done(refusal(errors.backlogFull({ what: 'backups', max })));
-      this.#hold(backup);
+      this.#hold(backup, index ?? this.#init.state.index);
+      // The request may be older than a change that this node knows already.
+      this.onMembersChanged();
     }
     const part = this.#parts.get(backup);
     if (part === undefined) return done(this.#lost());
@@ -95,15 +97,15 @@ export class Pins {
     return step?.epoch ? `${step.epoch} ${step.sequence}` : undefined;
   }
 
-  #hold(backup: string): void {
-    const { context, state, holder, hold } = this.#init;
+  #hold(backup: string, index: number): void {
+    const { context, holder, hold } = this.#init;
     const replicas = new Map<string, string>();
     for (const agent of holder.agents()) {
       const step = this.#replicaStep(agent);
       if (step !== undefined) replicas.set(agent, step);
     }
     this.#parts.set(backup, {
-      index: state.index,
+      index,
       holdUntilMs: context.nowMs + cutTimes(context.settings).holdMs,
       leaseUntilMs: 0,
       replicas,

@@ -43,8 +43,8 @@ export type CutOperation =
   /** `partial`: agents that cannot be read are listed, and do not make the operation fail. */
   | { type: 'backupBegin'; partial: boolean; ttlMs: number }
   | { type: 'backupEnd'; backup: string }
-  /** Between nodes. `agents` is for `release`. */
-  | { type: 'backupStep'; node: NodeId; backup: string; step: CutStep; agents: string[]; ttlMs: number }
+  /** Between nodes. `agents` is for `release`. `index`: the entry node's at the beginning; older programs omit it. */
+  | { type: 'backupStep'; node: NodeId; backup: string; step: CutStep; agents: string[]; index?: number; ttlMs: number }
   /** Reads an agent's checkpoint from `offset` on; see `CheckpointBytes`. */
   | { type: 'backupPiece'; node: NodeId; backup: string; agent: string; offset: number };
 

@@ -24,6 +24,7 @@ export const backupChecks = {
   backupBegin: (f) => (typeof f.partial === 'boolean' && isTtl(f.ttlMs) ? undefined : 'partial or ttl'),
   backupEnd: (f) => (isText(f.backup) ? undefined : 'backup'),
   backupStep(f) {
+    if (f.index !== undefined && !isNumber(f.index)) return 'index';
     const isStep = (cutSteps as readonly unknown[]).includes(f.step) && isText(f.backup) && isTtl(f.ttlMs);
     return isStep && Array.isArray(f.agents) && f.agents.every(isId) ? checkNode(f) : 'step';
   },

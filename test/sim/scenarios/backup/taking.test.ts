@@ -7,6 +7,7 @@ import { ClusterState } from '../../../../node/core/state-machine/cluster-state.
 import { loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Taken, TakenBackup } from '../../../../sim/clients/backup/taking.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Relays } from './relays.ts';
 
 function backupOf(taken: Taken): TakenBackup {
@@ -190,50 +191,73 @@ describe('a backup of a running cluster', () => {
     expect(asked.outcome?.ok).toBe(victim === 'entry node' ? undefined : true);
   });
 
-  test.each([
-    ['from the log', 'memberJoined'],
-    ['from a snapshot', 'logPassedOver'],
-  ])('lets messages pass once a host learns %s that the entry node has restarted', (how, kind) => {
-    const isBehind = kind === 'logPassedOver';
-    let lagging: string | undefined;
-    const plan = isBehind ? { settings: { compactEntries: 5, keptEntries: 0 } } : {};
-    // Without rumors, the node is back before it is declared dead.
+  /** `host` runs `sender`, and gets no entries while it lags. `spare` neither leads nor runs `sender` or b. */
+  function withRestart(plan: Partial<Plan> = {}) {
+    const scene = { isLagging: false, reported: [] as string[] };
+    // Without rumors, a restarted node is back before it is declared dead.
     const relays = new Relays('backup-restart', plan, (event, node) => {
       const type = 'message' in event ? event.message.type : undefined;
-      return type === 'rumor' || (type === 'appendRequest' && node === lagging);
+      return type === 'rumor' || (type === 'appendRequest' && scene.isLagging && node === host);
     });
     const { cluster } = relays;
-    const { world } = cluster;
-    const sender = ['a', 'c', 'd'].find((agent) => cluster.hostOf(agent) !== cluster.leader) ?? '';
-    const host = cluster.hostOf(sender);
-    const [entry = ''] = world.nodes.filter((node) => ![host, cluster.hostOf('b'), cluster.leader].includes(node));
-    const reported: string[] = [];
-    let hasArrived = false;
+    const { world, leader } = cluster;
+    const sender = ['a', 'c', 'd'].find((agent) => cluster.hostOf(agent) !== leader) ?? '';
+    const host: string = cluster.hostOf(sender);
+    const [spare = ''] = world.nodes.filter((node) => ![host, cluster.hostOf('b'), leader].includes(node));
     let hasRejoined = false;
     world.watch({
-      began: (_node, agent) => void (hasArrived ||= agent === 'b'),
-      reported(node, report) {
-        hasRejoined ||= report.kind === 'memberJoined';
-        if (node === host && !report.isHistory) reported.push(report.kind);
+      reported(node, { kind, isHistory }) {
+        hasRejoined ||= node === leader && kind === 'memberJoined';
+        if (node === host && !isHistory) scene.reported.push(kind);
       },
     });
-    world.request(entry, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    const restartSpare = (): void => {
+      world.crash(spare, 'silent');
+      world.restart(spare);
+      world.runUntil(() => hasRejoined, 3_000, 'the new start');
+    };
+    const catchUp = (kind: string): void => {
+      scene.isLagging = false;
+      world.runUntil(() => scene.reported.includes(kind), 3_000, kind);
+      expect(scene.reported).not.toContain('memberDead');
+    };
+    return { relays, cluster, world, scene, sender, host, spare, restartSpare, catchUp };
+  }
+
+  test.each([
+    ['the log', 'memberJoined'],
+    ['a snapshot', 'logPassedOver'],
+  ])('lets messages pass once a host learns from %s that the entry node has restarted', (_source, kind) => {
+    const plan = kind === 'logPassedOver' ? { settings: { compactEntries: 5, keptEntries: 0 } } : {};
+    const { relays, cluster, world, scene, sender, host, spare, restartSpare, catchUp } = withRestart(plan);
+    let hasArrived = false;
+    world.watch({ began: (_node, agent) => void (hasArrived ||= agent === 'b') });
+    world.request(spare, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
     world.runFor(0);
-    world.pause(entry);
+    world.pause(spare);
     world.runFor(20);
     relays.send({ route: [sender, 'b'] }, host);
-    world.runFor(50);
-    expect(hasArrived).toBe(false);
-    if (isBehind) lagging = host;
-    world.crash(entry, 'silent');
-    world.restart(entry);
-    world.runUntil(() => hasRejoined, 3_000, 'the new start of the entry node');
-    for (let key = 0; isBehind && key < 10; key++)
+    scene.isLagging = true;
+    restartSpare();
+    for (let key = 0; key < 10; key++)
       cluster.ask(cluster.leader, { type: 'kvPut', key: `k${key}`, value: new Uint8Array(1) });
-    lagging = undefined;
-    world.runUntil(() => reported.includes(kind), 3_000, kind);
-    expect(reported).not.toContain('memberDead');
+    expect(hasArrived).toBe(false);
+    catchUp(kind);
     world.runUntil(() => hasArrived, 500, 'the message');
+  });
+
+  test('needs no second attempt if a host learns during the cut of a restart that came before', () => {
+    const { cluster, world, scene, spare, restartSpare, catchUp } = withRestart();
+    scene.isLagging = true;
+    restartSpare();
+    world.runFor(100);
+    world.pause(spare);
+    const asked = world.request(cluster.leader, { type: 'backupBegin', partial: false, ttlMs: 20_000 });
+    world.runFor(20);
+    catchUp('memberJoined');
+    world.resume(spare);
+    world.runUntil(() => asked.state !== 'waiting', 5_000, 'the cut');
+    expect(asked.outcome).toMatchObject({ ok: true, result: { backup: expect.stringMatching(/-1$/) } });
   });
 
   test('is refused by a node without a majority', () => {
