@@ -44,7 +44,7 @@ const passOn = ({ ask }: CallScope, operation: Fields, done: Answer, more: Field
 
 const logTooOld =
   `a rollback once ended without it, and the site's log is below version ${logVersionFor.recoveredAgentsMove}; ` +
-  'upgrade its type at the site and at home first';
+  'upgrade its type at the site and at home to the same changed code first';
 
 /**
  * Answers with the code of an agent that may leave. An older log blames an upgrade for an agent that a rollback has
