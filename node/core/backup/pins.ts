@@ -21,7 +21,7 @@ export interface PinsInit {
 
 /** This node's part of one attempt. */
 interface Part {
-  /** The log index at which the attempt began. This node's own stands in for that of an older program. */
+  /** The entry node's log index when the attempt began. If that node is too old to send it, this node's index. */
   index: number;
   holdUntilMs: number;
   leaseUntilMs: number;
@@ -68,7 +68,7 @@ export class Pins {
       const max = backupLimits.pinnedMax;
       if (this.#parts.size >= max) return done(refusal(errors.backlogFull({ what: 'backups', max })));
       this.#hold(backup, index ?? this.#init.state.index);
-      // The request may be older than a change that this node knows already.
+      // The request may have been delayed beyond a restart of its sender.
       this.onMembersChanged();
     }
     const part = this.#parts.get(backup);
@@ -88,7 +88,7 @@ export class Pins {
   }
 
   #lost(): Outcome<never> {
-    const reason = `${this.#init.context.profile.name} has restarted, has waited too long for the backup, or saw the members change`;
+    const reason = `${this.#init.context.profile.name} has restarted, has waited too long for the backup, or saw a node join, restart or die`;
     return refusal(errors.backupFailed({ reason }));
   }
 
@@ -166,8 +166,8 @@ export class Pins {
   }
 
   /**
-   * Drops the attempts that still hold messages back here although a member has joined, restarted or died since; their
-   * next step fails. They are void, and their entry node may be gone and never say so.
+   * Ends the holds of attempts during which a member has joined, restarted or died. Such an attempt has to fail, and its
+   * entry node may no longer be there to end it.
    */
   onMembersChanged(): void {
     const { members } = this.#init.state;

@@ -246,6 +246,26 @@ describe('a backup of a running cluster', () => {
     world.runUntil(() => hasArrived, 500, 'the message');
   });
 
+  test('begins no hold whose request arrives after a restart that the host knows', () => {
+    const { cluster, host, restartSpare, catchUp } = withRestart();
+    const { ledger } = cluster.simulation;
+    const hold = (index: number) =>
+      cluster.ask(host, {
+        type: 'backupStep',
+        node: host,
+        backup: `b${index}`,
+        step: 'hold',
+        agents: [],
+        index,
+        ttlMs: 1_000,
+      });
+    const before = ledger.index;
+    restartSpare();
+    catchUp('memberJoined');
+    expect(hold(before)).toMatchObject({ ok: false, error: { code: 'backupFailed' } });
+    expect(hold(ledger.index)).toMatchObject({ ok: true });
+  });
+
   test('needs no second attempt if a host learns during the cut of a restart that came before', () => {
     const { cluster, world, scene, spare, restartSpare, catchUp } = withRestart();
     scene.isLagging = true;
