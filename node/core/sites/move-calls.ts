@@ -43,12 +43,13 @@ const passOn = ({ ask }: CallScope, operation: Fields, done: Answer, more: Field
   );
 
 const logTooOld =
-  `a rollback once ended without it, and the site's log is below version ${logVersionFor.recoveredAgentsMove}; ` +
+  `it did not answer during an earlier rollback, and the site's log is below version ${logVersionFor.recoveredAgentsMove}; ` +
   'upgrade its type at the site and at home to the same changed code first';
 
 /**
- * Answers with the code of an agent that may leave. An older log blames an upgrade for an agent that a rollback has
- * left, and must go on doing so on all nodes alike. Home is told the real cause.
+ * Answers with the code of an agent that may leave. Below log version 11, the state machine refuses an agent that missed a
+ * rollback with a misleading reason, which has to stay the same on all replicas. This answer is not replicated, so it can
+ * name the real cause.
  */
 function ifLeaving(name: unknown, at: CallScope, done: Answer, then: (value: Fields) => void): void {
   const { state } = at.decisions;
