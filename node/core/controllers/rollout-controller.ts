@@ -254,7 +254,9 @@ export class RolloutController {
     const isWaitedFor = upgrade !== undefined && upgrade.left === undefined;
     if (version === undefined || version === rollout?.to || isWaitedFor) return undefined;
     if (this.#whyGivenUp(agent)?.startsWith(noWayBack) !== true) return undefined;
-    return { version, reason: `version ${version} wrote its state, and there is no way back to ${versionOf(agent)}` };
+    // The leader does not know which of the kept versions wrote the state.
+    const reason = `its state has no way back to version ${versionOf(agent)}, so it gets version ${version}`;
+    return { version, reason };
   }
 
   /**
