@@ -44,6 +44,26 @@ describe('the code of an agent', () => {
     await expect(readModule(path, 'iife')).rejects.toThrow(/262144 bytes that the simulator takes/);
   });
 
+  it('deploy, upgrade and apply say which of several files defines the agent', async () => {
+    const code = (name: string) => `export default { init: () => '${name}', handle() {} };`;
+    const path = await folder('two', { 'agent.ts': code('typed'), 'agent.js': code('plain') });
+    const declaration = join(here.directory, 'two.yaml');
+    await writeFile(declaration, 'types:\n  two: ./two\n');
+    const note = `The agent in ${path} is defined by agent.ts, not by agent.js.\n`;
+    for (const command of ['deploy', 'upgrade']) {
+      expect(await conclave(command, path)).toMatchObject({ code: 0, err: note });
+      const asked = here.node.asked.findLast(({ type }) => type === command);
+      expect(asked).toMatchObject({ source: expect.stringContaining('typed') });
+    }
+    expect(await conclave('apply', '-f', declaration)).toMatchObject({ code: 0, err: expect.stringContaining(note) });
+    expect(await conclave('upgrade', path, '--rollback')).toMatchObject({ code: 0, err: '' });
+  });
+
+  it('the sources of an image beside its manifest cause no note', async () => {
+    const path = await folder('image', { 'agent.json': '{"container": {"image": "a"}}', 'agent.py': 'print(1)\n' });
+    expect(await conclave('deploy', path)).toMatchObject({ code: 0, err: '' });
+  });
+
   it('the byte-order mark of Windows is removed, because Python refuses it', async () => {
     expect((await conclave('deploy', await folder('marked', { 'agent.py': '\ufeffprint(1)\n' }))).code).toBe(0);
     const [asked] = here.node.asked;

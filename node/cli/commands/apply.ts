@@ -7,7 +7,7 @@ import { CallRefused } from '../output/command-error.ts';
 import { confirmLoss } from '../output/confirm.ts';
 import { print } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';
-import { codeBody, type Module, readModule } from '../packaging/bundle.ts';
+import { codeBody, type Module, noteAgentFile, readModule } from '../packaging/bundle.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
 import { agentsText, type Change, changesTo, type GroupJson, type Present } from './changes.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
@@ -49,6 +49,7 @@ async function apply(client: Client, session: Session, options: ApplyOptions): P
   const { json, timeout } = globals;
   const tell = (text: string): void => void console.err.write(`${text}\n`);
   const declared = await readDeclaration(options.file);
+  for (const folder of declared.types.values()) noteAgentFile(folder, console);
   const modules = await modulesOf(declared);
   const present = await presentOf(client, modules);
   const changes = changesTo(declared, present, options.prune === true);

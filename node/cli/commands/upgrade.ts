@@ -8,7 +8,7 @@ import type { Session } from '../client/session.ts';
 import { whole } from '../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
-import { codeBody, type Module, readModule, typeOf } from '../packaging/bundle.ts';
+import { codeBody, type Module, noteAgentFile, readModule, typeOf } from '../packaging/bundle.ts';
 import { type FlowFolder, flowFolderOf } from '../packaging/flow-folder.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
 import { deployFlows } from './flows/deploy-flows.ts';
@@ -56,7 +56,9 @@ export function registerUpgrade(program: Command, session: Session): void {
     .action((argument: string, options: UpgradeOptions) =>
       session.withClient(async (client, { json }) => {
         const tell = (text: string): void => void session.console.err.write(`${text}\n`);
-        const flows = options.cancel || options.rollback ? undefined : await flowFolderOf(argument);
+        const hasNewCode = !options.cancel && !options.rollback;
+        if (hasNewCode) noteAgentFile(argument, session.console);
+        const flows = hasNewCode ? await flowFolderOf(argument) : undefined;
         if (flows !== undefined) return upgradeFlows(session, client, flows, options);
         if (options.at !== undefined) {
           const module = await readModule(argument);

@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
 import { fileText } from '../../core/primitives/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
+import type { Console } from '../output/output.ts';
 import { flowFolderOf } from './flow-folder.ts';
 import { type PackedCode, packedCode } from './large-code.ts';
 import { packPython, pythonFile } from './python-pack.ts';
@@ -87,8 +88,20 @@ export async function readModule(
 }
 
 /** The file that defines the agent of a folder. */
-export const agentFileOf = (folder: string): string | undefined =>
-  files.map((name) => join(folder, name)).find((path) => existsSync(path));
+export const agentFileOf = (folder: string): string | undefined => agentFilesOf(folder)[0];
+
+const agentFilesOf = (folder: string): string[] =>
+  files.map((name) => join(folder, name)).filter((path) => existsSync(path));
+
+/**
+ * Tells the user which file defines the agent if a folder has several, because a change of another one may have no
+ * effect. The files beside a manifest are the sources of its image.
+ */
+export function noteAgentFile(folder: string, console: Console): void {
+  const [used, ...others] = agentFilesOf(folder).map((path) => basename(path));
+  if (used === manifestFile || others.length === 0) return;
+  console.err.write(`The agent in ${folder} is defined by ${used}, not by ${others.join(' or ')}.\n`);
+}
 
 /** Converts a module's code to the fields that the API expects. */
 export const codeBody = ({ source, interpreter, container }: Omit<Module, 'type'>) => ({

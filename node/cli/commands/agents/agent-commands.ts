@@ -13,6 +13,7 @@ import {
 } from '../../options/deploy-options.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
+import { noteAgentFile } from '../../packaging/bundle.ts';
 import { flowFolderOf } from '../../packaging/flow-folder.ts';
 import { deployFlows, flowSettingsOf } from '../flows/deploy-flows.ts';
 import { atOption, deleteAt, deployAt } from '../sites/intents.ts';
@@ -79,6 +80,7 @@ function registerDeploy(program: Command, session: Session): void {
     )
     .action((argument: string, options: DeployOptions & { at?: string }, command: Command) =>
       session.withClient(async (client, { json }) => {
+        if (!options.remote) noteAgentFile(argument, session.console);
         const flows = options.remote ? undefined : await flowFolderOf(argument);
         if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command));
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);

@@ -4,6 +4,7 @@ import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
+import { noteAgentFile } from '../../packaging/bundle.ts';
 import { Activity } from './activity.ts';
 import { type DevCluster, openDevCluster } from './dev-cluster.ts';
 import { DevCode } from './dev-code.ts';
@@ -59,6 +60,7 @@ async function untilEnded({ console }: Session, work: (signal: AbortSignal) => P
 async function develop(session: Session, folder: string, port: number | undefined, signal: AbortSignal) {
   const screen = new DevScreen(session.console.out);
   const code = await DevCode.open(folder);
+  noteAgentFile(folder, session.console);
   let cluster: DevCluster | undefined;
   let removeModels: (() => Promise<void>) | undefined;
   let removeTools: (() => Promise<void>) | undefined;
