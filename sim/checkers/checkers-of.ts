@@ -77,6 +77,7 @@ import { TaskInTime } from './anytime/tasks/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
 import { OneNumber } from './anytime/upgrade/one-number.ts';
 import { ReadableLog } from './anytime/upgrade/readable-log.ts';
+import { WholeSnapshot } from './anytime/whole-snapshot.ts';
 import { Spread } from './eventually-spread.ts';
 
 interface Judged {
@@ -122,9 +123,7 @@ export function checkersOf(judged: Judged): Checker[] {
       },
     }),
     ...(plan.isKeyless ? [] : [new SoundKeys(world.keys)]),
-    new SameLog(),
-    new SoundSnapshot(clusterStateIndexOf),
-    new CommittedByMajority(),
+    ...logCheckers(plan),
     new SoundRelay(),
     new MatchedReply(),
     new EnoughVoters(),
@@ -160,6 +159,12 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
     linearizable,
   ];
+}
+
+function logCheckers({ settings }: Plan): Checker[] {
+  const commits = new CommittedByMajority();
+  const wholeSnapshot = new WholeSnapshot((index) => commits.termAt(index), settings?.quotas);
+  return [new SameLog(), new SoundSnapshot(clusterStateIndexOf), commits, wholeSnapshot];
 }
 
 const holderCheckers = (ledger: Ledger, reads: DurableRead, isOlder: (node: NodeId) => boolean): Checker[] => [

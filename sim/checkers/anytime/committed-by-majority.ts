@@ -67,6 +67,11 @@ export class CommittedByMajority implements Checker {
     return this.#commitIndex;
   }
 
+  /** The term of the committed entry at an index; undefined until the disks have confirmed it. */
+  termAt(index: number): number | undefined {
+    return this.#terms.get(index);
+  }
+
   ended(node: NodeId): void {
     this.#doubts.delete(node);
   }

@@ -1,0 +1,99 @@
+import { decodeConfiguration } from '../../../consensus/configuration.ts';
+import { type Entry, entryKinds } from '../../../consensus/entry.ts';
+import type { Write } from '../../../node/core/interface/effect.ts';
+import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
+import { commandsOf } from '../../../node/core/state-machine/appliers/join-apply.ts';
+import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
+import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { decodeCommand } from '../../../node/core/state-machine/command.ts';
+import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../engine/checker.ts';
+import { logWritesIn } from '../../oracle/written.ts';
+
+/** Nodes fill these parts with the events that they report, outside of the state machine. */
+const notReplayed: ReadonlySet<string> = new Set(['audit', 'trail', 'webhook']);
+
+/**
+ * A snapshot of the cluster state, once loaded, equals the state that the committed log below it leads to. That state is
+ * replayed here and never passes through a snapshot, so a loss shows even if it is the same on all nodes.
+ */
+export class WholeSnapshot implements Checker {
+  readonly name = 'anytime-whole-snapshot';
+  readonly #committedTermAt: (index: number) => number | undefined;
+  readonly #replayed: ClusterState;
+  /** The entries on any disk that are not replayed yet, by index and term. */
+  readonly #entries = new Map<number, Map<number, Entry>>();
+
+  constructor(committedTermAt: (index: number) => number | undefined, quotas?: ClusterState['quotas']) {
+    this.#committedTermAt = committedTermAt;
+    this.#replayed = new ClusterState(quotas);
+  }
+
+  durable(node: NodeId, writes: readonly Write[], read: (key: string) => Uint8Array | undefined): void {
+    const logWrites = logWritesIn(writes);
+    for (const write of logWrites) if (write.type === 'entry') this.#keep(write.entry);
+    const record = logWrites.findLast((write) => write.type === 'snapshot')?.record;
+    if (record === undefined || !this.#replayTo(record.index)) return;
+    const loaded = new ClusterState(this.#replayed.quotas);
+    loadState(loaded, snapshotDataOf(record, read));
+    for (const [part, expected] of Object.entries(this.#replayed)) {
+      const difference = notReplayed.has(part) ? undefined : differenceOf(Reflect.get(loaded, part), expected);
+      if (difference !== undefined)
+        throw new Violation(this.name, `in the snapshot of ${node} of index ${record.index}, ${part}${difference}`);
+    }
+  }
+
+  #keep(entry: Entry): void {
+    const { index, term } = entry;
+    if (index > this.#replayed.raftIndex)
+      this.#entries.set(index, (this.#entries.get(index) ?? new Map()).set(term, entry));
+  }
+
+  /** Returns whether the replay has newly reached the index: it may be further, or wait for the proof of a commit. */
+  #replayTo(lastIndex: number): boolean {
+    const state = this.#replayed;
+    if (state.raftIndex >= lastIndex) return false;
+    for (let index = state.raftIndex + 1; index <= lastIndex; index++) {
+      const entry = this.#entries.get(index)?.get(this.#committedTermAt(index) ?? 0);
+      if (entry === undefined) return false;
+      this.#entries.delete(index);
+      state.raftIndex = index;
+      if (entry.kind === entryKinds.command)
+        for (const command of commandsOf(state, decodeCommand(entry.data))) applyOnce(state, command, state.index);
+      if (entry.kind === entryKinds.configuration)
+        state.configure(decodeConfiguration(entry.data)?.voters ?? [], state.index);
+    }
+    return true;
+  }
+}
+
+/** Names the first place at which two values differ. A missing field equals an undefined one. */
+function differenceOf(found: unknown, expected: unknown): string | undefined {
+  if (found === expected || typeof expected === 'function') return undefined;
+  if (found instanceof Uint8Array && expected instanceof Uint8Array)
+    return Buffer.compare(found, expected) === 0 ? undefined : ' has other bytes than the log leads to';
+  if (!isObject(found) || !isObject(expected)) return ` is ${show(found)}; the log leads to ${show(expected)}`;
+  const [one, other] = [contentOf(found), contentOf(expected)];
+  for (const key in { ...one, ...other }) {
+    const difference = differenceOf(one[key], other[key]);
+    if (difference !== undefined) return `.${key}${difference}`;
+  }
+  return undefined;
+}
+
+interface Table {
+  encode?(): unknown;
+  entries?(): Iterable<unknown>;
+  values?(): Iterable<unknown>;
+}
+
+/** The public fields of an object, and what a table shows of its private ones. */
+function contentOf(value: Table): Record<string, unknown> {
+  if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)
+    return value as Record<string, unknown>;
+  return { ...value, ...[...(value.entries?.() ?? value.values?.() ?? [])], encoded: value.encode?.() };
+}
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+const show = (value: unknown): string => JSON.stringify(value)?.slice(0, 200) ?? 'missing';

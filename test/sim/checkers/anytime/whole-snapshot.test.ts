@@ -1,0 +1,52 @@
+import { expect, test } from 'vitest';
+import { entryKinds } from '../../../../consensus/entry.ts';
+import type { Write } from '../../../../node/core/interface/effect.ts';
+import { keys, writeEntry, writeJson } from '../../../../node/core/log/records.ts';
+import { applyOnce } from '../../../../node/core/state-machine/apply-once.ts';
+import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
+import { type Command, encodeCommand } from '../../../../node/core/state-machine/command.ts';
+import { encodeState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { WholeSnapshot } from '../../../../sim/checkers/anytime/whole-snapshot.ts';
+import { bytes, putVoters } from '../planted.ts';
+
+const put = (value: string): Command => ({ kind: 'kvPut', key: 'k', value: bytes(value), atMs: 0 });
+const putCommand = (term: number, command: Command): Write =>
+  writeEntry({ index: 2, term, kind: entryKinds.command, data: encodeCommand(command) });
+
+/** Judges a snapshot of two committed entries, after `spoil` has changed its state. Another disk has a rival entry. */
+function judge(spoil: (state: ClusterState) => void, committedTerms = [1, 2]): void {
+  const checker = new WholeSnapshot((index) => committedTerms[index - 1]);
+  const state = new ClusterState();
+  state.configure(['n1'], 1);
+  state.index = 2;
+  applyOnce(state, put('committed'), 2);
+  spoil(state);
+  const place = { index: 2, term: 2 };
+  const writes: Write[] = [
+    writeJson(keys.snapshot, { ...place, configuration: { voters: ['n1'], learners: [] }, base: place, parts: 1 }),
+    { key: keys.snapshotPart(0), value: encodeState(state) },
+  ];
+  checker.durable('n1', [putVoters(1, 1, ['n1']), putCommand(2, put('committed'))], () => undefined);
+  checker.durable('n2', [putCommand(3, put('of a rival'))], () => undefined);
+  checker.durable('n1', writes, (key) => writes.find((write) => write.key === key)?.value);
+}
+
+test('a snapshot of the state that the committed entries lead to is no violation', () => {
+  expect(() => judge(() => {})).not.toThrow();
+});
+
+test.each<[string, (state: ClusterState) => void, string]>([
+  ['lacks a record', (state) => state.voters.clear(), 'voters.0 is missing; the log leads to ["n1"'],
+  [
+    'has a field that no entry has set',
+    (state) => void (state.placedIndex = 2),
+    'placedIndex is 2; the log leads to 0',
+  ],
+  ['has an uncommitted value', (state) => applyOnce(state, put('of a rival'), 2), 'kv.0.1.value has other bytes'],
+])('a snapshot that %s is a violation, although no other node has a better one', (_, spoil, text) => {
+  expect(() => judge(spoil)).toThrow(`in the snapshot of n1 of index 2, ${text}`);
+});
+
+test('a snapshot is not judged before its entries are known to be committed', () => {
+  expect(() => judge((state) => state.voters.clear(), [1])).not.toThrow();
+});
