@@ -41,9 +41,9 @@ import { drawCrowd } from './crowd.ts';
 import { type DisasterSettings, drawDisaster } from './disaster.ts';
 import { drawLastStrike } from './last-strike.ts';
 import { drawMixedSettings, type MixedSettings, valuesOf } from './mixed-settings.ts';
-import { drawSettings, drawTaskLimits } from './settings.ts';
+import { drawSettings, drawTaskLimits, leaseDriftMax } from './settings.ts';
 import type { Strike } from './strike.ts';
-import { drawOpenings, drawVariant } from './variants.ts';
+import { drawOpenings, drawStanding, drawVariant } from './variants.ts';
 
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
 export type SitesStrike = Omit<Strike, 'kind'> & { kind: string };
@@ -823,6 +823,8 @@ function drawStrikes(
     }
   }
   if (!fromStart && faultsMs > 0) strikes.push(...drawOpenings(random, kinds, areChosen));
+  const foundedMs = fromStart ? foundingMs : 0;
+  if (faultsMs > foundedMs) strikes.push(...drawStanding(random, kinds, foundedMs));
   return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
 }
 

@@ -19,10 +19,30 @@ const drawn: Partial<Record<FaultKind, { variant: Variant; chance: number; strea
 /** Variants that deploy, delete or drain. They are left out with `--faults`, `--sites` and `--consensus`. */
 const ofOperators: ReadonlySet<Variant> = new Set(['drainedTarget', 'missedDeletion', 'otherCode']);
 
+/** The probability that an aimed fault which is on also stands for the whole run. Few runs have the first three moments. */
+const standingChances: Partial<Record<FaultKind, number>> = {
+  atVote: 1,
+  atVoterChange: 1,
+  atSnapshot: 1,
+  atTerm: 0.5,
+  atPlacement: 0.5,
+  atSeal: 0.5,
+  atSwitchOver: 0.5,
+};
+
 export function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {
   const rule = drawn[kind];
   if (rule === undefined || (areChosen && ofOperators.has(rule.variant))) return {};
   return random.fork(`${rule.stream} ${atMs}`).chance(rule.chance) ? { variant: rule.variant } : {};
+}
+
+/** Draws the standing faults of a run. Short outages leave time for further moments. */
+export function drawStanding(random: Random, kinds: readonly FaultKind[], atMs: number): Strike[] {
+  return kinds.flatMap((kind): Strike[] => {
+    const own = random.fork(`standing ${kind}`);
+    if (!own.chance(standingChances[kind] ?? 0)) return [];
+    return [{ atMs, kind, lastsMs: own.pick([50, 300, 1_500, 4_000]), draw: own.below(2 ** 31), variant: 'standing' }];
+  });
 }
 
 /** Draws the variants that strike first in a run, each in a part of the runs, because other faults would spoil them. */

@@ -13,6 +13,8 @@ function isCutOff({ node, ledger: { voters }, world: { network } }: Scene): bool
   return voters.length > 0 && voters.filter(isThere).length < majorityOf(voters.length);
 }
 
+const momentOf = (act: string): string | undefined => /^struck at a ([^:]+)/.exec(act)?.[1];
+
 /** Elections, the log and its snapshots: also for runs of consensus alone. */
 export const raftMarks = new MarkTable()
   .remember('sent voteRequest', ({ pre, term }, { node }) => !pre && [node, `${term}`])
@@ -44,6 +46,12 @@ export const raftMarks = new MarkTable()
   .on('acted', ({ text }, { node, term, last }) => {
     const led = last('leader struck', node, 'acted') && last('sent appendRequest', node);
     return text === 'goes on' && led && led.it.term < term;
+  })
+  .mark('struck-at-two-moments', 'Aimed faults struck at two different critical moments within a second.')
+  .remember('acted', ({ text }) => momentOf(text) !== undefined && 'aimed')
+  .on('acted', ({ text }, { last, nowMs }) => {
+    const [moment, before] = [momentOf(text), last('acted', 'aimed')];
+    return moment && before && moment !== momentOf(before.it.text) && nowMs - before.atMs < 1_000;
   })
 
   .mark('log-tail-cut', 'A node removed entries from its log that a newer leader does not have.')

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Cut } from '../../engine/reach.ts';
-import { aim, aimInSeries } from './aim.ts';
+import { aim, aimInSeries, stand } from './aim.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { disturbMerge } from './merges.ts';
 import { type Moment, placementIn } from './moments.ts';
@@ -11,11 +11,13 @@ const passedMax = 3;
 const rarePassedMax = 12;
 
 const aimed = (moment: Moment, what: string): Fault =>
-  fault('aimed', what, (scene) => aim(scene, moment, scene.random.below(passedMax)), {
-    everyMsMin: 5_000,
-    everyMsMax: 25_000,
-    lastsMsMin: 50,
-  });
+  fault(
+    'aimed',
+    what,
+    (scene) =>
+      scene.variant === 'standing' ? stand(scene, moment) : aim(scene, moment, scene.random.below(passedMax)),
+    { everyMsMin: 5_000, everyMsMax: 25_000, lastsMsMin: 50 },
+  );
 
 /**
  * Holds back a host's request to activate an epoch, with everything behind it, and delivers it as the leader proposes its

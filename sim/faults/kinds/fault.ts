@@ -7,6 +7,8 @@ import type { Moment, OnMoment } from './moments.ts';
 
 /** A special form of a fault. The plan names it, so a new one does not change what a kept plan does. */
 export type Variant =
+  /** `atVote` and its like: each such moment until the end of the faults has a chance to be struck. */
+  | 'standing'
   /** `holdersLost`: the clock of the host that is cut off goes slow. */
   | 'slowClock'
   /** `upgrade`: the tasks of the new version hang, and the rollout watches for that. */
