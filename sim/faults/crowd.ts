@@ -11,9 +11,10 @@ export interface Crowd {
 /** Such a run costs as much as several others, so it is rare and short. */
 const crowdChance = 0.01;
 const minutes = 0.05;
+const minutesMax = 0.5;
 
-/** Draws a crowd of 12 to 20 nodes; undefined in most runs. */
-export function drawCrowd(random: Random): Crowd | undefined {
-  if (!random.chance(crowdChance)) return undefined;
+/** Draws a crowd of 12 to 20 nodes; undefined in most runs, and if the user wishes a long one. */
+export function drawCrowd(random: Random, wishedMinutes = minutes): Crowd | undefined {
+  if (wishedMinutes > minutesMax || !random.chance(crowdChance)) return undefined;
   return { processor: { cores: 2, slowness: 1, nodes: 12 + random.below(9) }, minutes };
 }

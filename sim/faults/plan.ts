@@ -448,13 +448,21 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
 }
 
 /** Adds the parts that depend on the rest of the plan. */
-function withLateDraws(random: Random, wishes: Wishes, plan: Plan): Plan {
+function withLateDraws(random: Random, wishes: Wishes, drawn: Plan): Plan {
+  const plan = withOneMachine(random.fork('one machine'), drawn);
   const stops = wishes.faults === undefined && random.fork('stop at the end').chance(0.3);
   const picky = withPicky(random.fork('picky'), wishes, stops ? { ...plan, stopsAtEnd: true } : plan);
   const placed = withExtensions(random.fork('extensions'), wishes, picky);
   const whole = withBurst(random.fork('burst'), wishes, withQuotas(random, wishes, placed));
   const timed = withTiming(random.fork('timing'), wishes, withBrokenLink(random.fork('broken link'), wishes, whole));
   return withShortSenderMemory(random.fork('senders'), wishes, timed);
+}
+
+/** Nodes that share a processor mostly know it, as after `conclave up --processes`. */
+function withOneMachine(random: Random, plan: Plan): Plan {
+  const { processor, settings } = plan;
+  if (processor === undefined || !random.chance(0.7)) return plan;
+  return { ...plan, sites: 1, perMachine: processor.nodes, settings: { ...settings, machineCores: processor.cores } };
 }
 
 /** Breaks a link in some of the ordinary runs whose nodes have room for every state. */
@@ -616,9 +624,10 @@ const drawNodeOptions = (random: Random, { admissions }: Partial<Plan>): Partial
 
 /** Draws the number of nodes, their machine, and the duration of the faults. */
 function drawSize(random: Random, wishes: Wishes, plot: FaultKind | undefined) {
-  const isOrdinary = plot === undefined && Object.keys(wishes).length === 0;
-  const crowd = isOrdinary ? drawCrowd(random.fork('crowd')) : undefined;
-  const faultsMs = Math.round((wishes.minutes ?? crowd?.minutes ?? faultsMinutesDefault) * 60_000);
+  const { minutes, ...others } = wishes;
+  const isOrdinary = plot === undefined && Object.keys(others).length === 0;
+  const crowd = isOrdinary ? drawCrowd(random.fork('crowd'), minutes) : undefined;
+  const faultsMs = Math.round((minutes ?? crowd?.minutes ?? faultsMinutesDefault) * 60_000);
   const nodes = wishes.nodes ?? crowd?.processor.nodes ?? random.fork('nodes').pick(sizesFor(plot));
   return { nodes, faultsMs, processor: crowd?.processor ?? drawProcessor(random.fork('processor'), nodes) };
 }

@@ -104,7 +104,6 @@ function drawEnvironment(random: Random): Partial<Settings> {
     ...(isSet() && { votersMax: random.pick([4, 6]) }),
     ...(isSet() && { timeoutProfile: random.pick(['wan', 'busy'] as const) }),
     ...(isSet() && longStop),
-    ...(isSet() && { machineCores: 1 }),
     ...(isSet() && { webhookLevel: random.pick(eventLevels) }),
   };
 }

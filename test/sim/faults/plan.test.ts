@@ -49,14 +49,22 @@ describe('the plan of a run', () => {
     expect(values(({ faultsFromStart }) => faultsFromStart)).toBe(2);
   });
 
-  test('a few short plans have a dozen nodes or more on one machine, unless the user chooses the length', () => {
+  test('a few short plans have a dozen nodes or more on one machine, unless the user wishes a long run', () => {
     const crowds = plans(500).filter(({ nodes }) => nodes >= 12);
     expect(crowds.length).toBeGreaterThan(0);
     expect(crowds.length).toBeLessThan(10);
     for (const { seed, nodes, processor, faultsMs } of crowds) {
       expect([processor?.nodes, faultsMs]).toEqual([nodes, 3_000]);
+      expect(drawPlan(seed, { minutes: 0.3 })).toMatchObject({ nodes, faultsMs: 18_000 });
       expect(drawPlan(seed, { minutes: 1 }).nodes).toBeLessThan(12);
     }
+  });
+
+  test('nodes that know the cores of their machine are all on it', () => {
+    const knowing = plans(100).filter(({ settings }) => settings?.machineCores !== undefined);
+    expect(knowing.length).toBeGreaterThan(0);
+    for (const { nodes, perMachine, processor, settings } of knowing)
+      expect([perMachine, settings?.machineCores]).toEqual([nodes, processor?.cores]);
   });
 
   test("plans have every value of the settings in a node's environment", () => {
@@ -65,7 +73,7 @@ describe('the plan of a run', () => {
     expect(values('votersMax')).toEqual(new Set([3, 4, 5, 6, 7]));
     expect(values('timeoutProfile')).toEqual(new Set(timeoutProfileNames));
     expect(values('webhookLevel')).toEqual(new Set([undefined, ...eventLevels]));
-    for (const name of ['leaseReads', 'leaveTimeoutMs', 'machineCores'] as const) expect(values(name).size).toBe(2);
+    for (const name of ['leaseReads', 'leaveTimeoutMs'] as const) expect(values(name).size).toBe(2);
     for (const flag of ['hasNames', 'isTraced', 'isKeyless'] as const)
       expect(plans(50).some((plan) => plan[flag])).toBe(true);
   });
