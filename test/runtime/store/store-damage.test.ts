@@ -344,6 +344,21 @@ describe('a damaged store', () => {
     expect(await contents(join(root, 'old'))).toEqual(after);
   });
 
+  test('equal records under the head of another history are damage', async () => {
+    const root = await newDirectory();
+    for (const history of ['one', 'other']) {
+      const store = await openStore(join(root, history));
+      await store.write([put('a', history)]);
+      await store.write([put('a', 'the same')]);
+      await store.close();
+    }
+    const open = (history: string) => new Level<string, Buffer>(join(root, history), { valueEncoding: 'buffer' });
+    const [one, other] = [open('one'), open('other')];
+    await one.put('a', (await other.get('a')) as Buffer);
+    await Promise.all([one.close(), other.close()]);
+    await expect(contents(join(root, 'one'))).rejects.toThrow('the records of batch 2 do not follow batch 1');
+  });
+
   test('a damaged mark alone changes nothing', async () => {
     const { copy, root } = await killed();
     const target = join(root, 'unmarked');
