@@ -405,7 +405,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
   const others = (desks ? desks.desks + desks.booths : 0) + (operators.namesakes ? 2 : 0);
   const agents = (workload.agents ?? 1) + tallies.merging + tallies.plain + others;
   const faultsFromStart = random.fork('from start').chance(0.2);
-  const clockDriftMax = ambient('drift', [0.001, 0.02, 0.1]);
+  const clockDriftMax = ambient('drift', [0.001, leaseDriftMax, 0.1]);
   return withLateDraws(random, wishes, {
     seed,
     nodes,

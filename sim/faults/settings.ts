@@ -7,7 +7,7 @@ import type { Random } from '../engine/random.ts';
  * Largest drift of a clock in runs with lease reads. Two clocks then differ by less than the leases allow; see
  * `clockDriftMax` of the consensus options.
  */
-export const leaseDriftMax = 0.02;
+export const leaseDriftMax = 0.05;
 
 /** Draws the settings of the nodes, which are the same at all of them unless `mixed-settings.ts` overrides them. */
 export function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> {
