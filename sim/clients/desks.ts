@@ -27,6 +27,8 @@ export interface DeskSettings {
   thinkMsMax: number;
   /** Probability that a message has a priority, and that it has a deadline; 0 when omitted. */
   optionsChance?: number;
+  /** Whether two or more desks are declared as a group, from which they get their topics. */
+  areGroup?: boolean;
 }
 
 /** Knowledge about the world beyond what clients see. */
@@ -161,7 +163,11 @@ export class Desks {
   }
 
   #deploy(type: string, count: number, topics: string[], done: () => void): void {
-    const operation = { ...deploymentOf(type, count, this.#settings.holders), topics };
+    const { holders, areGroup } = this.#settings;
+    const deployment = { ...deploymentOf(type, count, holders), topics };
+    const { name: _name, count: replicas, ...spec } = deployment;
+    const isGroup = areGroup && type === 'desk' && count > 1;
+    const operation: Operation = isGroup ? { ...spec, type: 'setGroup', group: type, replicas } : deployment;
     this.#client.ask(operation, (outcome) => {
       if (!outcome.ok) throw new Violation('desks', `deploy was refused: ${outcome.error.message}`);
       done();

@@ -12,11 +12,17 @@ export interface RegisterSettings {
   everyMsMax: number;
   /** Whether a client also writes at each new leader, and then reads at the other nodes. */
   followsElections?: boolean;
+  /** Whether clients also read with the weaker consistencies, which may name an old version but never a wrong value. */
+  readsWeakly?: boolean;
 }
 
 export const drawRegister = (random: Random): RegisterSettings | undefined =>
   random.chance(0.3)
-    ? { everyMsMax: random.pick([150, 600]), followsElections: random.fork('elections').chance(0.8) }
+    ? {
+        everyMsMax: random.pick([150, 600]),
+        followsElections: random.fork('elections').chance(0.8),
+        readsWeakly: random.fork('weak reads').chance(0.5),
+      }
     : undefined;
 
 interface Write {
@@ -85,6 +91,7 @@ export class Register implements Participant {
     const node = this.#random.pick(world.nodes);
     if (this.#random.chance(0.5)) this.#read(node);
     else this.#write(node);
+    if (this.#settings.readsWeakly) this.#readWeakly(this.#random.pick(world.nodes));
     world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => this.#next(untilMs));
   }
 
@@ -95,6 +102,16 @@ export class Register implements Participant {
       return this.#tookEffect(fromBytes(value), index);
     };
     this.#ask(node, { type: 'kvGet', key, consistency: 'linearizable' }, versionIn, done);
+  }
+
+  /** A weak read shows only committed versions, so no later linearizable read may be older. */
+  #readWeakly(node: NodeId): void {
+    const consistency = this.#random.pick(['leader', 'stale'] as const);
+    this.#world.request(node, { type: 'kvGet', key, consistency }, ({ outcome }) => {
+      if (!outcome?.ok) return;
+      const { value, index } = outcome.result as Results['kvGet'];
+      this.#newest = Math.max(this.#newest, this.#tookEffect(fromBytes(value), index));
+    });
   }
 
   #write(node: NodeId, then?: () => void): void {

@@ -794,6 +794,7 @@ function drawDesks(random: Random): DeskSettings | undefined {
     holders: random.pick([1, 2, 3, 3]),
     thinkMsMax: random.pick([400, 1_500]),
     optionsChance: random.fork('message options').pick([0, 0.5]),
+    areGroup: random.fork('group').chance(0.4),
   };
 }
 

@@ -329,7 +329,7 @@ export class Simulation {
       this.remoteCounters = new RemoteCounters(world, this.oracle, settings, this.linearizable.clients, this.limits);
       if (plan.registrants.prefersById) this.remoteCounters.preferById(this.registrants?.programs ?? []);
       this.remoteCounters.begin();
-      this.remoteCounters.moveUntil(untilMs);
+      this.remoteCounters.moveUntil(untilMs, plan.registrants.namesTargets && this.registrants?.programs);
       if (plan.registrants.scoresVary) this.remoteCounters.changeHostsUntil(untilMs);
     }
   }

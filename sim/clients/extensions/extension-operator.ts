@@ -10,14 +10,21 @@ import { expectNoDefect } from '../ask-once.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../demand.ts';
 import type { Participant } from '../participant.ts';
 import { ttlMs } from '../patient-client.ts';
-import { type Deployment, deploymentFor, type ExtensionSettings, extensionTypes, installedOn } from './extensions.ts';
+import {
+  type Deployment,
+  deploymentFor,
+  type ExtensionSettings,
+  extensionTypes,
+  installedOn,
+  laterCode,
+} from './extensions.ts';
 
 const name = 'eventually-extended';
 const lookMs = 200;
 const outageMsMax = 12_000;
 
 /**
- * An operator whose agents need extensions. During the faults it deploys and moves them, sends them tasks, and stops
+ * An operator whose agents need extensions. During the faults it deploys, moves and upgrades them, sends them tasks, and stops
  * container engines. In the end every agent that fits somewhere must answer, also when the engine of its host stops.
  */
 export class ExtensionOperator implements Participant {
@@ -64,6 +71,7 @@ export class ExtensionOperator implements Participant {
         for (const node of this.#drawOutage(host)) world.timeline.after(forMs, this.#stopEngine(node));
       } else if (random.chance(0.5)) this.#ask({ type: 'migrate', agent, wait: false });
       this.#ask(this.#taskFor(agent));
+      if (this.#settings.upgrades && random.chance(0.3)) this.#upgrade(agent);
     }
     world.timeline.after(random.between(0, 2 * this.#settings.everyMs), () => this.begin(untilMs));
   }
@@ -81,6 +89,15 @@ export class ExtensionOperator implements Participant {
     const spec = { agentType: type, strategy, holders, capabilities: [], ...code, ...partition, ...rank };
     if (replicas === undefined) this.#ask({ type: 'deploy', ...spec, name: given, count: 1 }, undefined, node);
     else this.#ask({ type: 'setGroup', ...spec, group: given, replicas }, undefined, node);
+  }
+
+  #upgrade(agent: string): void {
+    const type = deploymentFor(this.#settings, agent)?.type;
+    const later = type && laterCode[type];
+    if (type === undefined || later === undefined) return;
+    const code = this.#random.pick([later, later, extensionTypes[type].code]);
+    if (this.#random.chance(0.2)) this.#ask({ type: 'cancelUpgrade', agentType: type });
+    else this.#ask({ type: 'upgrade', agentType: type, ...code, settleMs: this.#random.pick([20, 2_000]) });
   }
 
   #taskFor(agent: string): Operation {

@@ -21,6 +21,12 @@ export const extensionTypes = {
   boxed: { code: { container: { image: 'box:1', memoryMb: 64, cpus: 1, pids: 16 } }, needs: ['container:box:1'] },
 } satisfies Record<string, { code: CodeSpec; needs: string[] }>;
 
+/** Later versions of the types that need a runtime. They run on the same nodes as the first. */
+export const laterCode: Partial<Record<keyof typeof extensionTypes, CodeSpec>> = {
+  scripted: { ...extensionTypes.scripted.code, source: 'scripted anew' },
+  boxed: { container: { ...extensionTypes.boxed.code.container, memoryMb: 128 } },
+};
+
 export interface Deployment {
   /** Name of the agent or the group. No name is the beginning of another one. */
   name: string;
@@ -47,6 +53,8 @@ export interface ExtensionSettings {
   engineDownAfterMs: number;
   /** Chance that an outage hits the container engines of all machines; 0 when omitted. */
   allEnginesChance?: number;
+  /** Whether the operator rolls out `laterCode`, and the first code again. */
+  upgrades?: boolean;
 }
 
 /** Draws the extensions of a run: one kind, and each other one in a quarter of the runs. */
@@ -72,6 +80,7 @@ export function drawExtensions(random: Random, nodes: number): ExtensionSettings
     everyMs: random.pick([400, 1_500]),
     engineDownAfterMs: random.pick([500, 10_000]),
     allEnginesChance: random.fork('all engines').pick([0, 0.5, 1]),
+    upgrades: random.fork('upgrades').chance(0.5),
   };
 }
 

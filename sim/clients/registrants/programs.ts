@@ -31,6 +31,8 @@ export interface RegistrantSettings {
   prefersById?: true;
   /** Whether the programs' scores rise and fall, while an operator gives the remote counters other hosts. */
   scoresVary?: true;
+  /** Whether the operator who moves the remote counters also names programs as targets. */
+  namesTargets?: true;
 }
 
 const networks = ['10.99.0.0/24'];
@@ -60,6 +62,7 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     ...(variety.chance(0.6) && drawOffers(variety, programs)),
     ...(remoteAgents > 0 && random.fork('preference by id').chance(0.3) && { prefersById: true }),
     ...(remoteAgents > 0 && programs > 1 && random.fork('scores').chance(0.3) && { scoresVary: true }),
+    ...(remoteAgents > 0 && programs > 1 && random.fork('named targets').chance(0.5) && { namesTargets: true }),
   };
 }
 

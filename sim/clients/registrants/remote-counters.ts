@@ -38,9 +38,14 @@ export class RemoteCounters extends Workload {
     return this.#preferred ? { preferredContainer: this.#preferred.id ?? `${this.#preferredName}-0` } : {};
   }
 
-  /** Now and then an operator moves an agent to any other registrant, whether that is possible or not. */
-  moveUntil(untilMs: number): void {
-    this.#migrateUntil(untilMs, this.#world.random.fork('moves between registrants'), 4_000, () => ({}));
+  /** Now and then an operator moves an agent to one of `targets` or to any other registrant, possible or not. */
+  moveUntil(untilMs: number, targets: readonly RegistrantProgram[] = []): void {
+    const random = this.#world.random.fork('moves between registrants');
+    this.#migrateUntil(untilMs, random, 4_000, () => {
+      if (targets.length === 0 || random.chance(0.3)) return {};
+      const { id, registration } = random.pick(targets);
+      return { container: random.pick([id ?? registration.name, registration.name]) };
+    });
   }
 
   /** Now and then an operator gives an agent any node as its host. */
@@ -56,7 +61,7 @@ export class RemoteCounters extends Workload {
     untilMs: number,
     random: Random,
     pauseMsMax: number,
-    more: () => { target?: string; reason?: string },
+    more: () => { target?: string; container?: string; reason?: string },
   ): void {
     const world = this.#world;
     const next = (): void =>

@@ -6,11 +6,12 @@ import {
   deploymentFor,
   type ExtensionSettings,
   extensionTypes,
+  laterCode,
 } from '../../../clients/extensions/extensions.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 const textOf = ({ source, interpreter, container }: CodeSpec): string =>
-  JSON.stringify({ source: source || undefined, interpreter, image: container?.image });
+  JSON.stringify({ source: source || undefined, interpreter, image: container?.image, memoryMb: container?.memoryMb });
 
 /**
  * An instance has the code and the runtime that were deployed. A node's built-in code only defines a type that the
@@ -31,7 +32,8 @@ export class DeployedCode implements Checker {
     const deployment = deploymentFor(this.#settings, effect.agent);
     if (deployment === undefined) return;
     const [given, expected] = [textOf(effect), textOf(this.#codeOf(deployment, effect.source))];
-    if (given !== expected)
+    const later = this.#settings.upgrades ? laterCode[deployment.type] : undefined;
+    if (given !== expected && given !== (later && textOf(later)))
       throw new Violation(this.name, `${node} starts ${effect.agent} with ${given}, not ${expected}`);
   }
 
