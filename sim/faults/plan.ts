@@ -468,7 +468,9 @@ function withOneMachine(random: Random, plan: Plan): Plan {
 /** Breaks a link in some of the ordinary runs whose nodes have room for every state. */
 function withBrokenLink(random: Random, { faults: chosen, guests }: Wishes, plan: Plan): Plan {
   const isOrdinary = chosen === undefined && guests === undefined && plan.nodes <= smallMax;
-  if (!(isOrdinary && !plan.fillers?.states && random.chance(0.3))) return plan;
+  // Such a cluster notices no broken link, as docs/operations.md says.
+  const isOverloaded = (plan.perMachine ?? 1) > 8 * (plan.settings?.machineCores ?? Number.POSITIVE_INFINITY);
+  if (!(isOrdinary && !isOverloaded && !plan.fillers?.states && random.chance(0.3))) return plan;
   return { ...plan, breaksLink: true, ...(random.chance(0.4) && { restartsLinkEnd: true }) };
 }
 
