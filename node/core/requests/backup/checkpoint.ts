@@ -18,10 +18,12 @@ export function readCheckpoint(
     if (epoch !== step?.epoch || sequence !== step.sequence) return `is of another step, ${epoch}:${sequence}`;
     if (whole.byteLength > replicatedBytesMax) return 'is too large';
     const { length, mailbox, version } = decodeMailbox(whole);
-    if (renumbered !== undefined && version !== renumbered.from)
+    // A state that is older by both numbers is migrated, as it would have been in its own cluster.
+    const isAsNumbered = renumbered === undefined || version < Math.min(renumbered.from, renumbered.to);
+    if (!isAsNumbered && version !== renumbered.from)
       return 'is from the middle of an upgrade, and this cluster numbers the versions of its type differently';
-    const own = renumbered && joined([whole.subarray(0, length), encodeMailbox(mailbox, renumbered.to)]);
-    const state = StateBytes.of(own ?? whole, statePartBytes);
+    const own = isAsNumbered ? whole : joined([whole.subarray(0, length), encodeMailbox(mailbox, renumbered.to)]);
+    const state = StateBytes.of(own, statePartBytes);
     // Decoded bytes are views, which would keep the whole checkpoint in the memory of this node's holder.
     const kept = results.map(({ value, aside, ...result }) => ({
       ...result,

@@ -14,6 +14,7 @@ import type { Checkpoint } from '../../wire/message.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { capabilitiesAt, codeOf, versionOf } from '../type-version.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
+import { mergedInto } from './restored-code.ts';
 import { tiesOf } from './restored-ties.ts';
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
@@ -86,7 +87,7 @@ export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
 export function declarationsOf(backup: BackupIndex): Declaration[] {
   const { source, state, steps } = backup;
-  const all = [...state.agents.values()].map((agent) => asRestored(backup, agent));
+  const all = [...state.agents.values()].map((agent) => asMerged(backup, asRestored(backup, agent)));
   const agents = all.filter(
     (agent) =>
       !lacksCheckpoint(backup, agent) &&
@@ -135,6 +136,20 @@ function asRestored({ state, steps }: BackupIndex, agent: AgentRecord): AgentRec
   const version = steps.get(agent.id)?.version ?? 0;
   const type = state.types.get(agent.type);
   if (version <= versionOf(agent) || type === undefined || codeOf(type, version) === undefined) return agent;
+  return { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
+}
+
+/**
+ * The cluster can renumber a checkpoint only if the agent's own version wrote it. So an agent with an older checkpoint,
+ * whose version is merged into another one, is declared with that other one, or with the writer if that is newer.
+ */
+function asMerged({ state, steps }: BackupIndex, agent: AgentRecord): AgentRecord {
+  const type = state.types.get(agent.type);
+  const writer = steps.get(agent.id)?.version;
+  if (type === undefined || writer === undefined || writer === versionOf(agent)) return agent;
+  const merged = mergedInto(type, versionOf(agent));
+  if (merged === versionOf(agent)) return agent;
+  const version = writer > merged && codeOf(type, writer) !== undefined ? writer : merged;
   return { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
 }
 

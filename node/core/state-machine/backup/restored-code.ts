@@ -5,7 +5,7 @@ import { limits } from '../../model/settings.ts';
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import type { TypeCode } from '../../model/version-change.ts';
 import { typesMaxOf } from '../cluster-limits.ts';
-import type { ClusterState } from '../cluster-state.ts';
+import type { ClusterState, TypeRecord } from '../cluster-state.ts';
 import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../type-version.ts';
 
 /**
@@ -33,6 +33,14 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   const version = own === undefined ? wanted : last + 1;
   const others = [...(known.others ?? []), { version, ...code }];
   return { type: { ...known, lastVersion: Math.max(last, version), others }, version };
+}
+
+/** The number that `typeWithCode` gives a version when all versions of its type are restored, the present one first. */
+export function mergedInto(type: TypeRecord, version: number): number {
+  const code = codeOf(type, version);
+  if (code === undefined) return version;
+  if (type.container !== undefined && isSameRuntime(type, code)) return versionOf(type);
+  return versionWith(type, (other) => isSameCode(other, code) && isSameRuntime(other, code)) ?? version;
 }
 
 const refused = (reason: string): ConclaveError => errors.restoreRefused({ reason });
