@@ -101,11 +101,11 @@ export class HolderNeeds {
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
   }
 
-  /** Whether the agent's placement has lost the majority of its holders for good, and other holders would have one. */
+  /** Whether too many holders of the agent's placement are lost for good or silent, and other holders would be enough. */
   areLost(agent: AgentRecord, stateCounts: StateCounts): boolean {
     const { placement } = agent;
     if (placement === undefined) return false;
-    const isLost = (node: NodeId): boolean => this.#isLostForGood(node);
+    const isLost = (node: NodeId): boolean => this.#isLostForGood(node) || this.steps.silentNodes.has(node);
     const isEnough = (nodes: readonly NodeId[]): boolean =>
       nodes.length - nodes.filter(isLost).length >= majorityOf(nodes.length);
     return !isEnough(placement.holders) && isEnough(this.steps.last(agent, placement.host, stateCounts));
