@@ -165,6 +165,8 @@ export class Manager {
   readonly #holderNeeds: HolderNeeds;
   /** Placements on drained hosts for which no other node was found. */
   readonly #withoutTarget = new WeakSet<Placement>();
+  /** Late placements that have counted against their host. They stay late while no other node is found. */
+  readonly #blamed = new WeakSet<Placement>();
   readonly #placer: Placer;
   readonly #firstReservations: FirstReservations;
   readonly #starts: StartTurns;
@@ -512,7 +514,11 @@ export class Manager {
    * cause, so that its rollout goes back.
    */
   #isVersionLate(agent: AgentRecord): boolean {
-    if (this.holders.stuck(agent) === undefined) this.#blame(agent);
+    const { placement } = agent;
+    if (placement !== undefined && !this.#blamed.has(placement) && this.holders.stuck(agent) === undefined) {
+      this.#blamed.add(placement);
+      this.#blame(agent);
+    }
     // Once the holders are sealed, the placement waits for the agent's code, and for the copies of its state.
     const { sealing, holders = [] } = this.holders.of(agent)?.holders ?? {};
     const isCopied = 2 * holders.filter(({ known }) => known).length > holders.length;

@@ -151,6 +151,21 @@ test('a node on which agents fail to start gets none for a while, then one, and 
   cluster.finish();
 });
 
+test('a late start counts once against its host, however long the agent then waits for another node', () => {
+  const settings = { startFailuresMax: 1, startPauseMsMin: 500, startPauseMsMax: 1_000 };
+  const cluster = new Cluster('late start', { settings }, quiet);
+  cluster.loseEvents((event) => event.type === 'agentStarted' && event.agent === 'pinned');
+  const { world, leader, simulation } = cluster.begin();
+  const [host = ''] = world.nodes.filter((node) => node !== leader);
+  const affinities = [{ kind: 'node', to: host, weight: 100, required: true } as const];
+  world.request(leader, deployment('pinned', { count: 1, constraints: { affinities } }));
+  until(cluster, 'it is placed', () => simulation.ledger.agents.get('pinned')?.placement !== undefined, 5_000);
+  expect(cluster.ask(leader, { type: 'drain', node: host })).toMatchObject({ ok: true });
+  until(cluster, 'the pause of its host is over', () => told(cluster, 'nodeWell').length > 0, 60_000);
+  world.runFor(5_000);
+  expect(told(cluster, 'nodeDegraded')).toHaveLength(1);
+});
+
 test('an agent whose move times out delays the evacuation of a degraded node only once', () => {
   const plan = { disk: { stallChance: 0 }, settings: { migrationTimeoutMs: 10_000 } };
   const cluster = new Cluster('late move', plan, quiet);
