@@ -68,11 +68,12 @@ export function stand(scene: Scene, moment: Moment, left = standingMax): void {
   const { random } = scene;
   scene.next(moment, (node, peer) => {
     if (scene.isOver()) return;
-    if (!random.chance(standingChance)) return stand(scene, moment, left);
-    if (random.chance(1 / 3)) loseAnswer(scene, { moment, node, peer });
-    else strikeAt(scene, { moment, node, peer }, outages);
-    // One decision is sent to all followers in one step, and must not use up all strikes.
-    if (left > 1) scene.mend(1, () => stand(scene, moment, left - 1));
+    const strikes = random.chance(standingChance);
+    if (strikes && random.chance(1 / 3)) loseAnswer(scene, { moment, node, peer });
+    else if (strikes) strikeAt(scene, { moment, node, peer }, outages);
+    const rest = strikes ? left - 1 : left;
+    // One decision is sent to all followers in one step, and counts as one moment.
+    if (rest > 0) scene.mend(1, () => stand(scene, moment, rest));
   });
 }
 
