@@ -8,7 +8,7 @@ export interface Crowd {
   minutes: number;
 }
 
-/** Such a run costs as much as several others, so it is rare and short. */
+/** Such a run costs as much as several others, so it is rare, and short unless the user gives its length. */
 const crowdChance = 0.01;
 const minutes = 0.05;
 const minutesMax = 0.5;

@@ -4,8 +4,8 @@ import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.t
 import type { Random } from '../engine/random.ts';
 
 /**
- * Largest drift of a clock in runs with lease reads. Two clocks then differ by less than the leases allow; see
- * `clockDriftMax` of the consensus options.
+ * Largest drift of a clock in runs with lease reads. The slowest clock then runs at just over 90 % of the fastest,
+ * which is the limit that `clockDriftMax` of the consensus options sets.
  */
 export const leaseDriftMax = 0.05;
 

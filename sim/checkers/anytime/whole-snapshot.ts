@@ -16,7 +16,8 @@ const notReplayed: ReadonlySet<string> = new Set(['audit', 'trail', 'webhook']);
 
 /**
  * A snapshot of the cluster state, once loaded, equals the state that the committed log below it leads to. That state is
- * replayed here and never passes through a snapshot, so a loss shows even if it is the same on all nodes.
+ * replayed here and never passes through a snapshot, so a loss shows even if it is the same on all nodes. Of a
+ * table's private fields, only what its `encode` shows is compared: a loss in that method, or in an index, is not seen.
  */
 export class WholeSnapshot implements Checker {
   readonly name = 'anytime-whole-snapshot';
