@@ -256,7 +256,7 @@ const loses = ({ network, processor }: Plan): boolean =>
 function remoteAgentCheckers({ registrants, workload }: Plan): Checker[] {
   return [
     ...(registrants?.remoteAgents ? [new ActiveRegistrant()] : []),
-    ...(registrants?.scoresVary ? [new SameRegistrant()] : []),
+    ...(registrants?.scoresVary || registrants?.namesTargets ? [new SameRegistrant()] : []),
     ...(registrants?.offers ? [new AsRegistered(workload.remoteSpec)] : []),
   ];
 }

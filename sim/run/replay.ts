@@ -167,8 +167,9 @@ function areRegistrants({
   rival,
   prefersById = true,
   scoresVary = true,
+  namesTargets = true,
 }: RegistrantSettings): boolean {
-  if (prefersById !== true || scoresVary !== true) return false;
+  if (prefersById !== true || scoresVary !== true || namesTargets !== true) return false;
   if (![undefined, 'discovered', 'scanned'].includes(foundBy) || !Array.isArray(offers)) return false;
   if (!offers.every((offer) => Array.isArray(offer?.capabilities) && offer.resources)) return false;
   return [...offers, ...(rival ? [rival] : [])].every(({ protocol }) => registrantProtocols.includes(protocol));

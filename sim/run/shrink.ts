@@ -157,7 +157,7 @@ const simpler: readonly Candidate[] = [
     const { offers: _, rival: __, ...registrants } = plan.registrants;
     return { ...plan, registrants };
   },
-  ...(['hub', 'foundBy', 'rival', 'prefersById', 'scoresVary'] as const).map(
+  ...(['hub', 'foundBy', 'rival', 'prefersById', 'scoresVary', 'namesTargets'] as const).map(
     (part): Candidate =>
       (plan) => {
         if (plan.registrants?.[part] === undefined) return undefined;

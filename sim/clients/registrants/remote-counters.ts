@@ -8,6 +8,8 @@ import type { RegistrantProgram } from './program.ts';
 
 /** The reason of a move that names only a host, by which a checker knows such a move in the log. */
 export const hostChangeReason = 'an operator wants another host';
+/** The beginning of the reason of a move that names a program. The name follows. */
+export const namedTargetReason = 'an operator wants the program ';
 
 /** Counters that run in registrants. Their clients and their checks are those of all counters. */
 export class RemoteCounters extends Workload {
@@ -44,7 +46,8 @@ export class RemoteCounters extends Workload {
     this.#migrateUntil(untilMs, random, 4_000, () => {
       if (targets.length === 0 || random.chance(0.3)) return {};
       const { id, registration } = random.pick(targets);
-      return { container: random.pick([id ?? registration.name, registration.name]) };
+      const { name } = registration;
+      return { container: random.pick([id ?? name, name]), reason: `${namedTargetReason}${name}` };
     });
   }
 

@@ -1,4 +1,4 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Effect, Report } from '../../../../node/core/interface/effect.ts';
 import type { CodeSpec } from '../../../../node/core/model/agent-spec.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import {
@@ -15,13 +15,17 @@ const textOf = ({ source, interpreter, container }: CodeSpec): string =>
 
 /**
  * An instance has the code and the runtime that were deployed. A node's built-in code only defines a type that the
- * cluster does not have: it replaces neither uploaded code nor the built-in code of another node.
+ * cluster does not have: it replaces neither uploaded code nor the built-in code of another node. The two versions of a
+ * rollout have different code.
  */
 export class DeployedCode implements Checker {
   readonly name = 'anytime-deployed-code';
   readonly #settings: ExtensionSettings;
   /** The built-in code that the cluster has taken, by the first instance that had any. */
   #builtin: string | undefined;
+  /** The code with which each version of a type has started, and the versions that rollouts have paired it with. */
+  readonly #versionCodes = new Map<string, string>();
+  readonly #pairs = new Map<string, Set<string>>();
 
   constructor(settings: ExtensionSettings) {
     this.#settings = settings;
@@ -35,6 +39,18 @@ export class DeployedCode implements Checker {
     const later = this.#settings.upgrades ? laterCode[deployment.type] : undefined;
     if (given !== expected && given !== (later && textOf(later)))
       throw new Violation(this.name, `${node} starts ${effect.agent} with ${given}, not ${expected}`);
+    if (later === undefined) return;
+    const version = `version ${effect.version ?? 1} of ${deployment.type}`;
+    this.#versionCodes.set(version, given);
+    const same = [...(this.#pairs.get(version) ?? [])].find((other) => this.#versionCodes.get(other) === given);
+    if (same !== undefined) throw new Violation(this.name, `${node} starts ${version} with the code of ${same}`);
+  }
+
+  reported(_node: NodeId, { kind, details: { type, from, to } }: Report): void {
+    if (kind !== 'rolloutBegun' || from === to) return;
+    const [one, other] = [`version ${from} of ${type}`, `version ${to} of ${type}`];
+    this.#pairs.set(one, (this.#pairs.get(one) ?? new Set()).add(other));
+    this.#pairs.set(other, (this.#pairs.get(other) ?? new Set()).add(one));
   }
 
   #codeOf(deployment: Deployment, source: string): CodeSpec {

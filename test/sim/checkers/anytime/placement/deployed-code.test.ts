@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Effect } from '../../../../../node/core/interface/effect.ts';
 import { DeployedCode } from '../../../../../sim/checkers/anytime/placement/deployed-code.ts';
 import type { Deployment } from '../../../../../sim/clients/extensions/extensions.ts';
+import { report } from '../../planted.ts';
 
 const deployment = (name: string, type: Deployment['type'], isBuiltin = false): Deployment => ({
   name,
@@ -11,7 +12,7 @@ const deployment = (name: string, type: Deployment['type'], isBuiltin = false): 
   holders: 1,
 });
 
-function starter() {
+function starter(upgrades = false) {
   const checker = new DeployedCode({
     nodes: ['one', 'two'].map((builtin) => ({ builtin, hasStrategies: false, capabilities: [] })),
     deployments: [
@@ -23,9 +24,11 @@ function starter() {
     ],
     everyMs: 1,
     engineDownAfterMs: 0,
+    upgrades,
   });
-  return (agent: string, source: string, interpreter?: string) =>
-    checker.did('n1', { type: 'startAgent', agent, source, interpreter } as Effect);
+  checker.reported('n1', report(1, 'rolloutBegun', { type: 'scripted', from: 1, to: 2 }));
+  return (agent: string, source: string, interpreter?: string, version?: number) =>
+    checker.did('n1', { type: 'startAgent', agent, source, interpreter, version } as Effect);
 }
 
 test('built-in code that replaces the code of a type is a violation', () => {
@@ -40,4 +43,11 @@ test('built-in code that replaces the code of a type is a violation', () => {
 test('an instance without its runtime is a violation', () => {
   starter()('e', 'scripted', 'python3');
   expect(() => starter()('e', 'scripted')).toThrow('"interpreter":"python3"');
+});
+
+test('a new version that starts with the old code is a violation', () => {
+  const start = starter(true);
+  start('e', 'scripted', 'python3', 1);
+  start('e', 'scripted anew', 'python3', 2);
+  expect(() => start('e', 'scripted', 'python3', 2)).toThrow('version 2 of scripted with the code of version 1');
 });
