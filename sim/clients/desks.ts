@@ -170,8 +170,15 @@ export class Desks {
     const operation: Operation = isGroup ? { ...spec, type: 'setGroup', group: type, replicas } : deployment;
     this.#client.ask(operation, (outcome) => {
       if (!outcome.ok) throw new Violation('desks', `deploy was refused: ${outcome.error.message}`);
-      done();
+      if (isGroup) this.#whenCreated(done);
+      else done();
     });
+  }
+
+  /** The leader creates the agents of a group after it has answered the declaration. */
+  #whenCreated(done: () => void): void {
+    if (this.#desks.every((desk) => this.#ledger.agents.has(desk))) done();
+    else this.#world.timeline.after(50, () => this.#whenCreated(done));
   }
 
   #next(random: Random): void {
