@@ -54,6 +54,7 @@ test.each([
     backup.state.changeAgent(agent, { version: placedIn });
     const declared = declarationsOf(backup).find(({ agents }) => agents.some(({ name }) => name === 'a'));
     expect(declared?.code.version).toBe(restoredIn);
+    expect(declarationOf(backup, { ...agent, version: placedIn }, 'copy').code.version).toBe(restoredIn);
   },
 );
 

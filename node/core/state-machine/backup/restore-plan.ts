@@ -113,7 +113,7 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
 
 /** The operation that creates one agent of a backup under a name. */
 export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: string): Declaration {
-  const record = asRestored(backup, saved);
+  const record = asMerged(backup, asRestored(backup, saved));
   const agent = { ...restoredAgentOf(record, backup.steps.get(record.id)), name };
   return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
 }
