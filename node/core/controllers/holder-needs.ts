@@ -105,6 +105,8 @@ export class HolderNeeds {
   areLost(agent: AgentRecord, stateCounts: StateCounts): boolean {
     const { placement } = agent;
     if (placement === undefined) return false;
+    // The host may reach the holders that this leader does not hear, so silence alone is no reason.
+    if (!placement.holders.some((node) => this.#isLostForGood(node))) return false;
     const isLost = (node: NodeId): boolean => this.#isLostForGood(node) || this.steps.silentNodes.has(node);
     const isEnough = (nodes: readonly NodeId[]): boolean =>
       nodes.length - nodes.filter(isLost).length >= majorityOf(nodes.length);
