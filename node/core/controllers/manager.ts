@@ -166,7 +166,7 @@ export class Manager {
   /** Placements on drained hosts for which no other node was found. */
   readonly #withoutTarget = new WeakSet<Placement>();
   /** Late placements that have counted against their host. They stay late while no other node is found. */
-  readonly #blamed = new WeakSet<Placement>();
+  #blamed = new WeakSet<Placement>();
   readonly #placer: Placer;
   readonly #firstReservations: FirstReservations;
   readonly #starts: StartTurns;
@@ -280,6 +280,7 @@ export class Manager {
     this.#links.reset();
     this.#queue.reset();
     this.#relinquishedEpochs.clear();
+    this.#blamed = new WeakSet();
     this.#refusalBackoff.clear();
     this.#backoff.clear();
     this.#timeouts.reset();
