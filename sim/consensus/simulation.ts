@@ -196,6 +196,8 @@ export class ConsensusSimulation {
     } else if (voter !== undefined && random.chance(removalChance)) members.remove(voter);
     world.runFor(settleMs);
     if (successor !== undefined) this.#expectLeader(majority);
+    // The first answers may have come from the majority of before, whose leader then steps down.
+    else this.#expectProgress(this.#recoveryMs(), 'that every client still gets on with a bare majority');
     // A node that comes and goes may have been elected while nobody else led, and lead only until it goes.
     const untilMs = world.nowMs + this.#outsiderLeadsMsMax();
     while (world.nowMs < untilMs && !majority.includes(this.leaders.leader?.node ?? '')) {
