@@ -10,7 +10,7 @@ export const autonomy: readonly Mutant[] = [
     what: 'A branch acknowledges a task when one keeper has its step, not all: a continuation from another keeper loses it.',
     file: 'node/core/hosting/assignment.ts',
     edits: [{ from: 'quorum: all, sendsMessages: false', to: 'quorum: () => all(1), sendsMessages: false' }],
-    foundAfter: 5,
+    foundAfter: 1,
   },
   {
     name: 'diverged-part-merged-twice',

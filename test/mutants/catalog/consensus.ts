@@ -16,7 +16,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 11,
+    foundAfter: 10,
   },
   {
     name: 'figure-eight',
@@ -53,7 +53,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 71,
+    foundAfter: 31,
   },
   {
     name: 'earlier-replies-confirm-a-read',
@@ -75,7 +75,7 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 8,
   },
   {
     name: 'late-pre-vote-counts-as-vote',

@@ -10,7 +10,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
     edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
-    foundAfter: 21,
+    foundAfter: 34,
   },
   {
     name: 'dead-node-not-readmitted',
@@ -23,7 +23,7 @@ export const membership: readonly Mutant[] = [
         to: 'if ((state.members.get(node)?.boot ?? 0) >= boot) return undefined;',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 3,
   },
   {
     name: 'removed-node-still-heard',
@@ -39,7 +39,7 @@ export const membership: readonly Mutant[] = [
     what: 'A removal refuses the id of a node and leaves it the network key, with which it can return under another id.',
     file: 'node/core/state-machine/access/removal-apply.ts',
     edits: [{ from: 'requireNetworkKey(state, index, ', to: 'void (index, ' }],
-    foundAfter: 13,
+    foundAfter: 11,
   },
   {
     name: 'uses-checked-before-the-log',
@@ -47,7 +47,7 @@ export const membership: readonly Mutant[] = [
     what: 'Only the leader counts the uses of an invitation, before it proposes one: hosts that ask together are all admitted.',
     file: 'node/core/state-machine/access/invitation-apply.ts',
     edits: [{ from: 'const error = whyNotRedeem(state, command, atMs);', to: 'const error = undefined;' }],
-    foundAfter: 13,
+    foundAfter: 38,
   },
   {
     name: 'join-addresses-redialled',
@@ -79,7 +79,7 @@ export const membership: readonly Mutant[] = [
         to: 'return answering > 0;',
       },
     ],
-    foundAfter: 59,
+    foundAfter: 351,
   },
   {
     name: 'older-disk-accepted',
@@ -90,7 +90,7 @@ export const membership: readonly Mutant[] = [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
-    foundAfter: 110,
+    foundAfter: 32,
   },
   {
     name: 'log-version-follows-the-leader',

@@ -12,7 +12,7 @@ export const messaging: readonly Mutant[] = [
     edits: [
       { from: 'Math.min(step, lowest.get(message.to) ?? step)', to: 'Math.max(step, lowest.get(message.to) ?? step)' },
     ],
-    foundAfter: 42,
+    foundAfter: 12,
   },
   {
     name: 'repeated-message-answered-before-durable',
@@ -25,6 +25,6 @@ export const messaging: readonly Mutant[] = [
         to: "    if (task.settledBelow !== undefined) return this.#answers.answer(task, known);\n    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())",
       },
     ],
-    foundAfter: 12,
+    foundAfter: 1,
   },
 ];

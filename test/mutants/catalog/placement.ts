@@ -15,7 +15,7 @@ export const placement: readonly Mutant[] = [
         to: "if (agent?.placement === undefined) return refuse('the agent was placed again in the meantime');",
       },
     ],
-    foundAfter: 2,
+    foundAfter: 32,
   },
   {
     name: 'host-calls-a-closed-registrant',

@@ -10,7 +10,7 @@ export const replication: readonly Mutant[] = [
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
     file: 'node/core/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
-    foundAfter: 7,
+    foundAfter: 5,
   },
   {
     name: 'sequence-before-epoch',
@@ -31,7 +31,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/core/replication/holder.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'outdated-fencing-token',
@@ -71,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 34,
+    foundAfter: 23,
   },
   {
     name: 'diverged-results-stay-on-disk',
@@ -100,7 +100,7 @@ export const replication: readonly Mutant[] = [
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
     file: 'node/core/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
-    foundAfter: 28,
+    foundAfter: 1,
   },
   {
     name: 'move-trusts-prepared-copy',

@@ -12,7 +12,7 @@ export const sites: readonly Mutant[] = [
     edits: [
       { from: '({ number }) => number >= outcomesFrom', to: '({ number }) => receipt && number >= outcomesFrom' },
     ],
-    foundAfter: 1,
+    foundAfter: 2,
   },
   {
     name: 'sealed-agent-works-on',
