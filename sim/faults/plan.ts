@@ -458,7 +458,7 @@ function withLateDraws(random: Random, wishes: Wishes, drawn: Plan): Plan {
   return withShortSenderMemory(random.fork('senders'), wishes, timed);
 }
 
-/** Nodes that share a processor mostly know it, as after `conclave up --processes`. */
+/** In most plans with a shared processor, all nodes also report the same machine, as after `conclave up --processes`. */
 function withOneMachine(random: Random, plan: Plan): Plan {
   const { processor, settings } = plan;
   if (processor === undefined || !random.chance(0.7)) return plan;

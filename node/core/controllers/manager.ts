@@ -165,7 +165,7 @@ export class Manager {
   readonly #holderNeeds: HolderNeeds;
   /** Placements on drained hosts for which no other node was found. */
   readonly #withoutTarget = new WeakSet<Placement>();
-  /** Late placements that have counted against their host. They stay late while no other node is found. */
+  /** Placements whose timeout has been counted as a failed start. Each pass sees it again until another node is found. */
   #blamed = new WeakSet<Placement>();
   readonly #placer: Placer;
   readonly #firstReservations: FirstReservations;

@@ -51,7 +51,7 @@ export class WholeSnapshot implements Checker {
       this.#entries.set(index, (this.#entries.get(index) ?? new Map()).set(term, entry));
   }
 
-  /** Returns whether the replay has newly reached the index: it may be further, or wait for the proof of a commit. */
+  /** Applies the committed entries up to an index. False if that was done before, or an entry is not known as committed. */
   #replayTo(lastIndex: number): boolean {
     const state = this.#replayed;
     if (state.raftIndex >= lastIndex) return false;

@@ -63,7 +63,7 @@ export function aim(scene: Scene, moment: Moment, passed: number, blows = blowsA
   });
 }
 
-/** Waits for a kind of moment until the faults end, so that it meets the rare ones too. */
+/** Injects a fault by chance at each occurrence of a protocol step, such as a vote, until the fault phase ends. */
 export function stand(scene: Scene, moment: Moment, left = standingMax): void {
   const { random } = scene;
   scene.next(moment, (node, peer) => {

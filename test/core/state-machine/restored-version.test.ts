@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { decodeMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
+import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { readCheckpoint } from '../../../node/core/requests/backup/checkpoint.ts';
 import { declarationOf, declarationsOf } from '../../../node/core/state-machine/backup/restore-plan.ts';
@@ -65,7 +65,7 @@ test.each([
   { writtenBy: 6, stored: 'refused' },
 ])('where version 5 becomes 3, a checkpoint of version $writtenBy gives: $stored', ({ writtenBy, stored }) => {
   const step = { epoch: 1, sequence: 1 };
-  const state = encodeMailbox({ letters: [], timers: [] }, writtenBy);
+  const state = encodeMailbox(emptyMailbox, writtenBy);
   const arrival = { step, renumbered: { from: 5, to: 3 } };
   const source = readCheckpoint(Checkpoint.encode({ ...step, state, results: [] }), { arrival }, defaultSettings);
   const read = typeof source === 'string' ? undefined : source.newest().state;

@@ -18,7 +18,7 @@ export function readCheckpoint(
     if (epoch !== step?.epoch || sequence !== step.sequence) return `is of another step, ${epoch}:${sequence}`;
     if (whole.byteLength > replicatedBytesMax) return 'is too large';
     const { length, mailbox, version } = decodeMailbox(whole);
-    // A state that is older by both numbers is migrated, as it would have been in its own cluster.
+    // A state whose version is below the code's old and new number keeps its version, so the code still migrates it.
     const isAsNumbered = renumbered === undefined || version < Math.min(renumbered.from, renumbered.to);
     if (!isAsNumbered && version !== renumbered.from)
       return 'is from the middle of an upgrade, and this cluster numbers the versions of its type differently';
