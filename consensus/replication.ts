@@ -220,9 +220,11 @@ export class Replication {
         return true;
       }
       if (answer === undefined) return true;
-      if (progress.state === 'probe') progress.replicate();
-      // Replies come in order: an earlier request that is neither answered nor covered by this reply was lost.
-      else if (answer.earlier.some((flight) => flight.lastIndex > progress.matchIndex)) {
+      if (progress.state === 'probe') {
+        // The reply to a heartbeat for a read says nothing about the probed index.
+        if (progress.matchIndex + 1 >= progress.nextIndex) progress.replicate();
+      } else if (answer.earlier.some((flight) => flight.lastIndex > progress.matchIndex)) {
+        // Replies come in order: an earlier request that is neither answered nor covered by this reply was lost.
         progress.probeFrom(progress.matchIndex + 1);
       }
     } else if (answer !== undefined && !progress.transfer) {
@@ -263,7 +265,8 @@ export class Replication {
     // The peer may have restarted before it answers again, with a new clock.
     progress.reportedMs = 0;
     if (progress.transfer !== undefined) progress.transfer.rewind();
-    else progress.probeFrom(progress.matchIndex + 1);
+    // A probe is repeated as it was: the match index is still 0 in a new term, however much of the log the peer has.
+    else progress.probeFrom(progress.state === 'probe' ? progress.nextIndex : progress.matchIndex + 1);
   }
 
   /**

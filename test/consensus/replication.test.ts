@@ -171,6 +171,22 @@ describe('a leader', () => {
     expect(settle(raft).early).toEqual([]);
   });
 
+  it('a leader repeats its probe when the connection closes, and does not start at the first entry', () => {
+    const raft = single('a', logOf(abc, [1, 1, 1]), 1);
+    elect(raft, ['b']);
+    raft.peerLost('c', 1250);
+    expect(saidTo(settle(raft), 'c', 'appendRequest')).toMatchObject([{ previousIndex: 4, entries: [{ index: 5 }] }]);
+  });
+
+  it('a leader repeats a lost probe when the follower answers the heartbeat of a read', () => {
+    const raft = single('a', logOf(abc, [1, 1, 1]), 1);
+    raft.receive('b', success(elect(raft, ['b']), 'b', 5), 1250);
+    settle(raft);
+    raft.read(1251);
+    raft.receive('c', success(settle(raft), 'c', 0), 1252);
+    expect(saidTo(settle(raft), 'c', 'appendRequest')).toMatchObject([{ previousIndex: 4, entries: [{ index: 5 }] }]);
+  });
+
   it('a leader respects the message size, but sends a larger entry alone', () => {
     const raft = single('a', logOf(abc, []), 1, options);
     const began = elect(raft, ['b']);
