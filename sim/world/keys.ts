@@ -1,6 +1,6 @@
 import type { EffectOf, Report } from '../../node/core/interface/effect.ts';
 import type { KeysInit } from '../../node/core/membership/key-rotation.ts';
-import { type KeyRing, mayConnect, ringOfFile, withKeyFile } from '../../node/core/model/access/keys.ts';
+import { type KeyRing, mayConnect, newestOf, ringOfFile, withKeyFile } from '../../node/core/model/access/keys.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Network } from '../engine/network.ts';
@@ -26,7 +26,8 @@ interface Machine {
 
 /**
  * The keys on the machines of a world, which decide who can connect. A new machine gets the newest key file. So does one
- * that is refused and no member, as its log tells the operator; a member has to get along with what it has.
+ * that is refused and no member, as its log tells the operator; a member has to get along with what it has, unless
+ * the operator has retired its keys.
  */
 export class WorldKeys implements Observer {
   readonly outlastsCluster = true;
@@ -35,8 +36,11 @@ export class WorldKeys implements Observer {
   readonly #machines = new Map<NodeId, Machine>();
   /** The key of the last connection between two nodes. */
   readonly #connections = new Map<string, string>();
-  /** Machines that get no key files: members, removed nodes and thieves. */
+  readonly #members = new Set<NodeId>();
+  /** Machines that get no key files: removed nodes and thieves. */
   readonly #unaided = new Set<NodeId>();
+  /** Restarts a member that was given a new key file. Members get none while this is undefined. */
+  restartMember: ((node: NodeId) => void) | undefined;
   #newest: KeyRing;
   #made = 0;
   #reportedIndex = 0;
@@ -116,16 +120,26 @@ export class WorldKeys implements Observer {
 
   #export(node: NodeId): void {
     if (this.#unaided.has(node)) return;
-    const machine = this.#machine(node);
-    machine.file = this.#exported();
-    machine.inUse = withKeyFile(machine.inUse, machine.file);
+    const [machine, file] = [this.#machine(node), this.#exported()];
+    if (!this.#members.has(node)) {
+      machine.file = file;
+      machine.inUse = withKeyFile(machine.inUse, file);
+    } else if (this.restartMember !== undefined && newestOf(machine.inUse.network) < newestOf(file.network)) {
+      machine.file = file;
+      this.restartMember(node);
+    }
   }
 
   reported(_node: NodeId, { index, kind, details }: Report): void {
     if (index <= this.#reportedIndex) return;
     this.#reportedIndex = index;
-    if (kind === 'memberJoined' || kind === 'memberRemoved') this.#unaided.add(String(details.node));
-    if (kind === 'membersForgotten') for (const node of details.nodes as NodeId[]) this.#unaided.delete(node);
+    if (kind === 'memberJoined') this.#members.add(String(details.node));
+    if (kind === 'memberRemoved') this.#unaided.add(String(details.node));
+    if (kind !== 'membersForgotten') return;
+    for (const node of details.nodes as NodeId[]) {
+      this.#members.delete(node);
+      this.#unaided.delete(node);
+    }
   }
 }
 

@@ -1,4 +1,5 @@
 import type { Operation } from '../../../node/core/interface/operation.ts';
+import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import { signingKey } from '../../world/keys.ts';
 import type { World } from '../../world/world.ts';
@@ -7,15 +8,19 @@ import type { Participant } from '../participant.ts';
 export interface KeyChangeSettings {
   /** Longest pause between two requests, ms. */
   everyMsMax: number;
+  /** Whether the operator also retires network keys, which locks out the members that are away. */
+  retiresNetwork?: boolean;
 }
 
 /** A third of the runs change keys. */
-export const drawKeyChanges = (random: Random): KeyChangeSettings | undefined =>
-  random.chance(1 / 3) ? { everyMsMax: random.pick([300, 2_000, 6_000]) } : undefined;
+export function drawKeyChanges(random: Random): KeyChangeSettings | undefined {
+  if (!random.chance(1 / 3)) return undefined;
+  return { everyMsMax: random.pick([300, 2_000, 6_000]), retiresNetwork: random.chance(1 / 3) };
+}
 
 /**
- * An operator who rotates both keys and retires signing keys, without waiting for any answer. Network keys are left to
- * retire by themselves, since doing it at once is meant to lock out the nodes that are away.
+ * An operator who rotates and retires keys, without waiting for any answer. After a retirement of network keys, it
+ * restarts each member that is refused with the newest key file, as the member's log advises.
  */
 export class KeyChanges implements Participant {
   readonly #world: World;
@@ -40,8 +45,19 @@ export class KeyChanges implements Participant {
   }
 
   #next(): Operation {
+    if (this.#settings.retiresNetwork && this.#random.chance(0.3)) {
+      this.#world.keys.restartMember = (node) => this.#restart(node);
+      return { type: 'retireKeys', kind: 'network' };
+    }
     if (this.#random.chance(0.6)) return { type: 'rotateKey', kind: 'network' };
     if (this.#random.chance(0.3)) return { type: 'retireKeys', kind: 'signing' };
     return { type: 'rotateKey', kind: 'signing', publicKey: signingKey(++this.#made) };
+  }
+
+  #restart(node: NodeId): void {
+    if (this.#world.host(node).state !== 'running') return;
+    this.#world.act('mend', node, 'gets the newest key file');
+    this.#world.crash(node);
+    this.#world.restart(node);
   }
 }

@@ -1,6 +1,6 @@
 import type { Effect, Report } from '../../../../node/core/interface/effect.ts';
 import type { Event } from '../../../../node/core/interface/event.ts';
-import { type KeyRing, mayConnect } from '../../../../node/core/model/access/keys.ts';
+import { type KeyRing, mayConnect, newestOf } from '../../../../node/core/model/access/keys.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { networkKeyPattern, type WorldKeys } from '../../../world/keys.ts';
@@ -8,8 +8,9 @@ import { networkKeyPattern, type WorldKeys } from '../../../world/keys.ts';
 const text = new TextDecoder('latin1');
 
 /**
- * Every member could restart at any time and connect to a node with the newest keys. A removed node never receives a
- * network key that comes into use after its removal, and there is such a key in the end. No event shows a network key.
+ * Every member could restart at any time and connect to a node with the newest keys, unless an operator has retired all
+ * that it has; those keys never return. A removed node never receives a network key that comes into use after its
+ * removal, and there is such a key in the end. No event shows a network key.
  */
 export class SoundKeys implements Checker {
   readonly name = 'anytime-sound-keys';
@@ -22,6 +23,8 @@ export class SoundKeys implements Checker {
   readonly #received = new Map<NodeId, Set<string>>();
   /** The network keys that came into use, with the log index. */
   readonly #used = new Map<string, number>();
+  /** The last retirement of network keys by an operator, with the generation that it left. */
+  #retirement = { index: 0, generation: 0 };
   #reportedIndex = 0;
   #ringIndex = 0;
 
@@ -41,6 +44,9 @@ export class SoundKeys implements Checker {
     if (kind === 'membersForgotten') for (const gone of details.nodes as NodeId[]) this.#members.delete(gone);
     if (kind === 'memberRemoved') this.#removals.set(about, index);
     if (kind === 'keyRotated' && details.key === 'network') this.#generations.set(Number(details.generation), index);
+    // Only the text tells it from the retirement that follows the last confirmation.
+    if (kind === 'keysRetired' && report.text.endsWith('no node connects with them'))
+      this.#retirement = { index, generation: Number(details.generation) };
   }
 
   happened(node: NodeId, event: Event): void {
@@ -53,9 +59,13 @@ export class SoundKeys implements Checker {
     }
   }
 
-  did(_node: NodeId, effect: Effect): void {
-    if (effect.type !== 'keepKeys' || effect.ring.index <= this.#ringIndex) return;
+  did(node: NodeId, effect: Effect): void {
+    if (effect.type !== 'keepKeys') return;
     const { ring } = effect;
+    const retired = ring.network.find(({ generation }) => generation < this.#retirement.generation);
+    if (retired !== undefined && ring.index >= this.#retirement.index)
+      throw new Violation(this.name, `${node} keeps the retired generation ${retired.generation} at ${ring.index}`);
+    if (ring.index <= this.#ringIndex) return;
     this.#ringIndex = ring.index;
     for (const { key, generation } of ring.network) {
       this.#used.set(key, this.#generations.get(generation) ?? 0);
@@ -73,6 +83,7 @@ export class SoundKeys implements Checker {
 
   #checkAccess(member: NodeId, newest: KeyRing): void {
     const { network } = this.#keys.onDisk(member);
+    if (newestOf(network) < this.#retirement.generation) return;
     if (network.some(({ key }) => mayConnect(newest, key, member))) return;
     const generations = network.map(({ generation }) => generation).join(', ');
     throw new Violation(this.name, `${member} has the generations ${generations} and is locked out at ${newest.index}`);

@@ -28,6 +28,17 @@ test('a member needs a key that the newest ring accepts from it', () => {
   expect(() => begin().keep(ring([2], ['n1', 'n2']))).toThrow('n1 has the generations 1 and is locked out');
 });
 
+test('only a retirement by an operator may lock a member out, and the retired key stays out', () => {
+  const retired = (effect: string) => {
+    const scene = begin();
+    scene.report(3, 'keysRetired', { key: 'network', generation: 2 }, `the network keys are retired: ${effect}`);
+    return scene;
+  };
+  retired('no node connects with them').keep(ring([2]));
+  expect(() => retired('every member has the newest').keep(ring([2]))).toThrow('is locked out');
+  expect(() => retired('no node connects with them').keep(ring([1, 2]))).toThrow('keeps the retired generation 1');
+});
+
 test('a removal must be followed by a key that the removed node never receives', () => {
   const { checker, report, keep } = begin();
   report(3, 'memberRemoved', { node: 'n2' });
