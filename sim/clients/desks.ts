@@ -29,6 +29,8 @@ export interface DeskSettings {
   optionsChance?: number;
   /** Whether two or more desks are declared as a group, from which they get their topics. */
   areGroup?: boolean;
+  /** Whether the topics of that group change as those of the booths do. */
+  changesGroup?: boolean;
 }
 
 /** Knowledge about the world beyond what clients see. */
@@ -41,6 +43,7 @@ interface Knowledge {
 
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
 const name = 'eventually-delivered';
+const group = 'desk';
 const keys = ['a', 'b', 'c', 'd', 'e'] as const;
 const encoder = new TextEncoder();
 /** Without faults every node has applied the decisions of the log within this time, ms. */
@@ -64,9 +67,9 @@ export class Desks {
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which clients wait longer between their tasks. Above 1 they change no topics any more. */
   thinkFactor = 1;
-  /** Time of the last answer about the topics of a booth. */
+  /** Time of the last answer about topics. */
   #topicsSetMs = 0;
-  /** The booths with the topic `extra` at the end of the run, once that is settled. */
+  /** The agents with the topic `extra` at the end of the run, once that is settled. */
   #extra: readonly string[] = [];
   /** Dead-lettered tasks that are being retried. */
   readonly #retriedTasks = new Set<string>();
@@ -97,8 +100,8 @@ export class Desks {
       topics: new Map([
         ['news', this.agents],
         ['notes', this.#booths],
-        // Only some booths have this topic, and these change.
-        ['extra', this.#booths],
+        // Only some agents have this topic, and these change.
+        ['extra', this.#subscribers.flatMap((one) => this.#agentsOf(one))],
       ]),
       lastOwners: () => this.#extra,
     });
@@ -163,16 +166,33 @@ export class Desks {
   }
 
   #deploy(type: string, count: number, topics: string[], done: () => void): void {
-    const { holders, areGroup } = this.#settings;
-    const deployment = { ...deploymentOf(type, count, holders), topics };
-    const { name: _name, count: replicas, ...spec } = deployment;
-    const isGroup = areGroup && type === 'desk' && count > 1;
-    const operation: Operation = isGroup ? { ...spec, type: 'setGroup', group: type, replicas } : deployment;
+    const isGroup = type === group && this.#areGroup;
+    const operation = isGroup
+      ? this.#declaration(topics)
+      : { ...deploymentOf(type, count, this.#settings.holders), topics };
     this.#client.ask(operation, (outcome) => {
       if (!outcome.ok) throw new Violation('desks', `deploy was refused: ${outcome.error.message}`);
       if (isGroup) this.#whenCreated(done);
       else done();
     });
+  }
+
+  get #areGroup(): boolean {
+    return this.#settings.areGroup === true && this.#desks.length > 1;
+  }
+
+  #declaration(topics: string[]): Operation {
+    const { name: _name, count: replicas, ...spec } = deploymentOf(group, this.#desks.length, this.#settings.holders);
+    return { ...spec, topics, type: 'setGroup', group, replicas };
+  }
+
+  /** The booths, and the group of desks, whose topics change. */
+  get #subscribers(): string[] {
+    return this.#areGroup && this.#settings.changesGroup ? [...this.#booths, group] : this.#booths;
+  }
+
+  #agentsOf(subscriber: string): string[] {
+    return subscriber === group ? this.#desks : [subscriber];
   }
 
   /** The leader creates the agents of a group after it has answered the declaration. */
@@ -185,7 +205,7 @@ export class Desks {
     this.#world.timeline.after(random.between(50, this.#settings.thinkMsMax) * this.thinkFactor, () => {
       if (this.#isStopping) return;
       const setsTopics = random.chance(0.06) && this.thinkFactor === 1;
-      if (setsTopics) return this.#setTopics(random, random.pick(this.#booths), () => this.#next(random));
+      if (setsTopics) return this.#setTopics(random, random.pick(this.#subscribers), () => this.#next(random));
       const agent = random.pick(this.#desks);
       const id = `desk-task-${++this.#count}`;
       const task: DeskTask = { id, ...this.#wish(random, id, agent) };
@@ -206,13 +226,16 @@ export class Desks {
     });
   }
 
-  /** Randomly adds the topic `extra` to a booth or removes it. */
-  #setTopics(random: Random, agent: string, done: (isExtra: boolean) => void): void {
+  /** Randomly adds the topic `extra` to a booth or the group, or removes it. */
+  #setTopics(random: Random, subscriber: string, done: (isExtra: boolean) => void): void {
     const isExtra = random.chance(0.5);
-    const topics = ['news', 'notes', ...(isExtra ? ['extra'] : [])];
+    const topics = ['news', ...(subscriber === group ? [] : ['notes']), ...(isExtra ? ['extra'] : [])];
+    const operation: Operation =
+      subscriber === group ? this.#declaration(topics) : { type: 'setTopics', agent: subscriber, topics };
     this.#openCount += 1;
-    this.#client.ask({ type: 'setTopics', agent, topics }, (outcome) => {
-      if (!outcome.ok) throw new Violation('desks', `the topics of ${agent} were not set: ${outcome.error.message}`);
+    this.#client.ask(operation, (outcome) => {
+      if (!outcome.ok)
+        throw new Violation('desks', `the topics of ${subscriber} were not set: ${outcome.error.message}`);
       this.#openCount -= 1;
       this.#topicsSetMs = this.#world.nowMs;
       done(isExtra);
@@ -337,9 +360,10 @@ export class Desks {
     this.#world.runFor(Math.max(0, this.#topicsSetMs + patienceMs - this.#world.nowMs));
     const random = this.#random.fork('at last');
     const chosen: string[] = [];
-    for (const booth of this.#booths) this.#setTopics(random, booth, (isExtra) => isExtra && chosen.push(booth));
+    for (const one of this.#subscribers)
+      this.#setTopics(random, one, (isExtra) => isExtra && chosen.push(...this.#agentsOf(one)));
     const isSettled = (): boolean => this.#openCount === 0;
-    this.#world.runUntil(isSettled, withinMs, 'the topics of every booth', name);
+    this.#world.runUntil(isSettled, withinMs, 'the last topics', name);
     this.#world.runFor(readWithinMs);
     this.#extra = chosen;
     const [agent = ''] = this.#desks;

@@ -797,6 +797,7 @@ function drawDesks(random: Random): DeskSettings | undefined {
     thinkMsMax: random.pick([400, 1_500]),
     optionsChance: random.fork('message options').pick([0, 0.5]),
     areGroup: random.fork('group').chance(0.4),
+    changesGroup: true,
   };
 }
 
