@@ -15,6 +15,8 @@ export interface Declared extends Needs {
   gang?: number | undefined;
   /** A required affinity that the agent's group gets at some time during the run. */
   later?: Affinity | undefined;
+  /** Further capabilities, of which the agent needs those of the version that it runs or gets. */
+  byVersion?: readonly string[];
   /** The agent's group may get any further requirements at any time, so no node is certain to take the agent. */
   varies?: true;
 }

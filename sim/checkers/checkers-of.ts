@@ -196,7 +196,7 @@ const asDeclared = (group: string, world: World, ledger: Ledger, eligibility: El
   });
 
 const extensionCheckers = ({ world, ledger, leaders }: Judged, extensions: ExtensionSettings): Checker[] => [
-  new DeployedCode(extensions),
+  new DeployedCode(extensions, (node) => world.host(node).profile.capabilities),
   new CustomStrategy(ledger, {
     strategyOf(agent) {
       const deployment = deploymentFor(extensions, agent);

@@ -114,5 +114,8 @@ export class Eligibility {
   }
 }
 
-const strictest = (agent: Tenant): Tenant =>
-  agent.later === undefined ? agent : { ...agent, affinities: [...(agent.affinities ?? []), agent.later] };
+function strictest(agent: Tenant): Tenant {
+  const { later, byVersion, capabilities, affinities = [] } = agent;
+  if (byVersion !== undefined) return { ...agent, capabilities: [...capabilities, ...byVersion] };
+  return later === undefined ? agent : { ...agent, affinities: [...affinities, later] };
+}

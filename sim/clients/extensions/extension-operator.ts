@@ -93,7 +93,7 @@ export class ExtensionOperator implements Participant {
 
   #upgrade(agent: string): void {
     const type = deploymentFor(this.#settings, agent)?.type;
-    const later = type && laterCode[type];
+    const later = type && laterCode(this.#settings, type);
     if (type === undefined || later === undefined) return;
     const code = this.#random.pick([later, later, extensionTypes[type].code]);
     if (this.#random.chance(0.2)) this.#ask({ type: 'cancelUpgrade', agentType: type });

@@ -1,4 +1,5 @@
 import type { CodeSpec } from '../../../node/core/model/agent-spec.ts';
+import type { Declared } from '../../agents/picky.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
@@ -21,11 +22,25 @@ export const extensionTypes = {
   boxed: { code: { container: { image: 'box:1', memoryMb: 64, cpus: 1, pids: 16 } }, needs: ['container:box:1'] },
 } satisfies Record<string, { code: CodeSpec; needs: string[] }>;
 
-/** Later versions of the types that need a runtime. They run on the same nodes as the first. */
-export const laterCode: Partial<Record<keyof typeof extensionTypes, CodeSpec>> = {
-  scripted: { ...extensionTypes.scripted.code, source: 'scripted anew' },
-  boxed: { container: { ...extensionTypes.boxed.code.container, memoryMb: 128 } },
-};
+const laterImage = 'box:2';
+
+/** The later version of a type that needs a runtime, if the operator rolls one out. */
+export function laterCode({ upgrades, changesImage }: ExtensionSettings, type: string): CodeSpec | undefined {
+  if (!upgrades) return undefined;
+  if (type === 'scripted') return { ...extensionTypes.scripted.code, source: 'scripted anew' };
+  const change = changesImage ? { image: laterImage } : { memoryMb: 128 };
+  return type === 'boxed' ? { container: { ...extensionTypes.boxed.code.container, ...change } } : undefined;
+}
+
+/** The capabilities that an agent always needs, and those that depend on the version which it runs. */
+export function capabilitiesOf(
+  { changesImage }: ExtensionSettings,
+  type: Deployment['type'],
+): Pick<Declared, 'capabilities' | 'byVersion'> {
+  const { needs } = extensionTypes[type];
+  if (type !== 'boxed' || !changesImage) return { capabilities: needs };
+  return { capabilities: [], byVersion: [...needs, `container:${laterImage}`] };
+}
 
 export interface Deployment {
   /** Name of the agent or the group. No name is the beginning of another one. */
@@ -55,6 +70,8 @@ export interface ExtensionSettings {
   allEnginesChance?: number;
   /** Whether the operator rolls out `laterCode`, and the first code again. */
   upgrades?: boolean;
+  /** Whether the later container has another image, which other nodes allow. Otherwise it has other limits. */
+  changesImage?: boolean;
 }
 
 /** Draws the extensions of a run: one kind, and each other one in a quarter of the runs. */
@@ -63,10 +80,13 @@ export function drawExtensions(random: Random, nodes: number): ExtensionSettings
   const sure = random.pick(kinds);
   const deployments = kinds.flatMap((kind) => (kind === sure || random.chance(0.25) ? kind(random) : []));
   const [strategiesChance, builtins] = [random.pick([1, 0.6, 0.6]), random.pick([['a'], ['a', 'b'], ['a', 'b', '']])];
+  const upgrades = random.fork('upgrades').chance(0.5);
+  const changesImage = upgrades && random.fork('image').chance(0.5);
   const installed = Array.from({ length: nodes }, (_, index): Installed => {
     // The first node has every runtime and the built-in type, so that a deployment can be carried out.
     const builtin = index === 0 ? 'a' : random.pick(builtins);
     const runtimes = [...extensionTypes.scripted.needs, ...extensionTypes.boxed.needs];
+    if (changesImage) runtimes.push(`container:${laterImage}`);
     return {
       hasStrategies: random.chance(strategiesChance),
       ...(builtin !== '' && { builtin: `built-in ${builtin}` }),
@@ -80,7 +100,8 @@ export function drawExtensions(random: Random, nodes: number): ExtensionSettings
     everyMs: random.pick([400, 1_500]),
     engineDownAfterMs: random.pick([500, 10_000]),
     allEnginesChance: random.fork('all engines').pick([0, 0.5, 1]),
-    upgrades: random.fork('upgrades').chance(0.5),
+    upgrades,
+    changesImage,
   };
 }
 
@@ -145,7 +166,8 @@ export const deploymentFor = ({ deployments }: ExtensionSettings, agent: string)
 /** Checks the extensions in a replay file. */
 export function areExtensions(settings: ExtensionSettings | null): boolean {
   if (!Array.isArray(settings?.nodes) || !Array.isArray(settings.deployments)) return false;
-  const { nodes, deployments, everyMs, engineDownAfterMs, allEnginesChance = 0 } = settings;
+  const { nodes, deployments, everyMs, engineDownAfterMs, allEnginesChance = 0, upgrades, changesImage } = settings;
+  if (![upgrades, changesImage].every((flag) => typeof (flag ?? false) === 'boolean')) return false;
   const areNodes = nodes.length > 0 && nodes.every((node) => Array.isArray(node?.capabilities));
   const isDeployment = (deployment: Deployment): boolean =>
     typeof deployment?.name === 'string' &&

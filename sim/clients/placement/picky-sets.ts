@@ -4,7 +4,7 @@ import type { Random } from '../../engine/random.ts';
 import { Eligibility } from '../../oracle/eligibility.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
-import { deploymentFor, type ExtensionSettings, extensionTypes } from '../extensions/extensions.ts';
+import { capabilitiesOf, deploymentFor, type ExtensionSettings } from '../extensions/extensions.ts';
 import { deployStrategies, type Operators } from '../operators.ts';
 
 /** Agents with one declaration. They are named after their type: `picky-a-1`, `picky-a-2`, … */
@@ -237,9 +237,9 @@ export function eligibilityOf(
     declared(agent) {
       if (remoteSites?.roamerNeeds && agent.startsWith('roamer-')) return remoteSites.roamerNeeds;
       const deployment = extensions && deploymentFor(extensions, agent);
-      if (deployment !== undefined) {
+      if (extensions && deployment) {
         const { type, priority, preempts } = deployment;
-        return { capabilities: extensionTypes[type].needs, priority, preempts };
+        return { ...capabilitiesOf(extensions, type), priority, preempts };
       }
       const set = picky && setOf(picky, agent);
       if (set?.type === varyingType) return { capabilities: [], varies: true };

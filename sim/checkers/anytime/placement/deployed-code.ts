@@ -16,19 +16,21 @@ const textOf = ({ source, interpreter, container }: CodeSpec): string =>
 /**
  * An instance has the code and the runtime that were deployed. A node's built-in code only defines a type that the
  * cluster does not have: it replaces neither uploaded code nor the built-in code of another node. The two versions of a
- * rollout have different code.
+ * rollout have different code. A container starts only on a node that allows its image.
  */
 export class DeployedCode implements Checker {
   readonly name = 'anytime-deployed-code';
   readonly #settings: ExtensionSettings;
+  readonly #capabilitiesOf: (node: NodeId) => readonly string[];
   /** The built-in code that the cluster has taken, by the first instance that had any. */
   #builtin: string | undefined;
   /** The code with which each version of a type has started, and the versions that rollouts have paired it with. */
   readonly #versionCodes = new Map<string, string>();
   readonly #pairs = new Map<string, Set<string>>();
 
-  constructor(settings: ExtensionSettings) {
+  constructor(settings: ExtensionSettings, capabilitiesOf: (node: NodeId) => readonly string[]) {
     this.#settings = settings;
+    this.#capabilitiesOf = capabilitiesOf;
   }
 
   did(node: NodeId, effect: Effect): void {
@@ -36,9 +38,12 @@ export class DeployedCode implements Checker {
     const deployment = deploymentFor(this.#settings, effect.agent);
     if (deployment === undefined) return;
     const [given, expected] = [textOf(effect), textOf(this.#codeOf(deployment, effect.source))];
-    const later = this.#settings.upgrades ? laterCode[deployment.type] : undefined;
+    const later = laterCode(this.#settings, deployment.type);
     if (given !== expected && given !== (later && textOf(later)))
       throw new Violation(this.name, `${node} starts ${effect.agent} with ${given}, not ${expected}`);
+    const image = effect.container?.image;
+    if (image !== undefined && !this.#capabilitiesOf(node).includes(`container:${image}`))
+      throw new Violation(this.name, `${node} starts ${effect.agent} with the image ${image}, which it does not allow`);
     if (later === undefined) return;
     const version = `version ${effect.version ?? 1} of ${deployment.type}`;
     this.#versionCodes.set(version, given);

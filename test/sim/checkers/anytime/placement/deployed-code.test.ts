@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Effect } from '../../../../../node/core/interface/effect.ts';
 import { DeployedCode } from '../../../../../sim/checkers/anytime/placement/deployed-code.ts';
-import type { Deployment } from '../../../../../sim/clients/extensions/extensions.ts';
+import { type Deployment, laterCode } from '../../../../../sim/clients/extensions/extensions.ts';
 import { report } from '../../planted.ts';
 
 const deployment = (name: string, type: Deployment['type'], isBuiltin = false): Deployment => ({
@@ -13,19 +13,22 @@ const deployment = (name: string, type: Deployment['type'], isBuiltin = false): 
 });
 
 function starter(upgrades = false) {
-  const checker = new DeployedCode({
-    nodes: ['one', 'two'].map((builtin) => ({ builtin, hasStrategies: false, capabilities: [] })),
-    deployments: [
-      deployment('a', 'stock', true),
-      deployment('b', 'stock', true),
-      deployment('c', 'stock'),
-      deployment('d', 'stock', true),
-      deployment('e', 'scripted'),
-    ],
-    everyMs: 1,
-    engineDownAfterMs: 0,
-    upgrades,
-  });
+  const checker = new DeployedCode(
+    {
+      nodes: ['one', 'two'].map((builtin) => ({ builtin, hasStrategies: false, capabilities: [] })),
+      deployments: [
+        deployment('a', 'stock', true),
+        deployment('b', 'stock', true),
+        deployment('c', 'stock'),
+        deployment('d', 'stock', true),
+        deployment('e', 'scripted'),
+      ],
+      everyMs: 1,
+      engineDownAfterMs: 0,
+      upgrades,
+    },
+    () => [],
+  );
   checker.reported('n1', report(1, 'rolloutBegun', { type: 'scripted', from: 1, to: 2 }));
   return (agent: string, source: string, interpreter?: string, version?: number) =>
     checker.did('n1', { type: 'startAgent', agent, source, interpreter, version } as Effect);
@@ -50,4 +53,13 @@ test('a new version that starts with the old code is a violation', () => {
   start('e', 'scripted', 'python3', 1);
   start('e', 'scripted anew', 'python3', 2);
   expect(() => start('e', 'scripted', 'python3', 2)).toThrow('version 2 of scripted with the code of version 1');
+});
+
+test('a container on a node that does not allow its image is a violation', () => {
+  const deployments = [deployment('a', 'boxed')];
+  const settings = { nodes: [], deployments, everyMs: 1, engineDownAfterMs: 0, upgrades: true, changesImage: true };
+  const checker = new DeployedCode(settings, (node) => [node === 'n1' ? 'container:box:1' : 'container:box:2']);
+  const start = { type: 'startAgent', agent: 'a', ...laterCode(settings, 'boxed') } as Effect;
+  checker.did('n2', start);
+  expect(() => checker.did('n1', start)).toThrow('n1 starts a with the image box:2, which it does not allow');
 });
