@@ -1,14 +1,11 @@
-import { decodeConfiguration } from '../../consensus/configuration.ts';
-import { entryKinds } from '../../consensus/entry.ts';
 import { Raft } from '../../consensus/raft.ts';
 import { keys } from '../core/log/records.ts';
 import { isBranch } from '../core/model/branch.ts';
 import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Restored, restore } from '../core/replication/restored.ts';
-import { commandsOf } from '../core/state-machine/appliers/join-apply.ts';
-import { applyOnce } from '../core/state-machine/apply-once.ts';
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
-import { decodeCommand, joinsIn } from '../core/state-machine/command.ts';
+import { joinsIn } from '../core/state-machine/command.ts';
+import { replayEntry } from '../core/state-machine/replay-entry.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../core/wire/message.ts';
 
@@ -129,12 +126,7 @@ function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string>
 export function stateAfter({ snapshot, entries }: Restored['log']): ClusterState {
   const state = new ClusterState();
   if (snapshot !== undefined) loadState(state, snapshot.data);
-  for (const { index, kind, data } of entries.filter((entry) => entry.index > state.raftIndex)) {
-    state.raftIndex = index;
-    if (kind === entryKinds.command)
-      for (const command of commandsOf(state, decodeCommand(data))) applyOnce(state, command, state.index);
-    if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], state.index);
-  }
+  for (const entry of entries.filter(({ index }) => index > state.raftIndex)) replayEntry(state, entry);
   return state;
 }
 
