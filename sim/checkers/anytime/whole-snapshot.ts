@@ -1,11 +1,8 @@
-import { decodeConfiguration } from '../../../consensus/configuration.ts';
-import { type Entry, entryKinds } from '../../../consensus/entry.ts';
+import type { Entry } from '../../../consensus/entry.ts';
 import type { Write } from '../../../node/core/interface/effect.ts';
 import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
-import { commandsOf } from '../../../node/core/state-machine/appliers/join-apply.ts';
-import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import { decodeCommand } from '../../../node/core/state-machine/command.ts';
+import { replayEntry } from '../../../node/core/state-machine/replay-entry.ts';
 import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
@@ -16,13 +13,15 @@ const notReplayed: ReadonlySet<string> = new Set(['audit', 'trail', 'webhook']);
 
 /**
  * A snapshot of the cluster state, once loaded, equals the state that the committed log below it leads to. That state is
- * replayed here and never passes through a snapshot, so a loss shows even if it is the same on all nodes. Of a
- * table's private fields, only what its `encode` shows is compared: a loss in that method, or in an index, is not seen.
+ * replayed here and never passes through a snapshot, so a loss shows even if it is the same on all nodes. Private
+ * fields and indexes cannot be compared, so both states also have to decide the entries up to the next snapshot alike.
  */
 export class WholeSnapshot implements Checker {
   readonly name = 'anytime-whole-snapshot';
   readonly #committedTermAt: (index: number) => number | undefined;
   readonly #replayed: ClusterState;
+  /** The state that was loaded from the last snapshot, to which the entries since then are applied as well. */
+  #resumed: { state: ClusterState; snapshot: string } | undefined;
   /** The entries on any disk that are not replayed yet, by index and term. */
   readonly #entries = new Map<number, Map<number, Entry>>();
 
@@ -38,11 +37,12 @@ export class WholeSnapshot implements Checker {
     if (record === undefined || !this.#replayTo(record.index)) return;
     const loaded = new ClusterState(this.#replayed.quotas);
     loadState(loaded, snapshotDataOf(record, read));
+    const snapshot = `the snapshot of ${node} of index ${record.index}`;
     for (const [part, expected] of Object.entries(this.#replayed)) {
       const difference = notReplayed.has(part) ? undefined : differenceOf(Reflect.get(loaded, part), expected);
-      if (difference !== undefined)
-        throw new Violation(this.name, `in the snapshot of ${node} of index ${record.index}, ${part}${difference}`);
+      if (difference !== undefined) throw new Violation(this.name, `in ${snapshot}, ${part}${difference}`);
     }
+    this.#resumed = { state: loaded, snapshot };
   }
 
   #keep(entry: Entry): void {
@@ -53,19 +53,24 @@ export class WholeSnapshot implements Checker {
 
   /** Applies the committed entries up to an index. False if that was done before, or an entry is not known as committed. */
   #replayTo(lastIndex: number): boolean {
-    const state = this.#replayed;
-    if (state.raftIndex >= lastIndex) return false;
-    for (let index = state.raftIndex + 1; index <= lastIndex; index++) {
+    const { raftIndex } = this.#replayed;
+    if (raftIndex >= lastIndex) return false;
+    for (let index = raftIndex + 1; index <= lastIndex; index++) {
       const entry = this.#entries.get(index)?.get(this.#committedTermAt(index) ?? 0);
       if (entry === undefined) return false;
       this.#entries.delete(index);
-      state.raftIndex = index;
-      if (entry.kind === entryKinds.command)
-        for (const command of commandsOf(state, decodeCommand(entry.data))) applyOnce(state, command, state.index);
-      if (entry.kind === entryKinds.configuration)
-        state.configure(decodeConfiguration(entry.data)?.voters ?? [], state.index);
+      this.#replay(entry);
     }
     return true;
+  }
+
+  #replay(entry: Entry): void {
+    const expected = replayEntry(this.#replayed, entry);
+    if (this.#resumed === undefined) return;
+    const { state, snapshot } = this.#resumed;
+    const difference = differenceOf(replayEntry(state, entry), expected);
+    if (difference !== undefined)
+      throw new Violation(this.name, `after ${snapshot}, the outcome of entry ${entry.index}${difference}`);
   }
 }
 

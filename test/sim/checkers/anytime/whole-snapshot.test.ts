@@ -1,5 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { entryKinds } from '../../../../consensus/entry.ts';
+import { Sessions } from '../../../../consensus/sessions.ts';
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../../../../node/core/log/records.ts';
 import { applyOnce } from '../../../../node/core/state-machine/apply-once.ts';
@@ -7,11 +8,21 @@ import { ClusterState } from '../../../../node/core/state-machine/cluster-state.
 import { type Command, encodeCommand } from '../../../../node/core/state-machine/command.ts';
 import { encodeState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { WholeSnapshot } from '../../../../sim/checkers/anytime/whole-snapshot.ts';
+import { profileOf } from '../../../../sim/engine/addresses.ts';
 import { bytes, putVoters } from '../planted.ts';
 
 const put = (value: string): Command => ({ kind: 'kvPut', key: 'k', value: bytes(value), atMs: 0 });
-const putCommand = (term: number, command: Command): Write =>
-  writeEntry({ index: 2, term, kind: entryKinds.command, data: encodeCommand(command) });
+const putCommand = (term: number, command: Command, index = 2): Write =>
+  writeEntry({ index, term, kind: entryKinds.command, data: encodeCommand(command) });
+
+function writeSnapshot(checker: WholeSnapshot, state: ClusterState): void {
+  const place = { index: state.index, term: 2 };
+  const writes: Write[] = [
+    writeJson(keys.snapshot, { ...place, configuration: { voters: ['n1'], learners: [] }, base: place, parts: 1 }),
+    { key: keys.snapshotPart(0), value: encodeState(state) },
+  ];
+  checker.durable('n1', writes, (key) => writes.find((write) => write.key === key)?.value);
+}
 
 /** Judges a snapshot of two committed entries, after `spoil` has changed its state. Another disk has a rival entry. */
 function judge(spoil: (state: ClusterState) => void, committedTerms = [1, 2]): void {
@@ -21,14 +32,9 @@ function judge(spoil: (state: ClusterState) => void, committedTerms = [1, 2]): v
   state.index = 2;
   applyOnce(state, put('committed'), 2);
   spoil(state);
-  const place = { index: 2, term: 2 };
-  const writes: Write[] = [
-    writeJson(keys.snapshot, { ...place, configuration: { voters: ['n1'], learners: [] }, base: place, parts: 1 }),
-    { key: keys.snapshotPart(0), value: encodeState(state) },
-  ];
   checker.durable('n1', [putVoters(1, 1, ['n1']), putCommand(2, put('committed'))], () => undefined);
   checker.durable('n2', [putCommand(3, put('of a rival'))], () => undefined);
-  checker.durable('n1', writes, (key) => writes.find((write) => write.key === key)?.value);
+  writeSnapshot(checker, state);
 }
 
 test('a snapshot of the state that the committed entries lead to is no violation', () => {
@@ -50,4 +56,27 @@ test.each<[string, (state: ClusterState) => void, string]>([
 
 test('a snapshot is not judged before its entries are known to be committed', () => {
   expect(() => judge((state) => state.voters.clear(), [1])).not.toThrow();
+});
+
+test('a table that leaves something out of its encoding is a violation when a later entry needs it', () => {
+  const run = (): void => {
+    const checker = new WholeSnapshot((index) => Math.min(index, 2));
+    const state = new ClusterState();
+    state.configure(['n1'], 1);
+    checker.durable('n1', [putVoters(1, 1, ['n1'])], () => undefined);
+    const commands: Command[] = [
+      { kind: 'memberJoin', node: 'n1', boot: 1, start: '1', profile: profileOf('n1', 0), atMs: 0 },
+      { ...put('in the session of n1'), by: { session: '2', serial: 1, lowest: 1 } },
+    ];
+    for (const [at, command] of commands.entries()) {
+      state.index = at + 2;
+      applyOnce(state, command, state.index);
+      checker.durable('n1', [putCommand(2, command, state.index)], () => undefined);
+      writeSnapshot(checker, state);
+    }
+  };
+  run();
+  const encode = vi.spyOn(Sessions.prototype, 'encode').mockReturnValue([]);
+  onTestFinished(() => encode.mockRestore());
+  expect(run).toThrow('after the snapshot of n1 of index 2, the outcome of entry 3.0.result.ok is false');
 });
