@@ -29,7 +29,8 @@ import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
 export type RestoreOperation =
   /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
-  | ({ type: 'restoreAgents' } & AgentsRestoration)
+  /** `writtenBy`: the version that wrote the checkpoint of a single agent. The leader refuses it if it will not fit. */
+  | ({ type: 'restoreAgents'; writtenBy?: number | undefined } & AgentsRestoration)
   /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
   | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }
   /** Begins the restore of a whole cluster, or resumes it. `types`: the names of the backup's types, for which room is made. */
@@ -129,6 +130,7 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
     if (!isId(f.id)) return 'id';
     if (!isIndex(f.above)) return 'epoch';
     if (!isIndex(f.replaces ?? 0)) return 'index of the replaced agent';
+    if (!isIndex(f.writtenBy ?? 0)) return 'version of the checkpoint';
     return checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkRestoredAgent);
   },
   restoreState({ agent, id, offset, total, bytes }) {

@@ -29,7 +29,10 @@ test.each([
     const { agent, backup } = backupWhile(placedIn, writtenBy);
     const whole = declarationsOf(backup).flatMap(({ code, agents }) => agents.map(({ name }) => [name, code.source]));
     expect(Object.fromEntries(whole)).toEqual({ a: `v${restoredIn}`, b: 'v1', c: 'v1' });
-    expect(declarationOf(backup, agent, 'copy').code).toMatchObject({ version: restoredIn, source: `v${restoredIn}` });
+    expect(declarationOf(backup, agent, 'copy')).toMatchObject({
+      code: { version: restoredIn, source: `v${restoredIn}` },
+      writtenBy,
+    });
   },
 );
 

@@ -1,3 +1,4 @@
+import { numberedDifferently, restoredVersion } from '../../model/backup/restore.ts';
 import { decodeMailbox, encodeMailbox } from '../../model/mailbox.ts';
 import { replicatedBytesMax, type Settings } from '../../model/settings.ts';
 import { joined } from '../../primitives/bytes.ts';
@@ -18,11 +19,9 @@ export function readCheckpoint(
     if (epoch !== step?.epoch || sequence !== step.sequence) return `is of another step, ${epoch}:${sequence}`;
     if (whole.byteLength > replicatedBytesMax) return 'is too large';
     const { length, mailbox, version } = decodeMailbox(whole);
-    // A state whose version is below the code's old and new number keeps its version, so the code still migrates it.
-    const isAsNumbered = renumbered === undefined || version < Math.min(renumbered.from, renumbered.to);
-    if (!isAsNumbered && version !== renumbered.from)
-      return 'is from the middle of an upgrade, and this cluster numbers the versions of its type differently';
-    const own = isAsNumbered ? whole : joined([whole.subarray(0, length), encodeMailbox(mailbox, renumbered.to)]);
+    const restored = restoredVersion(version, renumbered);
+    if (restored === undefined) return numberedDifferently;
+    const own = restored === version ? whole : joined([whole.subarray(0, length), encodeMailbox(mailbox, restored)]);
     const state = StateBytes.of(own, statePartBytes);
     // Decoded bytes are views, which would keep the whole checkpoint in the memory of this node's holder.
     const kept = results.map(({ value, aside, ...result }) => ({

@@ -5,7 +5,7 @@ import type { Done, OperationOf } from '../../interface/operation.ts';
 import type { RestoreStatus } from '../../interface/restore-operations.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { RestoredRecord } from '../../model/backup/restore.ts';
-import { type AgentsRestoration, indexAfterBackup } from '../../model/backup/restore.ts';
+import { indexAfterBackup, numberedDifferently, restoredVersion } from '../../model/backup/restore.ts';
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
@@ -20,13 +20,16 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
+import { typeWithCode } from '../../state-machine/backup/restored-code.ts';
 import { hasNewMembers, whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
+import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
 import type { CodeProposals } from '../code-proposals.ts';
 import { conclude, refuseInLog } from '../conclusion.ts';
 import { Uploads } from './uploads.ts';
 
+type Declared = Omit<OperationOf<'restoreAgents'>, 'type'>;
 type StatusDone = Done<'restoreStatus'>;
 
 /** The leader's part in restoring agents and whole clusters (ADR 66). */
@@ -53,7 +56,7 @@ export class Restores {
   }
 
   /** Creates the records of agents. `by` is undefined if the leader itself asks. */
-  declare(restoration: AgentsRestoration, by: Serial | undefined, done: Done<'restoreAgents'>): void {
+  declare(restoration: Declared, by: Serial | undefined, done: Done<'restoreAgents'>): void {
     const { id, above, code, agents, replaces } = restoration;
     const { state } = this.#decisions;
     const taken = takenName(state, restoration);
@@ -72,6 +75,11 @@ export class Restores {
     const feature = isOfHome ? 'replacedAgentsOfHome' : featureOf([{ kind: 'code', code }]);
     const added = newAgentsOf(state, restoration);
     const isNew = added.length > 0;
+    // A refusal of the checkpoint itself would come after the deletion of the replaced agent.
+    if (isNew && !fitsNumbering(state, restoration)) {
+      const reason = `the state of ${added[0]?.name} ${numberedDifferently}`;
+      return conclude(this.#decisions, errors.restoreRefused({ reason }), by, answer);
+    }
     // No type is forgotten for a command that the log will refuse.
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
     if (needsType && !this.#makeRoom([code.type], by, done)) return;
@@ -154,6 +162,13 @@ export class Restores {
   #withStatus(done: StatusDone): (result: Result) => void {
     return (result) => done(result.ok ? { ok: true, result: this.status() } : result);
   }
+}
+
+/** Whether a checkpoint can be stored with the number that its agent's code would get now, as far as that is known. */
+function fitsNumbering(state: ClusterState, { code, writtenBy }: Declared): boolean {
+  const found = typeWithCode(state, code, state.index);
+  if (writtenBy === undefined || found instanceof Error || found.version === code.version) return true;
+  return restoredVersion(writtenBy, { from: code.version, to: found.version }) !== undefined;
 }
 
 /**

@@ -114,8 +114,9 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
 /** The operation that creates one agent of a backup under a name. */
 export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: string): Declaration {
   const record = asMerged(backup, asRestored(backup, saved));
-  const agent = { ...restoredAgentOf(record, backup.steps.get(record.id)), name };
-  return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
+  const step = backup.steps.get(record.id);
+  const agent = { ...restoredAgentOf(record, step), name };
+  return { ...declaration(backup, record, [agent], `${backup.source.id}:${record.created}`), writtenBy: step?.version };
 }
 
 /**

@@ -226,6 +226,21 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.result({ type: 'group', group: 'team' })).toMatchObject({ agents: ['team-1'], outdated: 0 });
   });
 
+  test('replaces no agent if its checkpoint is older than its code, which this cluster numbers lower', () => {
+    const scene = new Scene('restore-8');
+    expect(scene.restore()).toBeUndefined();
+    expect(scene.total()).toBe(501);
+    const code = { type: 'counter', version: 3, source: '' };
+    const replacing = (writtenBy: number) => declaration({ id: 'second', code, replaces: scene.created(), writtenBy });
+    expect(scene.restore(replacing(2), checkpointOf(2))).toMatchObject({
+      code: 'restoreRefused',
+      message: expect.stringContaining('the state of guest is from the middle of an upgrade'),
+    });
+    expect(scene.total()).toBe(502);
+    expect(scene.restore(replacing(3), checkpointOf(3))).toBeUndefined();
+    expect(scene.total()).toBe(501);
+  });
+
   test.each([false, true])('ends a deleted group whose last agent it replaces, declared anew: %s', (isDeclared) => {
     const scene = new Scene('restore-7');
     const { world, leader } = scene.cluster;
