@@ -176,9 +176,7 @@ export class Replication {
     for (const [to, progress] of this.#direct) {
       this.#noticeLack(progress);
       if (!asksAll && this.#isQuietLearner(to, progress)) this.#sendCommitIndex(to, progress);
-      else if (progress.state !== 'probe') this.#heartbeat(to, progress);
-      else if (this.#lacks(progress)) this.#heartbeat(to, progress);
-      else if (!progress.maySend) this.#send(to, progress, progress.nextIndex - 1, []);
+      else if (!this.#probes(progress) || !progress.maySend) this.#heartbeat(to, progress);
       // Chunks are only repeated for a follower that answers meanwhile: others would not receive them either.
       const stuckMs = Math.min(nowMs - 2 * options.heartbeatIntervalMs, progress.lastAckMs);
       if (progress.transfer?.isStuckSince(stuckMs)) progress.transfer.rewind();
@@ -220,11 +218,9 @@ export class Replication {
         return true;
       }
       if (answer === undefined) return true;
-      if (progress.state === 'probe') {
-        // The reply to a heartbeat for a read says nothing about the probed index.
-        if (progress.matchIndex + 1 >= progress.nextIndex) progress.replicate();
-      } else if (answer.earlier.some((flight) => flight.lastIndex > progress.matchIndex)) {
-        // Replies come in order: an earlier request that is neither answered nor covered by this reply was lost.
+      if (progress.state === 'probe') progress.replicate();
+      // Replies come in order: an earlier request that is neither answered nor covered by this reply was lost.
+      else if (answer.earlier.some((flight) => flight.lastIndex > progress.matchIndex)) {
         progress.probeFrom(progress.matchIndex + 1);
       }
     } else if (answer !== undefined && !progress.transfer) {
@@ -335,8 +331,14 @@ export class Replication {
     return log.slice(progress.nextIndex, count, Math.min(options.messageBytesMax, this.#roomBytes(progress)));
   }
 
+  /** Whether the leader searches for the match at an index that its log still has. */
+  #probes(progress: Progress): boolean {
+    return progress.state === 'probe' && !this.#lacks(progress);
+  }
+
+  /** Any successful reply ends a probe, so a heartbeat has to ask about the same index. */
   #heartbeat(to: string, progress: Progress): void {
-    this.#send(to, progress, this.#agreedIndex(progress), []);
+    this.#send(to, progress, this.#probes(progress) ? progress.nextIndex - 1 : this.#agreedIndex(progress), []);
   }
 
   /** Sends the commit index without asking for a reply: if the message is lost, the next heartbeat repeats it. */

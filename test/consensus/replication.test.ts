@@ -178,13 +178,17 @@ describe('a leader', () => {
     expect(saidTo(settle(raft), 'c', 'appendRequest')).toMatchObject([{ previousIndex: 4, entries: [{ index: 5 }] }]);
   });
 
-  it('a leader repeats a lost probe when the follower answers the heartbeat of a read', () => {
+  it('the heartbeat of a read stands in for a lost probe, also if the next read is waiting', () => {
     const raft = single('a', logOf(abc, [1, 1, 1]), 1);
     raft.receive('b', success(elect(raft, ['b']), 'b', 5), 1250);
     settle(raft);
     raft.read(1251);
-    raft.receive('c', success(settle(raft), 'c', 0), 1252);
-    expect(saidTo(settle(raft), 'c', 'appendRequest')).toMatchObject([{ previousIndex: 4, entries: [{ index: 5 }] }]);
+    const asked = settle(raft);
+    expect(saidTo(asked, 'c', 'appendRequest')).toMatchObject([{ previousIndex: 4, entries: [] }]);
+    raft.read(1252);
+    raft.receive('c', success(asked, 'c', 4), 1252);
+    const entries = saidTo(settle(raft), 'c', 'appendRequest').flatMap((request) => request.entries);
+    expect(entries).toMatchObject([{ index: 5 }]);
   });
 
   it('a leader respects the message size, but sends a larger entry alone', () => {
