@@ -204,6 +204,8 @@ export class Replication {
     if (reply.matchIndex > this.#lastIndex()) return false;
     const answer = progress.answered(reply.round);
     if (answer !== undefined) this.#confirmed(progress, answer.flight.bytes);
+    // A request that was forgotten with the start or end of a probe has no time any more, but still confirms a read.
+    else if (reply.round <= this.round) progress.acked(reply.round, Number.NEGATIVE_INFINITY);
     this.acks += 1;
     progress.reportedMs = reply.sentMs ?? 0;
     if (answer !== undefined && reply.leaseMs !== undefined) {

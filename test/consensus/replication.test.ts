@@ -191,6 +191,21 @@ describe('a leader', () => {
     expect(entries).toMatchObject([{ index: 5 }]);
   });
 
+  it('a reply confirms a read although a probe has ended since its request, unless no such request was sent', () => {
+    const raft = single('a', logOf(abc, [1, 1, 1]), 1);
+    const began = elect(raft, ['b']);
+    raft.receive('b', success(began, 'b', 5), 1250);
+    settle(raft);
+    raft.read(1251);
+    const reply = success(settle(raft), 'c', 4) as Extract<RaftMessage, { type: 'appendReply' }>;
+    raft.receive('c', success(began, 'c', 5), 1252);
+    raft.receive('c', success(began, 'c', 5), 1252);
+    raft.receive('c', { ...reply, body: { ...reply.body, round: 1_000 } }, 1252);
+    expect(settle(raft).reads).toEqual([]);
+    raft.receive('c', reply, 1253);
+    expect(settle(raft).reads).toHaveLength(1);
+  });
+
   it('a leader respects the message size, but sends a larger entry alone', () => {
     const raft = single('a', logOf(abc, []), 1, options);
     const began = elect(raft, ['b']);
