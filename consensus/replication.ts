@@ -52,6 +52,8 @@ export class Replication {
     if (progress === undefined || progress.relay === relay) return;
     if (relay === undefined) {
       progress.serveDirectly();
+      // The relay's last report may be two heartbeats old. The learner probably has all committed entries.
+      if (this.#lacks(progress)) progress.probeFrom(this.#state.commitIndex + 1);
       this.#direct.set(id, progress);
     } else {
       progress.relay = relay;

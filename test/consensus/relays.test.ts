@@ -26,6 +26,12 @@ function large(seed: number, count: number): { cluster: Cluster; learners: strin
   return { cluster, learners, leader };
 }
 
+/** The nodes that have passed on requests of the leader since the last look at the messages. */
+const relaysIn = (cluster: Cluster, leader: string): string[] =>
+  cluster
+    .takeSent()
+    .flatMap(({ from, message }) => (from !== leader && message.type === 'appendRequest' ? [from] : []));
+
 describe('200 learners behind 5 voters', () => {
   it('learners get entries through relays, and the leader sends to a few', () => {
     const { cluster, learners, leader } = large(1, 200);
@@ -349,4 +355,16 @@ describe("the leader's record of a relay's learners", () => {
     expect([x.matchIndex, x.lastAckMs]).toEqual([1, 90]);
     expect(group.assignment(2, true)).toEqual({ serial: 1, children: ['x'] });
   });
+});
+
+test('learners of a lost relay get no snapshot for entries that they got after its last report', () => {
+  const { cluster, learners, leader } = large(1, 12);
+  cluster.run(cluster.node(leader).deadlineMs() - cluster.nowMs + 10);
+  const [relay = ''] = relaysIn(cluster, leader);
+  cluster.commit('unreported', leader, learners);
+  cluster.compact(leader, 0);
+  cluster.hangUp(relay);
+  cluster.takeSent();
+  cluster.commit('after the loss', leader, learners);
+  expect(cluster.takeSent().filter(({ message }) => message.type === 'snapshotChunk')).toEqual([]);
 });
