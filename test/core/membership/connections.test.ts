@@ -104,6 +104,14 @@ describe('a message to a member without a connection', () => {
     expect([waits(entryKinds.noop), waits(entryKinds.command), waits()]).toEqual([true, false, false]);
   });
 
+  test.each([true, false])('a vote request waits for the connection only in a leadership transfer: %s', (transfer) => {
+    const { context, connections } = new Stage();
+    context.out.send(far, { type: 'voteRequest', body: { term: 2, pre: false, lastIndex: 7, lastTerm: 1, transfer } });
+    expect(connections.route(context.out.take()).some((effect) => effect.type === 'send' && effect.waits)).toBe(
+      transfer,
+    );
+  });
+
   test('a member counts as out of reach for a while if no connection to it opens in time', () => {
     const stage = new Stage();
     stage.send(far);
