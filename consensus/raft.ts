@@ -294,6 +294,13 @@ export class Raft {
     else this.#election.peerLost(peer);
   }
 
+  /** Reports that a connection to a peer opened. Without this hint, the peer waits for the next heartbeat. */
+  peerConnected(peer: string, nowMs: number): void {
+    this.#observe(nowMs);
+    this.#relaying?.connected(peer);
+    this.#leadership?.replication.connected(peer);
+  }
+
   /**
    * Reports that a `persist` of this node, and all earlier ones, are on disk. Only now does a candidate's vote for
    * itself count, and a leader's own copy of its entries. Entries that were replaced since do not count. Throws unless

@@ -91,6 +91,10 @@ export class Relaying {
     return reply.term !== this.#term || this.#replication.chunkAnswered(from, reply);
   }
 
+  connected(peer: string): void {
+    this.#replication.connected(peer);
+  }
+
   lost(peer: string): void {
     this.#replication.lost(peer);
   }

@@ -257,6 +257,12 @@ export class Replication {
     return true;
   }
 
+  /** Repeats the probe to a peer whose connection opened, since the last one may have been dropped for lack of it. */
+  connected(peer: string): void {
+    const progress = this.#direct.get(peer);
+    if (progress?.state === 'probe') progress.probeFrom(progress.nextIndex);
+  }
+
   /** Treats all messages in flight to a peer as lost, since its connection closed. */
   lost(peer: string): void {
     const progress = this.#progress.get(peer);

@@ -545,6 +545,7 @@ export class Node {
       if (this.#removed.has(node)) return;
       this.#peers.onConnected(node);
       this.#connections.onConnected(node);
+      this.#decisions.raft.peerConnected(node, this.#context.nowMs);
       this.#holder.onConnected(node);
       this.#autonomy.onConnected(node);
       this.#detector.onHeard(node);

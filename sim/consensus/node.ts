@@ -97,6 +97,7 @@ export class ConsensusNode implements SimNode {
     connected: ({ node }) => {
       this.#connectedNodes.add(node);
       this.#lastPeers.configuration = undefined;
+      this.#raft.peerConnected(node, this.#nowMs);
     },
     disconnected: ({ node }) => {
       this.#connectedNodes.delete(node);

@@ -27,6 +27,7 @@ const timed: Record<string, (raft: Raft, nowMs: number) => unknown> = {
   read: (raft, now) => raft.read(now),
   campaign: (raft, now) => raft.campaign(now),
   peerLost: (raft, now) => raft.peerLost('b', now),
+  peerConnected: (raft, now) => raft.peerConnected('b', now),
   ageMs: (raft, now) => raft.ageMs(now),
   hearsQuorum: (raft, now) => raft.hearsQuorum(now),
 };

@@ -368,3 +368,16 @@ test('learners of a lost relay get no snapshot for entries that they got after i
   cluster.commit('after the loss', leader, learners);
   expect(cluster.takeSent().filter(({ message }) => message.type === 'snapshotChunk')).toEqual([]);
 });
+
+test('a relay repeats its probe as soon as the connection to a learner is open', () => {
+  const { cluster, learners, leader } = large(1, 12);
+  cluster.run(defaultOptions.heartbeatIntervalMs);
+  const [relay = ''] = relaysIn(cluster, leader);
+  const receiversAfter = (hint: 'peerLost' | 'peerConnected'): string[] => {
+    for (const learner of learners) cluster.on(relay, (raft, now) => raft[hint](learner, now));
+    return cluster.takeSent().map(({ to }) => to);
+  };
+  const probed = receiversAfter('peerLost');
+  expect(probed).not.toEqual([]);
+  expect(receiversAfter('peerConnected')).toEqual(probed);
+});

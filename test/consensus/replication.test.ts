@@ -178,6 +178,14 @@ describe('a leader', () => {
     expect(saidTo(settle(raft), 'c', 'appendRequest')).toMatchObject([{ previousIndex: 4, entries: [{ index: 5 }] }]);
   });
 
+  it('a leader repeats its probe when a connection opens, and sends nothing to a follower that is up to date', () => {
+    const raft = single('a', logOf(abc, [1, 1, 1]), 1);
+    raft.receive('b', success(elect(raft, ['b']), 'b', 5), 1250);
+    settle(raft);
+    for (const peer of ['b', 'c', 'stranger']) raft.peerConnected(peer, 1250);
+    expect(settle(raft).early).toMatchObject([{ to: 'c', message: { body: { entries: [{ index: 5 }] } } }]);
+  });
+
   it('the heartbeat of a read stands in for a lost probe, also if the next read is waiting', () => {
     const raft = single('a', logOf(abc, [1, 1, 1]), 1);
     raft.receive('b', success(elect(raft, ['b']), 'b', 5), 1250);
