@@ -44,7 +44,7 @@ describe('the code of an agent', () => {
     await expect(readModule(path, 'iife')).rejects.toThrow(/262144 bytes that the simulator takes/);
   });
 
-  it('deploy, upgrade and apply say which of several files defines the agent', async () => {
+  it('deploy, upgrade, apply and sim say which of several files defines the agent', async () => {
     const code = (name: string) => `export default { init: () => '${name}', handle() {} };`;
     const path = await folder('two', { 'agent.ts': code('typed'), 'agent.js': code('plain') });
     const declaration = join(here.directory, 'two.yaml');
@@ -56,6 +56,7 @@ describe('the code of an agent', () => {
       expect(asked).toMatchObject({ source: expect.stringContaining('typed') });
     }
     expect(await conclave('apply', '-f', declaration)).toMatchObject({ code: 0, err: expect.stringContaining(note) });
+    expect((await conclave('sim', '--agent', path, '--tasks', join(path, 'none.jsonl'))).err).toContain(note);
     expect(await conclave('upgrade', path, '--rollback')).toMatchObject({ code: 0, err: '' });
   });
 

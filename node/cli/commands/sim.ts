@@ -11,7 +11,7 @@ import { type Console, colors, exitCodes } from '../output/output.ts';
 import { quoted } from '../output/shell-word.ts';
 import { faultsText, guestsText, marksText, nodesText, summaryText, violationText } from '../output/sim-text.ts';
 import { StatusLine } from '../output/status-line.ts';
-import { bundle } from '../packaging/bundle.ts';
+import { bundle, noteAgentFile } from '../packaging/bundle.ts';
 import { loadBundle } from './load-bundle.ts';
 import { Swarm } from './swarm.ts';
 import { readVersion } from './version.ts';
@@ -26,6 +26,7 @@ export function registerSimCommand(program: Command, session: Session): void {
     session.run(async ({ json }) => {
       const simulator = await loadBundle<typeof Simulator>('sim.mjs');
       if (given.faults === 'list') return void session.console.out.write(`${faultsText(simulator)}\n`);
+      if (given.agent !== undefined) noteAgentFile(given.agent, session.console);
       const options = await readSimOptions(given, simulator);
       const run = new SimCommand(simulator, options, json === true, session.console);
       session.exitCode = await run.run();
