@@ -1,4 +1,3 @@
-import { entryKinds } from '../../../consensus/entry.ts';
 import { isRaftMessage } from '../../../consensus/message.ts';
 import type { Context } from '../interface/context.ts';
 import type { Effect, EffectOf } from '../interface/effect.ts';
@@ -21,12 +20,10 @@ const background: ReadonlySet<MessageType> = new Set([
 
 /**
  * Whether the sender repeats a message soon, so that it need not wait for a connection. A suspicion for the leader waits: its
- * repetition comes after a second, and until then nobody knows of a death. So does a leader's first entry, without which
- * the receiver would send its requests to the former leader until the next heartbeat. The target of a leadership transfer
- * asks for votes only once.
+ * repetition comes after a second, and until then nobody knows of a death. The target of a leadership transfer asks for
+ * votes only once.
  */
 function repeats(message: Message): boolean {
-  if (message.type === 'appendRequest') return message.body.entries[0]?.kind !== entryKinds.noop;
   if (message.type === 'voteRequest') return !message.body.transfer;
   return isRaftMessage(message) || (background.has(message.type) && message.type !== 'rumor');
 }

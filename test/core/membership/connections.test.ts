@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { entryKinds } from '../../../consensus/entry.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import { Outbox } from '../../../node/core/interface/outbox.ts';
@@ -90,18 +89,6 @@ describe('a message to a member without a connection', () => {
     const stage = new Stage();
     stage.context.out.send(far, { type: 'probe', body: { sequence: 1 } });
     expect(stage.effects()).toEqual([`dial ${far}`, `${far}: probe`]);
-  });
-
-  test('the first entry of a new leader waits for the connection, and its other requests do not', () => {
-    const stage = new Stage();
-    const waits = (...kinds: number[]): boolean => {
-      const entries = kinds.map((kind) => ({ index: 8, term: 2, kind, data: new Uint8Array() }));
-      const place = { term: 2, previousIndex: 7, previousTerm: 1, commitIndex: 7, round: 1 };
-      const body = { ...place, entries, leader: '', ageMs: 0, answersMs: 0 };
-      stage.context.out.send(far, { type: 'appendRequest', body });
-      return stage.connections.route(stage.context.out.take()).some((effect) => effect.type === 'send' && effect.waits);
-    };
-    expect([waits(entryKinds.noop), waits(entryKinds.command), waits()]).toEqual([true, false, false]);
   });
 
   test.each([true, false])('a vote request waits for the connection only in a leadership transfer: %s', (transfer) => {
