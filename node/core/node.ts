@@ -547,6 +547,8 @@ export class Node {
       this.#connections.onConnected(node);
       this.#decisions.raft.peerConnected(node, this.#context.nowMs);
       this.#holder.onConnected(node);
+      // In a large cluster, messages have waited for the connection.
+      if (!this.#peers.overlay.isLarge) this.#hosting.repeatTo(node);
       this.#autonomy.onConnected(node);
       this.#detector.onHeard(node);
     },
@@ -558,6 +560,8 @@ export class Node {
       if (end === 'failed') this.#detector.onDisconnected(node);
       this.#requests.onDisconnected(node);
       this.#holder.onDisconnected(node);
+      // After a failure, this could dial without a pause a node that closes every connection.
+      if (end === 'used') this.#hosting.repeatTo(node);
       this.#sites.links.onDisconnected(node);
     },
     dialFailed: ({ address, cause }) => this.#cluster === '' && this.#peers.onDialFailed(address, cause),

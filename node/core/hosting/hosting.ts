@@ -209,6 +209,11 @@ export class Hosting {
     return [...this.#instances.values()].filter(({ assignment }) => assignment.branch === undefined);
   }
 
+  /** Repeats the steps and reads that a holder has not answered, since they may have been lost with a connection. */
+  repeatTo(node: NodeId): void {
+    for (const instance of this.#instances.values()) instance.repeatTo(node);
+  }
+
   onLeaderReady(): void {
     for (const instance of this.own()) instance.onLeaderReady();
   }

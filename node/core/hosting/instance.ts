@@ -628,6 +628,12 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (this.#phase === 'active') this.handover.repeatReport();
   }
 
+  repeatTo(node: NodeId): void {
+    if (this.#phase !== 'copying' && this.#phase !== 'active') return;
+    this.replication.repeatTo(node);
+    this.#epoch.reads.retry(this.onConfirmed, [node]);
+  }
+
   #reportCopied(): void {
     if (this.#phase !== 'copying' || this.durableSequence() < this.sequence) return;
     this.#copiedEpoch = this.#epoch;

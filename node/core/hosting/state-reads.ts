@@ -69,14 +69,14 @@ export class StateReads {
     return true;
   }
 
-  /** Repeats the requests to the holders that have not confirmed. */
-  retry(onConfirmed: Confirmed): void {
-    for (const read of this.#reads) this.#ask(read, onConfirmed);
+  /** Repeats the requests to the holders among `nodes` that have not confirmed. */
+  retry(onConfirmed: Confirmed, nodes = this.#holders): void {
+    for (const read of this.#reads) this.#ask(read, onConfirmed, nodes);
   }
 
-  #ask({ round, confirmed }: Read, onConfirmed: Confirmed): void {
+  #ask({ round, confirmed }: Read, onConfirmed: Confirmed, nodes = this.#holders): void {
     for (const node of this.#holders) {
-      if (confirmed.has(node)) continue;
+      if (confirmed.has(node) || !nodes.includes(node)) continue;
       const body = { agent: this.#agent, epoch: this.#epoch, round };
       if (node === this.#context.self) onConfirmed(node, this.#holder.confirm(body));
       else this.#context.out.sendUrgent(node, { type: 'confirm', body });

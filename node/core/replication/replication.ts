@@ -222,6 +222,13 @@ export class Replication {
     }
   }
 
+  /** Repeats the unanswered step to a node at once. The copy of a large state has retries of its own. */
+  repeatTo(node: NodeId): void {
+    const progress = this.#progress.get(node);
+    if (progress?.inFlight === undefined || progress.inFlight.offered !== undefined) return;
+    if (!this.#holder.stepWindows.isWaiting(node, progress)) this.#send(node, progress);
+  }
+
   #send(node: NodeId, progress: Progress): void {
     if (this.#hasEnded) return;
     const { sequence, state } = this.#source.newest();
