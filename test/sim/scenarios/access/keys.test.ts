@@ -53,16 +53,20 @@ describe('changes of keys', () => {
     cluster.progress(5, 30_000);
   });
 
-  test('a member that is away when the older keys are retired by an operator stays out', () => {
-    const { cluster, world, rotate, follower, isAlive } = begin('retired');
+  test('a member that is away when the older keys are retired by an operator needs a new key file', () => {
+    const { cluster, world, until, rotate, follower, isAlive } = begin('retired');
     world.crash(follower);
     rotate();
-    // The checker reports this lockout, which the operator has asked for.
-    expect(() => {
-      cluster.ask(cluster.leader, { type: 'retireKeys', kind: 'network' });
-      world.runFor(1_000);
-    }).toThrow(`${follower} has the generations 1 and is locked out`);
+    expect(cluster.ask(cluster.leader, { type: 'retireKeys', kind: 'network' }).ok).toBe(true);
+    world.runFor(1_000);
+    world.restart(follower);
+    world.runFor(10_000);
     expect(isAlive(follower)).toBe(false);
+    world.keys.restartMember = (node) => {
+      world.crash(node);
+      world.restart(node);
+    };
+    until('the member is back', () => isAlive(follower));
   });
 
   test('the keys of a removed node admit no new identity, not even through a member that was away', () => {
