@@ -204,6 +204,9 @@ export class Manager {
   #followMs = Number.NEGATIVE_INFINITY;
   #nextMs = 0;
   #index = -1;
+  /** The activation of each agent that found the backlog of the log full, and the commit index at the last refusal. */
+  readonly #refusedActivations = new Map<string, () => void>();
+  #refusedAtIndex = 0;
 
   constructor(init: ManagerInit) {
     const { context, decisions, detector, loads } = init;
@@ -277,6 +280,7 @@ export class Manager {
 
   /** Forgets everything that is not in the log: a new leadership begins with the replicated state. */
   reset(): void {
+    this.#refusedActivations.clear();
     this.#links.reset();
     this.#queue.reset();
     this.#relinquishedEpochs.clear();
@@ -314,6 +318,7 @@ export class Manager {
   reconcile(): void {
     const { nowMs } = this.#context;
     if (!this.#decisions.isReady()) return this.#follow();
+    this.#repeatActivations();
     this.rebalancer.observe();
     this.health.observe();
     const { decidedIndex } = this.#decisions;
@@ -412,13 +417,25 @@ export class Manager {
     if (!this.#decisions.mayLead() || this.#decisions.isProposed('agentActive', name)) return;
     if (record.active?.host !== from || record.active.boot !== record.placement.boot) this.health.started(from);
     const more = { ...(step && { from: step }), ...(this.rollouts.isBack(record) && { returned: true }) };
-    this.#decisions.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, ({ ok }) => {
+    this.#decisions.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, (result) => {
       // Tasks wait for the activation, and the host may apply the log later than this leader.
-      if (ok && from !== this.#context.self) {
+      if (result.ok && from !== this.#context.self) {
         this.#context.out.sendUrgent(from, { type: 'activated', body: { agent, epoch } });
+      } else if (!result.ok && result.error.code === 'backlogFull') {
+        this.#refusedActivations.set(agent, () => this.onCopied(from, agent, epoch, step));
+        this.#refusedAtIndex = this.#decisions.raft.commitIndex;
       }
       this.touch();
     });
+  }
+
+  /** Repeats activations while the backlog has room. Their hosts would ask again only after `holderRetryMs`. */
+  #repeatActivations(): void {
+    for (const [agent, repeat] of this.#refusedActivations) {
+      if (this.#refusedAtIndex === this.#decisions.raft.commitIndex) return;
+      this.#refusedActivations.delete(agent);
+      repeat();
+    }
   }
 
   #isProposed(agent: string): boolean {

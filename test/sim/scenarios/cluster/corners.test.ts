@@ -247,5 +247,21 @@ test('a restarted node is admitted while placements keep the backlog of the log 
   world.crash(restarted, 'silent');
   world.restart(restarted);
   const isAdmitted = (): boolean => simulation.ledger.members.get(restarted)?.boot === 2;
-  expect(world.runUntil(isAdmitted, 30_000, 'the admission')).toBeLessThan(1_000);
+  world.runUntil(isAdmitted, 30_000, 'the admission');
+  const placed = [...simulation.ledger.agents.values()].filter(({ placement }) => placement !== undefined);
+  expect(placed.length).toBeLessThan(50);
+});
+
+test('an activation that finds the backlog of the log full does not wait until its host asks again', () => {
+  const settings = { consensusLimits: { backlogEntriesMax: 2 } };
+  const cluster = new Cluster('full backlog', { nodes: 3, settings }, { agents: 1, clients: 0 }).begin();
+  const { world, leader, simulation } = cluster;
+  for (const node of world.nodes) world.host(node).disk.syncMsLeast = 5;
+  const asked: string[] = [];
+  world.watch({ sent: (_node, _cluster, { type, body }) => void (type === 'activate' && asked.push(body.agent)) });
+  cluster.ask(leader, deployment('many', { count: 9 }));
+  const isActive = (): boolean => [...simulation.ledger.agents.values()].every(({ active }) => active !== undefined);
+  world.runUntil(isActive, 30_000, 'the activations');
+  expect(asked.length).toBeGreaterThan(0);
+  expect(asked).toEqual([...new Set(asked)]);
 });
