@@ -16,7 +16,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 10,
+    foundAfter: 31,
   },
   {
     name: 'figure-eight',
@@ -53,7 +53,7 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 31,
+    foundAfter: 27,
   },
   {
     name: 'earlier-replies-confirm-a-read',
@@ -62,7 +62,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound)', to: '> 0)' }],
     alone: true,
-    foundAfter: 12,
+    foundAfter: 10,
   },
   {
     name: 'reply-of-an-earlier-term-confirms-a-read',
