@@ -247,7 +247,7 @@ test('a restarted node is admitted while placements keep the backlog of the log 
   world.crash(restarted, 'silent');
   world.restart(restarted);
   const isAdmitted = (): boolean => simulation.ledger.members.get(restarted)?.boot === 2;
-  world.runUntil(isAdmitted, 30_000, 'the admission');
+  expect(world.runUntil(isAdmitted, 30_000, 'the admission')).toBeLessThan(1_000);
   const placed = [...simulation.ledger.agents.values()].filter(({ placement }) => placement !== undefined);
   expect(placed.length).toBeLessThan(50);
 });
