@@ -206,7 +206,7 @@ export class Replication {
     if (reply.matchIndex > this.#lastIndex()) return false;
     const answer = progress.answered(reply.round);
     if (answer !== undefined) this.#confirmed(progress, answer.flight.bytes);
-    // A request that was forgotten with the start or end of a probe has no time any more, but still confirms a read.
+    // A change of state drops the requests in flight. Their replies extend no lease, but still count for ReadIndex.
     else if (reply.round <= this.round) progress.acked(reply.round, Number.NEGATIVE_INFINITY);
     this.acks += 1;
     progress.reportedMs = reply.sentMs ?? 0;

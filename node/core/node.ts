@@ -547,7 +547,7 @@ export class Node {
       this.#connections.onConnected(node);
       this.#decisions.raft.peerConnected(node, this.#context.nowMs);
       this.#holder.onConnected(node);
-      // In a large cluster, messages have waited for the connection.
+      // A large cluster queues these messages during the dial, so a repetition would only duplicate them.
       if (!this.#peers.overlay.isLarge) this.#hosting.repeatTo(node);
       this.#autonomy.onConnected(node);
       this.#detector.onHeard(node);
@@ -560,7 +560,7 @@ export class Node {
       if (end === 'failed') this.#detector.onDisconnected(node);
       this.#requests.onDisconnected(node);
       this.#holder.onDisconnected(node);
-      // After a failure, this could dial without a pause a node that closes every connection.
+      // Only after an idle close: a peer that drops every connection would be redialled in a tight loop.
       if (end === 'used') this.#hosting.repeatTo(node);
       this.#sites.links.onDisconnected(node);
     },

@@ -28,8 +28,10 @@ import { checkCode, checkRestoredAgent } from './restored-checks.ts';
 import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
 export type RestoreOperation =
-  /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
-  /** `writtenBy`: the version that wrote the checkpoint of a single agent. The leader refuses it if it will not fit. */
+  /**
+   * Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. `writtenBy`: the
+   * code version that wrote a single agent's checkpoint, so that the leader can refuse it before anything is deleted.
+   */
   | ({ type: 'restoreAgents'; writtenBy?: number | undefined } & AgentsRestoration)
   /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
   | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }

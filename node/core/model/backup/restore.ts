@@ -129,7 +129,7 @@ export interface AgentsRestoration {
 }
 
 /**
- * The version that a checkpoint gets where its agent's code is renumbered; undefined if no number has its meaning. A
+ * The version that a checkpoint gets where its agent's code is renumbered; undefined if it cannot be mapped. A
  * version below the code's old and new number stays, so the code still migrates the state.
  */
 export function restoredVersion(writtenBy: number, renumbered: Arrival['renumbered']): number | undefined {

@@ -44,7 +44,7 @@ export class SoundKeys implements Checker {
     if (kind === 'membersForgotten') for (const gone of details.nodes as NodeId[]) this.#members.delete(gone);
     if (kind === 'memberRemoved') this.#removals.set(about, index);
     if (kind === 'keyRotated' && details.key === 'network') this.#generations.set(Number(details.generation), index);
-    // Only the text tells it from the retirement that follows the last confirmation.
+    // An operator's retirement and the automatic one have the same event kind and details.
     if (kind === 'keysRetired' && report.text.endsWith('no node connects with them'))
       this.#retirement = { index, generation: Number(details.generation) };
   }
