@@ -461,9 +461,11 @@ export class Membership {
     if (this.#dead.size === 0) return;
     const { self, out } = this.#context;
     for (const node of this.#dead) {
-      const isDead = this.#decisions.state.members.get(node)?.membership === 'dead';
-      if (isDead && node !== self && this.isMember() && this.#peers.isConnected(node))
-        out.push({ type: 'hangUp', node });
+      const member = this.#decisions.state.members.get(node);
+      if (member?.membership !== 'dead' || node === self || !this.isMember()) continue;
+      // The node may have restarted before the log declared its earlier start dead.
+      const isOfLaterStart = (this.#peers.peer(node)?.boot ?? 0) > member.boot;
+      if (this.#peers.isConnected(node) && !isOfLaterStart) out.push({ type: 'hangUp', node });
     }
     this.#dead.clear();
   }
