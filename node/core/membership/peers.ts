@@ -85,7 +85,7 @@ interface KnownPeer {
   addresses: string[];
   /** Boot number of the start that has these addresses; 0 when unknown. */
   boot: number;
-  /** When this node last dialled the other one or lost the connection to it, ms. */
+  /** Start of the pause before the next dial, ms: mostly the time of the last dial. */
   triedMs: number;
   /** When the connection was lost, or when this node first heard of the other one, ms. */
   lostMs: number;
@@ -99,7 +99,7 @@ interface KnownPeer {
 /**
  * The connected and the known nodes, and the loop that dials missing nodes until they answer: those to which this node
  * keeps a connection (`Overlay`). Of two nodes the one with the lower id dials; the other one dials, too, when that has
- * not worked for a while. At most `contactsMax` nodes are known.
+ * not worked for a while, and once after its restart in a small cluster. At most `contactsMax` nodes are known.
  *
  * A handshake costs each side about 10 ms of processor time, and each pair of nodes needs one. Where many nodes start
  * together, no pair may make two: an address is not dialled while the node that announces it is connected.
@@ -384,7 +384,8 @@ export class Peers {
     const known = this.#knownPeers.get(node);
     if (known !== undefined) {
       known.lostMs = this.#context.nowMs;
-      known.triedMs = this.#context.nowMs;
+      // A member of a small cluster redials at its next tick: after a reset the peer is still there.
+      if (!this.isMember || this.overlay.isLarge) known.triedMs = known.lostMs;
     }
     this.#hasLostPeer = true;
     this.#reviewSinglePeer();
@@ -539,8 +540,11 @@ export class Peers {
     // more time.
     const recent = missing.filter(([, { lostMs }]) => nowMs - lostMs < strangerKeptMs).length;
     const helpAfterMs = 3 * settings.rejoinIntervalMs + recent * joinPauseMs;
-    for (const [node, { lostMs }] of due) {
-      if (self > node && nowMs - lostMs <= helpAfterMs) continue;
+    // The others cannot know that this node is back: their next dial may be a whole pause away.
+    const announcesRestart = this.#isReturning && !this.isAmongMany;
+    for (const [node, { lostMs, triedMs }] of due) {
+      const isOwnTurn = self < node || (announcesRestart && triedMs === Number.NEGATIVE_INFINITY);
+      if (!isOwnTurn && nowMs - lostMs <= helpAfterMs) continue;
       if (this.#takeTurn(node)) this.#dial(node);
     }
   }
