@@ -101,6 +101,7 @@ export class LeaderAlone {
       gone: { goneForMs: () => 0 },
       holder: new Holder(context, restored, () => false),
       branches: { branchesAt: () => [] },
+      mayActivate: () => true,
     });
     decisions.foundCluster('cluster', [self], () => {});
     this.#settle();

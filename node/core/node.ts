@@ -245,7 +245,9 @@ export class Node {
 
     // The decisions of a leader, and the requests of users.
     const gone = new GoneMembers(context, decisions);
-    const manager = new Manager({ context, decisions, detector, loads, gone, holder, branches: autonomy.board });
+    const branches = autonomy.board;
+    const mayActivate = (agent: string): boolean => this.#operator.registry.mayActivate(agent);
+    const manager = new Manager({ context, decisions, detector, loads, gone, holder, branches, mayActivate });
     this.#manager = manager;
     this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
     this.#timeouts = new TimeoutsController(context, decisions, manager.logUpgrade);
@@ -679,9 +681,7 @@ export class Node {
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
     holdersReport: (from, body) => this.#manager.onHoldersReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
-    activate: (from, { agent, epoch, from: step }) => {
-      if (this.#operator.registry.mayActivate(agent)) this.#manager.onCopied(from, agent, epoch, step);
-    },
+    activate: (from, { agent, epoch, from: step }) => this.#manager.onCopied(from, agent, epoch, step),
     activated: (_from, { agent, epoch }) => this.#hosting.onActivated(agent, epoch),
     prepared: (from, body) => {
       if (from !== this.#context.self) this.#hosting.get(body.agent)?.handover.onPrepared(from, body);

@@ -88,6 +88,8 @@ interface ManagerInit {
   gone: Pick<GoneMembers, 'goneForMs'>;
   holder: Holder;
   branches: Pick<AutonomyBoard, 'branchesAt'>;
+  /** Whether the activation of an agent may be proposed now. If not, its host asks again. */
+  mayActivate(agent: string): boolean;
 }
 
 /** The parts that observe nodes and replicas for the leader, and what most controllers ask them. */
@@ -191,6 +193,7 @@ export class Manager {
   readonly holders: HolderBoard;
   readonly #links: BrokenLinks;
   readonly #barredFor: BarredFor;
+  readonly #mayActivate: ManagerInit['mayActivate'];
   /** Epochs that their host gave up, and why. */
   readonly #relinquishedEpochs = new Map<string, { epoch: number; reason: string }>();
   /** Logged decisions without a node, whose agents went on where they were. The next wait of such an agent is news. */
@@ -222,6 +225,7 @@ export class Manager {
     this.holders = holders;
     this.#links = observers.links;
     this.#barredFor = barredFor;
+    this.#mayActivate = init.mayActivate;
     this.#queue = new WorkQueue(state, deadMembers, loads);
     this.leases = new LeaseController(context, decisions);
 
@@ -415,6 +419,7 @@ export class Manager {
     if (record?.placement?.host !== from || record.placement.epoch !== epoch || record.active?.epoch === epoch) return;
     const name = `${agent}/${epoch}`;
     if (!this.#decisions.mayLead() || this.#decisions.isProposed('agentActive', name)) return;
+    if (!this.#mayActivate(agent)) return;
     if (record.active?.host !== from || record.active.boot !== record.placement.boot) this.health.started(from);
     const more = { ...(step && { from: step }), ...(this.rollouts.isBack(record) && { returned: true }) };
     this.#decisions.proposeOnce('agentActive', name, { kind: 'agentActive', agent, epoch, ...more }, (result) => {

@@ -5,6 +5,7 @@ import type { Registration } from '../../../../node/core/model/registrants/regis
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
 import { plainOffer } from '../../../../sim/clients/registrants/variety.ts';
+import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const leaseMs = 2_000;
@@ -16,9 +17,9 @@ class Stage {
   readonly cluster: Cluster;
   readonly programs: readonly RegistrantProgram[];
 
-  constructor(seed: string, registrants: Partial<RegistrantSettings> = {}, nodes = 3) {
+  constructor(seed: string, registrants: Partial<RegistrantSettings> = {}, nodes = 3, plan: Partial<Plan> = {}) {
     const all = { programs: 2, leaseMs, reach: 'all', areFickle: false, remoteAgents: 2, ...registrants } as const;
-    this.cluster = new Cluster(seed, { nodes, registrants: all, faultsMs: 0, settings }, quiet).begin();
+    this.cluster = new Cluster(seed, { nodes, registrants: all, faultsMs: 0, settings, ...plan }, quiet).begin();
     this.programs = this.#all.programs;
     this.#all.awaitActive(10_000);
     this.getOn();
@@ -299,14 +300,14 @@ describe('the protocol of a remote agent', () => {
     owner: registration.name,
   });
 
-  test.each([
+  const changes = [
     ['deregisters', deregisters],
     ['changes its protocol', changesProtocol],
-  ])('no other protocol gets the first state if the registrant %s just before the activation', (_, change) => {
-    const offers = [plainOffer, { ...plainOffer, protocol: 'earlier' as const }];
-    const stage = new Stage('protocols', { remoteAgents: 1, offers });
-    const { world, leader } = stage.cluster;
-    const first = stage.programs[0] as RegistrantProgram;
+  ] as const;
+  const offers = [plainOffer, { ...plainOffer, protocol: 'earlier' as const }];
+
+  /** Deploys an agent on the first program. Returns the states with which it is started from now on. */
+  function deployNew({ cluster: { world, leader } }: Stage): unknown[] {
     const givenStates: unknown[] = [];
     world.install('new', {
       start(_context, given) {
@@ -315,19 +316,58 @@ describe('the protocol of a remote agent', () => {
         return { state, handle: () => ({ ok: true, value: state, state }) };
       },
     });
-    // The host asks for the activation once holders confirm the first state. A commit takes longer than that.
-    let isAsked = false;
+    world.request(leader, deployment('new', { agentType: 'new', remote: true, preferredContainer: 'program-1' }));
+    return givenStates;
+  }
+
+  /** Calls `act` once, when a holder has confirmed the first state and the host is about to ask for the activation. */
+  function beforeActivation({ cluster: { world } }: Stage, act: () => void): void {
+    let isDone = false;
     world.watch({
       sent(_node, _cluster, message) {
-        if (isAsked || message.type !== 'replicated' || message.body.agent !== 'new') return;
-        isAsked = true;
-        world.timeline.after(0, () => void world.request(leader, change(first)));
+        if (isDone || message.type !== 'replicated' || message.body.agent !== 'new') return;
+        isDone = true;
+        world.timeline.after(0, act);
       },
     });
-    world.request(leader, deployment('new', { agentType: 'new', remote: true, preferredContainer: 'program-1' }));
-    world.runUntil(() => givenStates.length === 2, 10_000, 'the second start');
+  }
+
+  function expectFreshStart(stage: Stage, givenStates: unknown[]): void {
+    stage.cluster.world.runUntil(() => givenStates.length === 2, 10_000, 'the second start');
     stage.until('that the agent is active', () => stage.view('new').status === 'active');
     expect(stage.view('new').remote?.protocol).toBe('earlier');
     expect(givenStates).toEqual([undefined, undefined]);
-  });
+  }
+
+  test.each(changes)(
+    'no other protocol gets the first state if the registrant %s just before the activation',
+    (_, change) => {
+      const stage = new Stage('protocols', { remoteAgents: 1, offers });
+      const { world, leader } = stage.cluster;
+      beforeActivation(stage, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
+      expectFreshStart(stage, deployNew(stage));
+    },
+  );
+
+  test.each(changes)(
+    'no other protocol gets the first state if the registrant %s before a refused activation is repeated',
+    (_, change) => {
+      const backlogEntriesMax = 4;
+      const plan = { gatherMsMax: 1, settings: { consensusLimits: { backlogEntriesMax } } };
+      const stage = new Stage('protocols', { remoteAgents: 1, offers }, 3, plan);
+      const { world, leader } = stage.cluster;
+      for (const node of world.nodes) if (node !== leader) world.host(node).disk.syncMsLeast = 20;
+      beforeActivation(stage, () => {
+        for (let n = 0; n < backlogEntriesMax; n++)
+          world.request(leader, { type: 'kvPut', key: `k${n}`, value: Uint8Array.of(1) });
+        // After its pause the leader handles the acknowledgements of the backlog and the change in one batch.
+        world.timeline.after(10, () => {
+          world.pause(leader);
+          world.timeline.after(60, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
+          world.timeline.after(62, () => world.resume(leader));
+        });
+      });
+      expectFreshStart(stage, deployNew(stage));
+    },
+  );
 });
