@@ -47,7 +47,7 @@ export class Restores {
     this.#context = context;
     this.#decisions = decisions;
     this.#manager = manager;
-    this.uploads = new Uploads(context, decisions, holder, (...choice) => manager.holdersFor(...choice));
+    this.uploads = new Uploads(context, decisions, holder, manager);
   }
 
   /** Whether a command that this leader proposes now may be applied during the restore of a whole cluster. */

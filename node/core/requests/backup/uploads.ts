@@ -30,8 +30,12 @@ interface Upload {
   waiting?: Done<'restoreState'> | undefined;
 }
 
-/** Chooses holders for an agent without a host, if possible none of `unfit`. */
-type ChooseHolders = (agent: AgentRecord, unfit: ReadonlySet<NodeId>) => NodeId[];
+/** What the leader's controllers say about holders. */
+interface HolderChoice {
+  /** Chooses holders for an agent without a host, if possible none of `unfit`. */
+  holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[];
+  readonly voters: { readonly beingRemoved: ReadonlySet<NodeId> };
+}
 
 /**
  * The checkpoints that the leader receives for restored agents. It copies each to holders, as a host would, in the epoch
@@ -42,14 +46,14 @@ export class Uploads {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #holder: Holder;
-  readonly #chooseHolders: ChooseHolders;
+  readonly #choice: HolderChoice;
   readonly #uploads = new Map<string, Upload>();
 
-  constructor(context: Context, decisions: Decisions, holder: Holder, chooseHolders: ChooseHolders) {
+  constructor(context: Context, decisions: Decisions, holder: Holder, choice: HolderChoice) {
     this.#context = context;
     this.#decisions = decisions;
     this.#holder = holder;
-    this.#chooseHolders = chooseHolders;
+    this.#choice = choice;
   }
 
   receive(part: Omit<OperationOf<'restoreState'>, 'type'>, done: Done<'restoreState'>): void {
@@ -110,6 +114,9 @@ export class Uploads {
     // The holders of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
     if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
+      if (this.#decisions.isProposed('arrival', id)) return;
+      const others = this.#insteadOfLeaving(agent, copy.holders);
+      if (others !== undefined) return this.#beginCopy(upload, source, others);
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
       return this.#decisions.proposeOnce('arrival', id, draft, (result) => {
         if (!isTransientRefusal(result)) this.#drop(upload);
@@ -118,11 +125,32 @@ export class Uploads {
     const { nowMs } = this.#context;
     if (copy !== undefined && nowMs < copy.retryMs) return;
     const unfit = copy && this.#unfitHolders(copy);
-    const holders = copy && unfit?.size === 0 ? copy.holders : this.#chooseHolders(agent, unfit ?? new Set());
+    const holders = copy && unfit?.size === 0 ? copy.holders : this.#choice.holdersFor(agent, unfit ?? new Set());
     if (copy !== undefined && !areBetter(holders, copy.holders)) {
       copy.retryMs = this.#retryMsSince(copy.sinceMs);
       return copy.replication.pump();
     }
+    this.#beginCopy(upload, source, holders);
+  }
+
+  /**
+   * Other holders, if some of these leave the cluster and there are better ones. A removal or a drain does not wait for a
+   * copy whose arrival is not in the log.
+   */
+  #insteadOfLeaving(agent: AgentRecord, holders: readonly NodeId[]): NodeId[] | undefined {
+    const { state } = this.#decisions;
+    const { beingRemoved } = this.#choice.voters;
+    const isLeaving = (node: NodeId): boolean =>
+      beingRemoved.has(node) || state.isDraining(node) || (state.members.get(node)?.membership ?? 'left') === 'left';
+    const leaving = holders.filter(isLeaving).length;
+    if (leaving === 0) return undefined;
+    const others = this.#choice.holdersFor(agent, beingRemoved);
+    return others.filter(isLeaving).length < leaving ? others : undefined;
+  }
+
+  #beginCopy(upload: Upload, source: Source, holders: NodeId[]): void {
+    const { agent: id, created, copy } = upload;
+    const { nowMs } = this.#context;
     copy?.replication.end();
     const replication = new Replication({
       context: this.#context,

@@ -142,6 +142,33 @@ describe('an agent that is created from a checkpoint', () => {
     expect(world.nowMs - beganMs).toBeLessThan(defaultSettings.holderGraceMs);
   });
 
+  test.each(['removeNode', 'drain'] as const)('gets another holder if %s names the first one meanwhile', (type) => {
+    const scene = new Scene('restore-leaving', { nodes: 8 });
+    const { world, leader, simulation } = scene.cluster;
+    const one = { name: agent, strategy: 'least_loaded', capabilities: [], holders: 1, step, formerly: [] };
+    world.runFor(3_000);
+    let first: string | undefined;
+    world.watch({
+      sent: (_node, _cluster, message, node = '') => {
+        if (message.type !== 'replicate' || first !== undefined || simulation.ledger.voters.includes(node)) return;
+        if (message.body.epoch !== message.body.created) return;
+        first = node;
+        // The copy ends after the drain has begun, but before the removal has shut the holder out.
+        for (const slow of type === 'drain' ? [node] : simulation.ledger.voters) world.host(slow).disk.syncMsLeast = 50;
+        world.timeline.after(0, () => world.request(leader, { type, node, removedBy: 'ada' } as Operation));
+      },
+    });
+    // The holder is drawn by lot, and the removal of a voter takes too long for this race.
+    for (let tries = 0; first === undefined; tries++) {
+      expect(tries).toBeLessThan(20);
+      const declared = declaration({ id: `try-${tries}`, agents: [one], replaces: scene.created() });
+      expect(scene.restore(declared)).toBeUndefined();
+    }
+    const arrival = world.reports.get(leader)?.findLast(({ kind }) => kind === 'agentRestored');
+    expect(arrival?.details['holders']).toEqual([expect.not.stringMatching(`^${first}$`)]);
+    expect(scene.total()).toBe(501);
+  });
+
   test('does not get one holder after the other because heartbeats wait behind its state on a slow line', () => {
     const scene = new Scene('restore-slow120000', { nodes: 14 });
     const { world, leader } = scene.cluster;
