@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { OperationOf } from '../../../node/core/interface/operation.ts';
+import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../../node/core/state-machine/backup/restored-agents.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import { backupOf } from '../../../sim/clients/backup/backup-operator.ts';
@@ -55,4 +56,21 @@ test("a site does not replace home's agent while a member would take it from hom
   const roaming = new Roaming('too old', { nodes: 1, plan: { settings: { logVersionMax: 8 } } });
   expect(roaming.move('eu-1')).toBe('ok');
   expect(said(roaming.site.ask(backUp(roaming, roamer).operation))).toMatch(/^commandInvalid.*log version 9/);
+});
+
+test('a site does not replace an agent whose seal for a move home is proposed', () => {
+  const roaming = new Roaming('replaced at the seal');
+  const { home, site, sites } = roaming;
+  expect(roaming.move('eu-1')).toBe('ok');
+  const { operation } = backUp(roaming, roamer);
+  let isProposed = false;
+  site.world.watch({
+    sent(_node, _cluster, { type, body }) {
+      isProposed ||= type === 'appendRequest' && body.entries.some(({ data }) => fromBytes(data).includes('moveSeal'));
+    },
+  });
+  home.world.request(home.leader, { type: 'siteMove', agent: roamer, site: undefined });
+  sites.runUntil(() => isProposed);
+  expect(said(site.ask(operation, site.leader))).toMatch(/^agentSealed/);
+  sites.runUntil(() => roaming.runsOn().some((node) => home.world.nodes.includes(node)));
 });

@@ -69,7 +69,7 @@ export class Restores {
     // The replacement would not be sealed, and would run beside the agent on the other side. The leader checks this,
     // since nodes of all versions must apply an entry alike.
     const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
-    if (replaced !== undefined && isNeededByMove(state, replaced))
+    if (replaced !== undefined && (isNeededByMove(state, replaced) || this.#isSealProposed(replaced.id)))
       return conclude(this.#decisions, errors.agentSealed({ agent: replaced.id }), by, answer);
     const isOfHome = replaced !== undefined && state.home.agents.has(replaced.id);
     const feature = isOfHome ? 'replacedAgentsOfHome' : featureOf([{ kind: 'code', code }]);
@@ -86,6 +86,13 @@ export class Restores {
     if (!this.#prepare(isNew ? above : undefined, by, done, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
+  }
+
+  /** Whether home's order to seal an agent for its move is on its way to the log of this site. */
+  #isSealProposed(agent: string): boolean {
+    const seals = (draft: Draft): boolean =>
+      draft.kind === 'homeIntent' && draft.intent.order.kind === 'moveSeal' && draft.intent.order.name === agent;
+    return this.#decisions.proposedDrafts().some(seals);
   }
 
   begin({ source, types = [] }: OperationOf<'restoreBegin'>, by: Serial, done: StatusDone): void {
