@@ -81,7 +81,10 @@ export function retireKeys(
   if (at.decisions.state.logVersion < logVersionFor.access)
     return refuseInLog(at.decisions, errors.commandInvalid({ reason: neverRotatedText(kind) }), by, done);
   // A rotation has copied the key from the file into the log, where a retirement spares only the newest.
-  if (at.decisions.state.keys.signing.slice(0, -1).some(({ key }) => key === spares)) {
+  const isSuperseded =
+    at.decisions.state.keys.signing.slice(0, -1).some(({ key }) => key === spares) ||
+    at.decisions.proposedDrafts().some((draft) => draft.kind === 'signingKeyAdd' && draft.key !== spares);
+  if (spares !== undefined && isSuperseded) {
     const reason = 'it would retire the key of this token. Use a token of the newest signing key';
     return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   }

@@ -135,8 +135,10 @@ describe('changes of keys', () => {
     world.runFor(5_000);
     expect([add(4).ok, retire(9).ok]).toEqual([false, true]);
     expect(inUse()).toEqual([9, 3].map(signingKey));
-    expect(add(4).ok).toBe(true);
-    expect(retire(9)).toMatchObject({ error: { message: expect.stringContaining('a token of the newest') } });
+    const refusal = { error: { message: expect.stringContaining('a token of the newest') } };
+    // The first retirement follows a rotation that is only proposed.
+    const rotation = world.request(cluster.leader, { type: 'rotateKey', kind: 'signing', publicKey: signingKey(4) });
+    expect([retire(9), rotation.outcome, retire(9)]).toMatchObject([refusal, { ok: true }, refusal]);
     expect(retire(4).ok).toBe(true);
     expect(inUse()).toEqual([signingKey(4)]);
   });
