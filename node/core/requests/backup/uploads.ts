@@ -115,6 +115,8 @@ export class Uploads {
     if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       if (this.#decisions.isProposed('arrival', id)) return;
+      // A removal or a drain does not wait for a copy whose arrival is not in the log.
+      if (copy.holders.some((node) => this.#choice.voters.beingRemoved.has(node))) return;
       const others = this.#insteadOfLeaving(agent, copy.holders);
       if (others !== undefined) return this.#beginCopy(upload, source, others);
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
@@ -133,19 +135,14 @@ export class Uploads {
     this.#beginCopy(upload, source, holders);
   }
 
-  /**
-   * Other holders, if some of these leave the cluster and there are better ones. A removal or a drain does not wait for a
-   * copy whose arrival is not in the log.
-   */
+  /** Other holders, if one of these has left, or is draining and can be replaced. */
   #insteadOfLeaving(agent: AgentRecord, holders: readonly NodeId[]): NodeId[] | undefined {
     const { state } = this.#decisions;
-    const { beingRemoved } = this.#choice.voters;
-    const isLeaving = (node: NodeId): boolean =>
-      beingRemoved.has(node) || state.isDraining(node) || (state.members.get(node)?.membership ?? 'left') === 'left';
-    const leaving = holders.filter(isLeaving).length;
-    if (leaving === 0) return undefined;
-    const others = this.#choice.holdersFor(agent, beingRemoved);
-    return others.filter(isLeaving).length < leaving ? others : undefined;
+    const isDraining = (node: NodeId): boolean => state.isDraining(node);
+    const hasLeft = holders.some((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
+    if (!hasLeft && !holders.some(isDraining)) return undefined;
+    const others = this.#choice.holdersFor(agent, new Set());
+    return hasLeft || !others.some(isDraining) ? others : undefined;
   }
 
   #beginCopy(upload: Upload, source: Source, holders: NodeId[]): void {

@@ -11,6 +11,7 @@ const partsIn: Readonly<Record<string, readonly string[]>> = {
   leaderElected: ['leader'],
   votersChanged: ['voters'],
   agentPlaced: ['host', 'holders'],
+  agentRestored: ['holders'],
   migrationBegun: ['target'],
 };
 
