@@ -14,7 +14,7 @@ interface Course {
   decided?: { site: string; index: number; outcome: Outcome };
   /** The outcome that home recorded. */
   settled?: Outcome;
-  /** An operator was told that a request became this intent, or it is a step of a move. */
+  /** An operator was told that a request became this intent, it is a step of a move, or it deletes an agent as asked. */
   isWanted?: true;
 }
 
@@ -34,11 +34,17 @@ export class IntentOnce implements SitesChecker {
   readonly name = 'anytime-intent-once';
   readonly #courses = new Map<string, Course>();
   readonly #parted = new Set<string>();
+  /** By agent: the `delete` requests at home that have had no effect yet. The answer to one names no intent. */
+  readonly #deletions = new Map<string, number>();
 
   at(cluster: string): Observer {
     if (cluster !== home) return onEntry((report) => this.#atSite(cluster, report));
     return {
       ...onEntry((report) => this.#atHome(report)),
+      asked: (_node, _request, operation) => {
+        if (operation.type !== 'delete') return;
+        this.#deletions.set(operation.agent, (this.#deletions.get(operation.agent) ?? 0) + 1);
+      },
       answered: (_node, _request, { type }, outcome) => {
         if (type !== 'siteOrder' || !outcome.ok) return;
         this.#course((outcome.result as Results['siteOrder']).intent.id).isWanted = true;
@@ -71,16 +77,25 @@ export class IntentOnce implements SitesChecker {
     const parted = partingIn(report);
     if (parted !== undefined) this.#parted.add(parted);
     const { index, kind, text, details } = report;
-    const { intentId, site } = details;
+    const { intentId, site, agent } = details;
+    if (kind === 'agentDeleted') this.#takeDeletion(String(agent));
     if (typeof intentId !== 'string') return;
     const course = this.#course(intentId);
     const outcome = outcomes[kind];
-    if (kind === 'intentAccepted' && !ofOperators.test(text)) course.isWanted = true;
+    if (kind === 'intentAccepted' && (!ofOperators.test(text) || this.#takeDeletion(text.split(': delete ')[1])))
+      course.isWanted = true;
     if (kind === 'intentAccepted') course.accepted = { site: String(site), index };
     else if (outcome === undefined) return;
     else if (course.settled !== undefined) throw new Violation(this.name, `home settled intent ${intentId} twice`);
     else course.settled = outcome;
     this.#judge(course);
+  }
+
+  /** Whether a `delete` request explains an effect. Each explains only one. */
+  #takeDeletion(agent = ''): boolean {
+    const left = this.#deletions.get(agent) ?? 0;
+    if (left > 0) this.#deletions.set(agent, left - 1);
+    return left > 0;
   }
 
   #atSite(site: string, { index, kind, details: { intentId } }: Report): void {

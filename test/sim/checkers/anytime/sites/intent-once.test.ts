@@ -41,6 +41,20 @@ describe('anytime-intent-once', () => {
     expect(() => accepted().logs(cluster, index, kind, id)).toThrow(what);
   });
 
+  test('a request to delete an agent of a site explains one intent', () => {
+    const checker = new IntentOnce();
+    const [home, site] = [checker.at('home'), checker.at('eu-1')];
+    const deletes = (index: number, intentId: string): void => {
+      home.reported?.('h1', report(index, 'intentAccepted', { site: 'eu-1', intentId }, 'intent 1: delete twin'));
+      site.reported?.('a1', report(index, 'agentDeleted', { intentId }));
+    };
+    home.asked?.('h1', 'q', { type: 'delete', agent: 'twin' });
+    deletes(1, 'x');
+    expect(() => checker.finish()).not.toThrow();
+    deletes(2, 'y');
+    expect(() => checker.finish()).toThrow('no operator was told of intent y');
+  });
+
   test('a parting drops the intents that wait, but excuses no outcome that the site never had', () => {
     const { checker, logs } = accepted();
     logs('home', 5, 'siteRemoved');
