@@ -52,6 +52,16 @@ describe('an agent that loses a holder', () => {
     },
   );
 
+  test('an agent that cannot answer without a dead holder does not wait for its return', () => {
+    const cluster = new Cluster('blocked', { nodes: 5 }, { agents: 1, clients: 4, holders: 2 }).begin();
+    const { world, simulation } = cluster;
+    cluster.progress(20, 20_000);
+    const { active } = simulation.ledger.agents.get(agent) ?? {};
+    world.crash(active?.holders.find((node) => node !== active.host) ?? '');
+    expect(longestPause(cluster, 5_000)).toBeLessThan(pauseMsMax);
+    cluster.finish();
+  });
+
   test('an agent is recovered again from the remaining holder if a recovery fails half-way', () => {
     const cluster = new Cluster('half-way', { nodes: 5 }, { agents: 1, clients: 4, holders: 2 }).begin();
     const { world, simulation } = cluster;
