@@ -726,7 +726,10 @@ export class Node {
     applied: (applied) => this.#onApplied(applied),
     snapshotInstalled: (before) => this.#onSnapshotInstalled(before),
     leadershipChanged: () => this.#onLeadershipChanged(),
-    leaderReady: () => this.#hosting.onLeaderReady(),
+    leaderReady: () => {
+      this.#hosting.onLeaderReady();
+      this.#membership.onLeaderReady();
+    },
     siteLinked: (siteId) => this.#requests.onSiteLinked(siteId),
   };
 

@@ -162,6 +162,15 @@ export class Membership {
     return this.#disks().awaitsComparison && !this.#peers.overlay.isLarge;
   }
 
+  /**
+   * Repeats a request that may have found no leader, once for all elections that are applied together. Many nodes keep
+   * their pause, which spreads their requests.
+   */
+  onLeaderReady(): void {
+    if (this.isMember() || this.isLeaving || this.#peers.isAmongMany || this.#decisions.leader === '') return;
+    if (this.#context.nowMs > this.#askedMs) this.#askToJoin();
+  }
+
   #askToJoin(): void {
     if (this.#holdsJoin) return;
     const { nowMs, out } = this.#context;

@@ -1,0 +1,29 @@
+import { expect, test } from 'vitest';
+import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import { Cluster } from '../../cluster.ts';
+
+const { tickMs } = defaultSettings;
+const seeds = ['a', 'b', 'c', 'd', 'e', 'f'];
+
+/** Three nodes, of which the two that do not host the agent have been down for seconds. */
+function withoutMajority(seed: string) {
+  const cluster = new Cluster(seed, { nodes: 3, disk: { stallChance: 0 } }, { agents: 1, clients: 0 }).begin();
+  const { world } = cluster;
+  const host = cluster.hostOf('counter');
+  const [returning = '', other = ''] = world.nodes.filter((node) => node !== host);
+  world.runFor(1_000);
+  for (const node of [returning, other]) world.crash(node);
+  return { cluster, world, host, returning };
+}
+
+test('a restarted node asks for its admission right after an election', () => {
+  for (const seed of seeds) {
+    const { cluster, world, returning } = withoutMajority(seed);
+    const { term, simulation } = cluster;
+    world.runFor(4_000);
+    world.restart(returning);
+    world.runUntil(() => cluster.term > term, 10_000, 'the election');
+    const isAdmitted = (): boolean => simulation.ledger.members.get(returning)?.boot === 2;
+    expect(world.runUntil(isAdmitted, 10_000, 'the admission')).toBeLessThan(tickMs);
+  }
+});
