@@ -199,6 +199,7 @@ export class Node {
   readonly #sites: Sites;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
+  #isLogFresh = false;
   readonly #mailWakeups = new MailWakeups();
   #tickMs = Number.NEGATIVE_INFINITY;
   #wakeAtMs: number;
@@ -430,6 +431,7 @@ export class Node {
     this.#mailWakeups.flush();
     this.#settle();
     this.#lookForQuorum();
+    this.#lookForFreshLog();
     this.#askToWake();
     return this.#connections.route(this.#removed.filterEffects(this.#context.out.take()));
   }
@@ -524,6 +526,13 @@ export class Node {
       reportLocally(this.#context, 'quorumLost', text);
     }
     this.#autonomy.onQuorumChanged(hasQuorum);
+  }
+
+  /** A node that finds a majority may still lack entries, and acknowledges no task until it has applied them. */
+  #lookForFreshLog(): void {
+    const wasFresh = this.#isLogFresh;
+    this.#isLogFresh = this.#decisions.freshness.isRecent;
+    if (this.#isLogFresh && !wasFresh) this.#hosting.acknowledge();
   }
 
   /**

@@ -109,7 +109,7 @@ export class Autonomy {
     this.#hasHeard ||= quorum;
     this.fetches.clear();
     if (quorum) this.#end();
-    this.#init.hosting.onQuorumChanged();
+    this.#init.hosting.acknowledge();
   }
 
   #end(): void {

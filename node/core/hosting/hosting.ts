@@ -348,8 +348,8 @@ export class Hosting {
     return instance?.assignment.epoch === epoch ? instance : undefined;
   }
 
-  /** The node has regained or lost contact with a majority. */
-  onQuorumChanged(): void {
+  /** Answers the tasks that may be answered now. Call this when the result of `mayAcknowledge` may have changed. */
+  acknowledge(): void {
     for (const instance of this.#instances.values()) instance.acknowledge();
   }
 

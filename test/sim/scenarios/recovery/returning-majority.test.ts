@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { Cluster } from '../../cluster.ts';
 
 const { tickMs } = defaultSettings;
@@ -25,5 +26,24 @@ test('a restarted node asks for its admission right after an election', () => {
     world.runUntil(() => cluster.term > term, 10_000, 'the election');
     const isAdmitted = (): boolean => simulation.ledger.members.get(returning)?.boot === 2;
     expect(world.runUntil(isAdmitted, 10_000, 'the admission')).toBeLessThan(tickMs);
+  }
+});
+
+test('a host acknowledges a durable step as soon as it has caught up with the log', () => {
+  for (const seed of seeds) {
+    const { world, host, returning, cluster } = withoutMajority(seed);
+    const task = {
+      type: 'task',
+      agent: 'counter',
+      task: 't',
+      payload: toBytes('{"serial":1}'),
+      ttlMs: 20_000,
+    } as const;
+    const asked = world.request(host, task);
+    world.runFor(defaultSettings.hostSilentMs + 1_000);
+    const { term } = cluster;
+    world.restart(returning);
+    world.runUntil(() => cluster.term > term, 10_000, 'the election');
+    expect(world.runUntil(() => asked.outcome?.ok === true, 10_000, 'the answer')).toBeLessThan(tickMs);
   }
 });
