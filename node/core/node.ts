@@ -526,6 +526,7 @@ export class Node {
       reportLocally(this.#context, 'quorumLost', text);
     }
     this.#autonomy.onQuorumChanged(hasQuorum);
+    if (hasQuorum) this.#peers.onQuorumFound();
   }
 
   /** A node that finds a majority may still lack entries, and acknowledges no task until it has applied them. */

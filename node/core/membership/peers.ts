@@ -340,6 +340,14 @@ export class Peers {
     this.unreached.delete(node);
   }
 
+  /**
+   * Dials all missing members of a small cluster out of turn. Their own dials began during the partition, and TCP repeats
+   * those only after seconds.
+   */
+  onQuorumFound(): void {
+    if (this.isMember && !this.isAmongMany) for (const [node] of this.#missing()) this.#dial(node);
+  }
+
   /** Resets all dial backoffs when this node regains the majority: the partition caused those failures. */
   setCutOff(isCutOff: boolean): void {
     if (this.overlay.isCutOff && !isCutOff) for (const node of this.#knownPeers.keys()) this.resetBackoff(node);

@@ -47,3 +47,25 @@ test('a host acknowledges a durable step as soon as it has caught up with the lo
     expect(world.runUntil(() => asked.outcome?.ok === true, 10_000, 'the answer')).toBeLessThan(tickMs);
   }
 });
+
+test('a member that hears a majority again dials the others without waiting for its turn', () => {
+  const cluster = new Cluster('healed', { nodes: 5 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  const away = world.nodes.findLast((node) => node !== leader) ?? '';
+  world.partition([[away]]);
+  world.runUntil(() => world.network.connectionsOf(away) === 0, 20_000, 'the end of the connections');
+  const dialled = new Set<string>();
+  let unconnected: string[] | undefined;
+  world.watch({
+    reported(node, { kind }) {
+      if (node !== away || kind !== 'quorumFound') return;
+      unconnected = world.nodes.filter((other) => other !== away && !world.network.isConnected(away, other));
+    },
+    did: (node, effect) => void (node === away && unconnected && effect.type === 'dial' && dialled.add(effect.node)),
+  });
+  world.heal();
+  world.runUntil(() => unconnected !== undefined, 20_000, 'the majority');
+  world.runFor(1);
+  expect(unconnected).not.toEqual([]);
+  expect([...dialled].sort()).toEqual(unconnected);
+});
