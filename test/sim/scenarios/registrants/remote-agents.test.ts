@@ -5,7 +5,7 @@ import type { Registration } from '../../../../node/core/model/registrants/regis
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
 import { plainOffer } from '../../../../sim/clients/registrants/variety.ts';
-import type { Plan } from '../../../../sim/faults/plan.ts';
+import type { Plan as RunPlan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const leaseMs = 2_000;
@@ -17,7 +17,7 @@ class Stage {
   readonly cluster: Cluster;
   readonly programs: readonly RegistrantProgram[];
 
-  constructor(seed: string, registrants: Partial<RegistrantSettings> = {}, nodes = 3, plan: Partial<Plan> = {}) {
+  constructor(seed: string, registrants: Partial<RegistrantSettings> = {}, nodes = 3, plan: Partial<RunPlan> = {}) {
     const all = { programs: 2, leaseMs, reach: 'all', areFickle: false, remoteAgents: 2, ...registrants } as const;
     this.cluster = new Cluster(seed, { nodes, registrants: all, faultsMs: 0, settings, ...plan }, quiet).begin();
     this.programs = this.#all.programs;
