@@ -135,9 +135,6 @@ export class HolderNeeds {
     const isReplaceable = alive > living;
     if (lostForGood.length > 0 && (isReplaceable || this.#isBurden(agent, holders, lostForGood)))
       return 'a holder was lost';
-    // An agent without a living majority answers no task, so it does not wait for a holder to return.
-    if (living < majorityOf(holders.length) && isReplaceable && hasRecoveryQuorum(agent, (node) => state.isAlive(node)))
-      return 'a holder was lost';
     if (lost.length > 0) return undefined;
     const host = agent.placement?.host ?? '';
     if (this.#isHeldUpBySilence(agent, host, holders, stateCounts)) return 'too few of its holders answer';

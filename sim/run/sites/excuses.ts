@@ -83,7 +83,7 @@ export class Excuses {
     return !cluster.world.instances().some((one) => one.agent === agent && nodes.has(one.node));
   }
 
-  /** Whether too few holders of an agent live. Its tasks wait until the leader can replace the dead. */
+  /** Whether too few holders of an agent live. Its tasks wait until the leader replaces the dead after `holderGraceMs`. */
   lacksHolders(agent: string): boolean {
     return this.#init.all.clusters.some(({ ledger }) => {
       const holders = ledger.agents.get(agent)?.placement?.holders;

@@ -52,13 +52,18 @@ describe('an agent that loses a holder', () => {
     },
   );
 
-  test('an agent that cannot answer without a dead holder does not wait for its return', () => {
-    const cluster = new Cluster('blocked', { nodes: 5 }, { agents: 1, clients: 4, holders: 2 }).begin();
+  test('a holder that restarts within the grace period stays, so tasks do not wait for a copy to another node', () => {
+    const cluster = new Cluster('restarted', { nodes: 5 }, { agents: 1, clients: 4, holders: 2 }).begin();
     const { world, simulation } = cluster;
     cluster.progress(20, 20_000);
-    const { active } = simulation.ledger.agents.get(agent) ?? {};
-    world.crash(active?.holders.find((node) => node !== active.host) ?? '');
-    expect(longestPause(cluster, 5_000)).toBeLessThan(pauseMsMax);
+    const active = () => simulation.ledger.agents.get(agent)?.active;
+    const { host, holders = [] } = active() ?? {};
+    const holder = holders.find((node) => node !== host) ?? '';
+    world.crash(holder);
+    world.runFor(1_000);
+    world.restart(holder);
+    cluster.progress(20, 20_000);
+    expect(active()?.holders).toEqual(holders);
     cluster.finish();
   });
 
