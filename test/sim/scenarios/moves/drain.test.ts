@@ -77,7 +77,8 @@ describe('a node that an operator drains', () => {
     );
     until(cluster, 'it is reached again', () => viewOf(cluster, leader).status === 'draining');
     expect(cluster.ask(other, { type: 'undrain', node: leader })).toMatchObject({ ok: true });
-    expect(viewOf(cluster, leader)).toMatchObject({ status: 'active', drain: undefined });
+    const { status, drain } = viewOf(cluster, leader);
+    expect([status, drain]).toEqual(['active', undefined]);
     expect(cluster.ask(other, { type: 'migrate', agent: cluster.agents[0] ?? '', target: leader }).ok).toBe(true);
     expect(cluster.ask(other, { type: 'undrain', node: leader })).toMatchObject({ ok: true });
     cluster.finish();

@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { Plan } from '../../../../node/core/model/plan.ts';
 import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
+import type { Message } from '../../../../node/core/wire/message.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
 import { plainOffer } from '../../../../sim/clients/registrants/variety.ts';
@@ -320,12 +321,12 @@ describe('the protocol of a remote agent', () => {
     return givenStates;
   }
 
-  /** Calls `act` once, when a holder has confirmed the first state and the host is about to ask for the activation. */
-  function beforeActivation({ cluster: { world } }: Stage, act: () => void): void {
+  /** Calls `act` after the first message for which `isAwaited` holds. */
+  function onceSent({ cluster: { world } }: Stage, isAwaited: (message: Message) => boolean, act: () => void): void {
     let isDone = false;
     world.watch({
       sent(_node, _cluster, message) {
-        if (isDone || message.type !== 'replicated' || message.body.agent !== 'new') return;
+        if (isDone || !isAwaited(message)) return;
         isDone = true;
         world.timeline.after(0, act);
       },
@@ -344,7 +345,9 @@ describe('the protocol of a remote agent', () => {
     (_, change) => {
       const stage = new Stage('protocols', { remoteAgents: 1, offers });
       const { world, leader } = stage.cluster;
-      beforeActivation(stage, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
+      // The host asks for the activation when a holder has confirmed the first state.
+      const isConfirmation = ({ type, body }: Message): boolean => type === 'replicated' && body.agent === 'new';
+      onceSent(stage, isConfirmation, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
       expectFreshStart(stage, deployNew(stage));
     },
   );
@@ -357,14 +360,20 @@ describe('the protocol of a remote agent', () => {
       const stage = new Stage('protocols', { remoteAgents: 1, offers }, 3, plan);
       const { world, leader } = stage.cluster;
       for (const node of world.nodes) if (node !== leader) world.host(node).disk.syncMsLeast = 20;
-      beforeActivation(stage, () => {
+      // The entries reach the leader before the request for the activation, and their acknowledgements after it.
+      const isRequest = ({ type }: Message): boolean => type === 'activate';
+      onceSent(stage, isRequest, () => {
         for (let n = 0; n < backlogEntriesMax; n++)
           world.request(leader, { type: 'kvPut', key: `k${n}`, value: Uint8Array.of(1) });
-        // After its pause the leader handles the acknowledgements of the backlog and the change in one batch.
-        world.timeline.after(10, () => {
+        const last = stage.cluster.simulation.ledger.index + backlogEntriesMax;
+        const isAcknowledgement = ({ type, body }: Message): boolean =>
+          type === 'appendReply' && body.matchIndex >= last;
+        // After its pause the leader handles the acknowledgement and the change in one batch. The pause is short, since a
+        // timer between the two would end the batch.
+        onceSent(stage, isAcknowledgement, () => {
           world.pause(leader);
-          world.timeline.after(60, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
-          world.timeline.after(62, () => world.resume(leader));
+          world.timeline.after(3, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
+          world.timeline.after(4, () => world.resume(leader));
         });
       });
       expectFreshStart(stage, deployNew(stage));
