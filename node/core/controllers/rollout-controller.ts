@@ -489,6 +489,8 @@ export class RolloutController {
   }
 
   #propose(type: string, draft: Parameters<Decisions['propose']>[0]): void {
+    // Behind an operator's cancellation, a decision of the forward phase would exempt its agent from the rollback.
+    if (this.#decisions.proposedDrafts().some((other) => other.kind === 'rolloutTurn' && other.type === type)) return;
     this.#decisions.proposeOnce('rollout', type, draft);
   }
 }

@@ -2,6 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { AgentView, Operation, Outcome, StatusView } from '../../../../node/core/interface/operation.ts';
 import type { TypeView } from '../../../../node/core/model/rollout.ts';
 import { logVersionFor } from '../../../../node/core/model/settings.ts';
+import { fromBytes } from '../../../../node/core/primitives/text.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
@@ -568,6 +569,32 @@ describe('an agent that cannot start, while the others take longer to settle tha
     expect(versions()).toEqual([1, 1, 1]);
     expect(logVersion()).toBe(logVersionFor.firstWriter);
     cluster.finish();
+  });
+
+  test('it gets its old version again if the rollout is cancelled at the end of that try', () => {
+    // A first run with the same seed finds the moment at which the leader gives the agent up.
+    const rehearsal = rollOutBeside('cancelled', [1, 2], 2);
+    let leftMs = 0;
+    rehearsal.world.watch({
+      sent(_node, _cluster, { type, body }) {
+        if (type === 'appendRequest' && body.entries.some(({ data }) => fromBytes(data).includes('rolloutLeave')))
+          leftMs ||= rehearsal.world.nowMs;
+      },
+    });
+    rehearsal.world.runUntil(() => leftMs > 0, 30_000, 'the end of the try');
+    const { cluster, world, end, versions } = rollOutBeside('cancelled', [1, 2], 2);
+    world.runFor(leftMs - world.nowMs - 0.4);
+    const cancel = world.request(cluster.leader, { type: 'cancelUpgrade', agentType });
+    // The first appends are lost, so the leader applies both entries at once.
+    const send = world.network.send.bind(world.network);
+    const lossy = vi.spyOn(world.network, 'send');
+    lossy.mockImplementation((...frame) => void (frame[3] === 'appendRequest' || send(...frame)));
+    world.runFor(5);
+    lossy.mockRestore();
+    expect(end()).toMatchObject({ outcome: 'rolledBack', stays: [] });
+    expect(cancel.outcome).toMatchObject({ ok: true });
+    cluster.finish();
+    expect(versions()).toEqual([1, 1, 1]);
   });
 
   test('it gets its old version again if the rollout is cancelled after that try', () => {
