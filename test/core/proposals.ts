@@ -24,6 +24,7 @@ export function proposals<D extends Done>(propose: (draft: Draft, done: D) => vo
     },
     isProposed: (topic: string, name: string): boolean => keys.has(keyOf(topic, name)),
     isGroupChanging: (): boolean => false,
+    isPlanProposed: (): boolean => false,
     countProposed: (topic: string): number => [...keys].filter((key) => key.startsWith(`${topic}/`)).length,
   };
 }

@@ -114,7 +114,12 @@ export class MigrationController {
 
   /** Whether a move of the agent that no operator asked for may begin now. */
   mayBegin(agent: string): boolean {
-    return !this.isProposed(agent) && this.#pauses.isOver(agent, this.#context.nowMs);
+    return !this.#decisions.isPlanProposed() && !this.isHeldBack(agent);
+  }
+
+  /** Whether a move of the agent is proposed, or its last one has failed a moment ago. */
+  isHeldBack(agent: string): boolean {
+    return this.isProposed(agent) || !this.#pauses.isOver(agent, this.#context.nowMs);
   }
 
   begin(agent: AgentRecord, target: NodeId, reason: string, beginning: Beginning): void {

@@ -25,7 +25,7 @@ const isForEvenness = (strategy: string): boolean =>
 export function moveCostsOf(
   { agents }: ClusterState,
   stability: Pick<ClusterStability, 'ageMs'>,
-  migrations: Pick<MigrationController, 'mayBegin'>,
+  migrations: Pick<MigrationController, 'isHeldBack'>,
   coolDownMs: number,
 ): (agent: string) => MoveCost {
   const pauses: number[] = [];
@@ -37,7 +37,7 @@ export function moveCostsOf(
   }
   const ordinaryMs = pauses.sort((a, b) => a - b)[pauses.length >> 1] ?? unmeasuredMs;
   const whyStays = (agent: AgentRecord): MoveCost['stays'] => {
-    const failed = migrations.mayBegin(agent.id) ? undefined : 'its last move failed a moment ago';
+    const failed = migrations.isHeldBack(agent.id) ? 'its last move failed a moment ago' : undefined;
     const why = whyFixed(agent, company) ?? failed;
     if (why !== undefined) return fixed(why);
     const { index, drained } = agent.lastMove ?? {};

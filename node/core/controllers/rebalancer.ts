@@ -108,7 +108,7 @@ export class Rebalancer {
   /** Plans or continues a rebalance; runs on the leader, after all other control loops. */
   tick(): void {
     this.#ledSinceMs ??= this.#context.nowMs;
-    if (this.#run === undefined && !this.#isDue()) return;
+    if (this.#decisions.isPlanProposed() || (this.#run === undefined && !this.#isDue())) return;
     const reason = this.#isSuspended ? 'an operator suspended it' : this.#whyWaits();
     if (reason !== undefined) this.#stop(reason);
     else if (this.#run === undefined) this.#plan();

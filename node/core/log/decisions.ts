@@ -76,6 +76,14 @@ function groupChangedBy(draft: Draft): string | undefined {
   return order?.kind === 'deploy' || order?.kind === 'scale' ? order.group : undefined;
 }
 
+/** The subject of the commands that apply a plan. No group has this name. */
+const planSubject = '~plan';
+
+function subjectOf(draft: Draft): string | undefined {
+  const isPlan = draft.kind === 'planApply' || (draft.kind === 'drainBegin' && draft.plan !== undefined);
+  return isPlan ? planSubject : groupChangedBy(draft);
+}
+
 /** The replicated log of decisions: proposes commands, persists the log, and applies committed entries to the state. */
 export class Decisions {
   readonly state: ClusterState;
@@ -206,7 +214,7 @@ export class Decisions {
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
     if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
-    if (outcome.ok) this.#proposals.add(outcome, waiter, draft.by, groupChangedBy(draft));
+    if (outcome.ok) this.#proposals.add(outcome, waiter, draft.by, subjectOf(draft));
     else done?.(refusal(this.#whyRefused(outcome.reason)));
   }
 
@@ -244,6 +252,11 @@ export class Decisions {
    */
   isGroupChanging(group: string): boolean {
     return this.#proposals.areAbout(group);
+  }
+
+  /** Whether a plan is proposed and not applied yet. A move that begins now would replace the planned one. */
+  isPlanProposed(): boolean {
+    return this.#proposals.areAbout(planSubject);
   }
 
   /** The commands that this node has proposed and not applied yet, in their order. */

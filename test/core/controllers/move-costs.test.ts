@@ -12,7 +12,7 @@ function costsOf(agents: Record<string, Partial<AgentRecord>>, busy: readonly st
     state.agents.set(id, { ...made, placement, active: placement, reason: '', decision: undefined, ...changes });
   }
   const ages = { ageMs: (index: number) => 1_000 * (1_000 - index) };
-  return moveCostsOf(state, ages, { mayBegin: (agent) => !busy.includes(agent) }, 600_000);
+  return moveCostsOf(state, ages, { isHeldBack: (agent) => busy.includes(agent) }, 600_000);
 }
 
 describe('the cost of a move', () => {

@@ -58,6 +58,7 @@ class Stage {
   lead(): Rebalancer {
     const migrations = {
       mayBegin: () => true,
+      isHeldBack: () => false,
       isProposed: () => false,
       toRegistrant: ({ id: agent }: AgentRecord, { only: target }: { only: string }, reason: string) =>
         void this.begun.push({ agent, target, reason }),
@@ -70,7 +71,7 @@ class Stage {
     };
     return new Rebalancer(
       this.context as unknown as Context,
-      { state: this.state } as unknown as Decisions,
+      { state: this.state, isPlanProposed: () => false } as unknown as Decisions,
       loads,
       migrations as unknown as MigrationController,
       {

@@ -82,7 +82,7 @@ class Log {
     };
     let made: Plan | ConclaveError;
     try {
-      const moveCosts = () => moveCostsOf(this.state, { ageMs: () => 0 }, { mayBegin: () => true }, 0);
+      const moveCosts = () => moveCostsOf(this.state, { ageMs: () => 0 }, { isHeldBack: () => false }, 0);
       made = makePlan({ ...grounds, moveCosts, bytesOf: () => 100, ...more }, asked);
     } catch (error) {
       made = error as ConclaveError;

@@ -96,6 +96,24 @@ describe('a drain plan that is sent again with its request id', () => {
   });
 });
 
+test('the rebalancer does not take over the agents of a plan that is proposed', () => {
+  const parts = { nodes: 3, settings: { rebalanceCalmMs: 1_000, rebalanceCoolDownMs: 2_000, rebalanceEveryMs: 0 } };
+  const cluster = new Cluster('plan beside rebalance', parts, { agents: 6, clients: 0 }).begin();
+  const { world, leader, simulation, agents } = cluster;
+  const [full = '', to = ''] = world.nodes;
+  for (const agent of agents) cluster.ask(leader, { type: 'migrate', agent, target: full });
+  world.runFor(10_000);
+  const plan = { version: simulation.ledger.index, moves: agents.map((agent) => ({ agent, to })) };
+  for (const node of world.nodes) world.host(node).disk.syncMsLeast = 20;
+  world.request(leader, { type: 'orderRebalance', wish: 'now' });
+  world.runFor(10);
+  expect(cluster.ask(leader, { type: 'applyPlan', ...plan })).toMatchObject({ ok: true, result: { moves: 6 } });
+  cluster.ask(leader, { type: 'orderRebalance', wish: 'suspend' });
+  world.runFor(10_000);
+  cluster.finish();
+  expect(agents.map((agent) => cluster.hostOf(agent))).toEqual(agents.map(() => to));
+});
+
 test('an applied plan moves no agent to a node that is degraded by now, and its drain ends', () => {
   const parts = { nodes: 3, settings: { degradedAfterMs: 500 } };
   const cluster = new Cluster('degraded target', parts, { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 1_000 });
