@@ -1,3 +1,6 @@
+import { cp, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { FleetNode } from '../../../docker/fleet.ts';
@@ -52,8 +55,24 @@ function clientAt(victim: FleetNode): Promise<Client> {
 }
 
 async function deploy(folder: string, ...options: string[]): Promise<void> {
-  const { code, err } = await testbed.conclave('deploy', examples + folder, ...options);
+  const { code, err } = await testbed.conclave('deploy', folder, ...options);
   expect(code, err).toBe(0);
+}
+
+/** At its time of day, the schedule of an example would start a run of its own, whose calls would be on the bill. */
+async function deployWithoutSchedule(example: string): Promise<void> {
+  const scratch = await mkdtemp(join(tmpdir(), 'conclave-example-'));
+  try {
+    const agent = join(scratch, example, 'agent.ts');
+    await cp(examples + example, join(scratch, example), { recursive: true });
+    await symlink(join(examples, '..', 'node_modules'), join(scratch, 'node_modules'));
+    const code = (await readFile(agent, 'utf8')).replace(/^ *schedule: .*\n/m, '');
+    expect(code).not.toContain('cron');
+    await writeFile(agent, code);
+    await deploy(join(scratch, example));
+  } finally {
+    await rm(scratch, { recursive: true, force: true });
+  }
 }
 
 async function put(path: string, body: object): Promise<void> {
@@ -159,7 +178,7 @@ beforeAll(async () => {
   await put('providers/mock', { url: world.provider.url });
   const addresses = { SEARCH_URL: 'search', PUBLISH_URL: 'publish', PRICES_URL: 'prices', BROKER_URL: 'buy' };
   for (const [name, path] of Object.entries(addresses)) await put(`secrets/${name}`, { value: `${world.url}/${path}` });
-  await Promise.all([deploy('research'), deploy('trading-desk')]);
+  await Promise.all(Object.keys(inputs).map(deployWithoutSchedule));
   undisturbed = await runBoth(testbed.nodes[0] as FleetNode);
 });
 
@@ -194,7 +213,7 @@ test.for(moments.map((moment, at) => [...moment, at] as const))(
 
 test('frameworks that are killed between two calls of the model pay for neither twice', async () => {
   const frameworks = ['langgraph', 'ai-sdk', 'openai-agents', ...(python ? ['python-loop'] : [])];
-  await Promise.all(frameworks.map((name) => deploy(`frameworks/${name}`, '--count', '1')));
+  await Promise.all(frameworks.map((name) => deploy(`${examples}frameworks/${name}`, '--count', '1')));
   const victim = testbed.nodes[1] as FleetNode;
   const client = await clientAt(victim);
   const hold = world.hold('finding');
