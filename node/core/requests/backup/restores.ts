@@ -9,7 +9,7 @@ import { indexAfterBackup, numberedDifferently, restoredVersion } from '../../mo
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
-import { needsRoom } from '../../placement/type-room.ts';
+import { codeIn, needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
@@ -31,6 +31,13 @@ import { Uploads } from './uploads.ts';
 
 type Declared = Omit<OperationOf<'restoreAgents'>, 'type'>;
 type StatusDone = Done<'restoreStatus'>;
+type OnResult = (result: Result) => void;
+type OnRefusal = Parameters<typeof refuseInLog>[3];
+
+/** Maximum number of times that a step of a restore waits for proposed commands. */
+const waitsMax = 16;
+/** Commands that give the owner an agent, group, type or site whose name a take-over may claim. */
+const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
 
 /** The leader's part in restoring agents and whole clusters (ADR 66). */
 export class Restores {
@@ -57,14 +64,23 @@ export class Restores {
 
   /** Creates the records of agents. `by` is undefined if the leader itself asks. */
   declare(restoration: Declared, by: Serial | undefined, done: Done<'restoreAgents'>): void {
-    const { id, above, code, agents, replaces } = restoration;
+    const { code, agents, replaces, writtenBy } = restoration;
     const { state } = this.#decisions;
-    const taken = takenName(state, restoration);
     const answer = (result: Result): void => {
       const records = agents.flatMap(({ name }) => state.agents.get(name) ?? []);
       const awaited = records.filter((agent) => awaitsState(state, agent)).map((agent) => agent.id);
       done(result.ok ? { ok: true, result: { awaited } } : result);
     };
+    // A replacement deletes an agent, so it has to know for certain whether the checkpoint fits the versions.
+    const interferes = (draft: Draft): boolean =>
+      replaces !== undefined && writtenBy !== undefined && mayChangeVersions(draft, code.type);
+    this.#afterProposed(interferes, by, answer, () => this.#declare(restoration, by, answer));
+  }
+
+  #declare(restoration: Declared, by: Serial | undefined, answer: OnResult): void {
+    const { id, above, code, agents, replaces } = restoration;
+    const { state } = this.#decisions;
+    const taken = takenName(state, restoration);
     if (taken !== undefined) return conclude(this.#decisions, errors.agentExists({ agent: taken }), by, answer);
     // The replacement would not be sealed, and would run beside the agent on the other side. The leader checks this,
     // since nodes of all versions must apply an entry alike.
@@ -82,8 +98,8 @@ export class Restores {
     }
     // No type is forgotten for a command that the log will refuse.
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
-    if (needsType && !this.#makeRoom([code.type], by, done)) return;
-    if (!this.#prepare(isNew ? above : undefined, by, done, feature)) return;
+    if (needsType && !this.#makeRoom([code.type], by, answer)) return;
+    if (!this.#prepare(isNew ? above : undefined, by, answer, feature)) return;
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
   }
@@ -121,7 +137,12 @@ export class Restores {
     if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreEnd', id, keys, inUse, by }, done);
   }
 
-  addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
+  addTies(operation: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
+    const interferes = ({ kind }: Draft): boolean => takingNames.has(kind);
+    this.#afterProposed(interferes, by, this.#withStatus(done), () => this.#addTies(operation, by, done));
+  }
+
+  #addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
     // This is checked before the proposal: a new rule in the state machine would make older nodes diverge.
     const reason = whyNotTakeOver(this.#decisions.state, ties);
     if (reason !== undefined)
@@ -140,8 +161,27 @@ export class Restores {
     return { cluster: this.#context.out.cluster, restore: state.restore, contents: contentsOf(state), agent };
   }
 
+  /**
+   * Takes a step when no proposed command `interferes` with it. Its checks read the applied state, which such a command
+   * would change before the step is applied. The step waits for an empty entry behind them.
+   */
+  #afterProposed(
+    interferes: (draft: Draft) => boolean,
+    by: Serial | undefined,
+    done: OnResult,
+    step: () => void,
+  ): void {
+    const attempt = (waits: number): void => {
+      if (!this.#decisions.proposedDrafts().some(interferes)) return step();
+      const reason = 'deployments or upgrades arrive without a pause';
+      if (waits === waitsMax) return conclude(this.#decisions, errors.restoreRefused({ reason }), by, done);
+      conclude(this.#decisions, undefined, undefined, (result) => (result.ok ? attempt(waits + 1) : done(result)));
+    };
+    attempt(0);
+  }
+
   /** Proposes to forget unused types if the wanted ones would exceed the limit. Returns false after a refusal. */
-  #makeRoom(wanted: string[], by: Serial | undefined, done: Done<never>): boolean {
+  #makeRoom(wanted: string[], by: Serial | undefined, done: OnRefusal): boolean {
     if (!needsRoom(this.#decisions, { wanted })) return true;
     if (!this.#prepare(undefined, by, done, 'typesForgotten')) return false;
     this.#decisions.propose({ kind: 'typesForget', wanted });
@@ -152,7 +192,7 @@ export class Restores {
   #prepare(
     above: number | undefined,
     by: Serial | undefined,
-    done: Done<never>,
+    done: OnRefusal,
     feature: LogFeature = 'restore',
   ): boolean {
     const reason = this.#manager.logUpgrade.raise(feature);
@@ -166,9 +206,16 @@ export class Restores {
     this.#decisions.propose(draft, this.#withStatus(done));
   }
 
-  #withStatus(done: StatusDone): (result: Result) => void {
+  #withStatus(done: StatusDone): OnResult {
     return (result) => done(result.ok ? { ok: true, result: this.status() } : result);
   }
+}
+
+function mayChangeVersions(draft: Draft, type: string): boolean {
+  if (draft.kind === 'rolloutBegin' || draft.kind === 'rolloutEnd') return draft.type === type;
+  if (draft.kind === 'homeIntent' && draft.intent.order.kind === 'upgrade')
+    return draft.intent.order.agentType === type;
+  return codeIn(draft)?.type === type;
 }
 
 /** Whether a checkpoint can be stored with the number that its agent's code would get now, as far as that is known. */

@@ -9,6 +9,7 @@ import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Declaration } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
+import { sourceOf } from '../../../../sim/agents/counter-code.ts';
 import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
@@ -266,6 +267,20 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.total()).toBe(502);
     expect(scene.restore(replacing(3), checkpointOf(3))).toBeUndefined();
     expect(scene.total()).toBe(501);
+  });
+
+  test('replaces no agent if a proposed upgrade gives its code a lower number than its checkpoint has', () => {
+    const scene = new Scene('restore-9');
+    const { world, leader } = scene.cluster;
+    expect(scene.restore()).toBeUndefined();
+    expect(scene.total()).toBe(501);
+    const source = sourceOf({ serial: 1, migrates: true, reverses: true, breaks: undefined });
+    const code = { type: 'counter', version: 9, source };
+    const replacing = declaration({ id: 'second', code, replaces: scene.created(), writtenBy: 8 });
+    world.request(leader, { type: 'upgrade', agentType: 'counter', source });
+    scene.cluster.ask(leader, replacing);
+    expect(scene.restore(replacing, checkpointOf(8))?.message).toContain('is from the middle of an upgrade');
+    expect(scene.total()).toBe(502);
   });
 
   test.each([false, true])('ends a deleted group whose last agent it replaces, declared anew: %s', (isDeclared) => {

@@ -225,6 +225,54 @@ describe('the restore of a whole cluster', () => {
     expect(homeOf(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
   });
 
+  test('leaves home no group or type whose declaration by the owner is only proposed at the take-over', () => {
+    const cluster = newCluster('declared meanwhile', 3);
+    expect(restore(cluster)).toBeUndefined();
+    const { type: _, name: __, count: ___, ...spec } = deployment('any');
+    const ties = [homeTie({ agents: ['counter', 'team-1', 'team-2'], groups: ['team'], types: [spec.agentType] })];
+    const group = { ...spec, source: 'of the owner', holders: 2, group: 'team', replicas: 2 };
+    const declared = cluster.world.request(cluster.leader, { type: 'setGroup', ...group });
+    const takenOver = cluster.ask(cluster.leader, { type: 'restoreTies', id, ties });
+    expect([declared.outcome?.ok, takenOver.ok]).toEqual([true, true]);
+    expect(homeOf(cluster)).toMatchObject({ agents: ['counter'], groups: [], types: [] });
+  });
+
+  test('takes no site over whose agent has the name of one whose deployment is only proposed', () => {
+    const cluster = newCluster('namesake meanwhile', 3);
+    expect(restore(cluster)).toBeUndefined();
+    const named = [{ id: 'web-1', type: 'counter' }];
+    const ties = tieBatches(backup)
+      .flat()
+      .map((tie) => (tie.kind === 'site' ? { ...tie, site: { ...tie.site, named } } : tie));
+    cluster.world.request(cluster.leader, deployment('web-1'));
+    expect(cluster.ask(cluster.leader, { type: 'restoreTies', id, ties })).toMatchObject({
+      error: { code: 'restoreRefused', message: expect.stringContaining('web-1') },
+    });
+  });
+
+  test('refuses a take-over while deployments arrive without a pause, and accepts it afterwards', () => {
+    const cluster = newCluster('busy meanwhile', 3);
+    expect(restore(cluster)).toBeUndefined();
+    const { world, leader } = cluster;
+    let isBusy = true;
+    const deploy = (n: number): void => {
+      world.request(leader, deployment(`web-${n}`));
+      if (isBusy) world.timeline.after(4, () => deploy(n + 1));
+    };
+    for (const node of world.nodes) world.host(node).disk.syncMsLeast = 10;
+    deploy(1);
+    const takeOver: Operation = {
+      type: 'restoreTies',
+      id,
+      ties: [homeTie({ agents: ['counter'], groups: [], types: [] })],
+    };
+    expect(cluster.ask(leader, takeOver)).toMatchObject({
+      error: { code: 'restoreRefused', message: expect.stringContaining('without a pause') },
+    });
+    isBusy = false;
+    expect(cluster.ask(leader, takeOver)).toMatchObject({ ok: true });
+  });
+
   test('gives home its groups and types that are as they were restored, and no others', () => {
     const cluster = newCluster('as restored');
     expect(restore(cluster)).toBeUndefined();
