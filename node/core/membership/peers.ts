@@ -99,7 +99,8 @@ interface KnownPeer {
 /**
  * The connected and the known nodes, and the loop that dials missing nodes until they answer: those to which this node
  * keeps a connection (`Overlay`). Of two nodes the one with the lower id dials; the other one dials, too, when that has
- * not worked for a while, and once after its restart in a small cluster. At most `contactsMax` nodes are known.
+ * not worked for a while, and in a small cluster once after a restart or a lost quorum. At most `contactsMax` nodes
+ * are known.
  *
  * A handshake costs each side about 10 ms of processor time, and each pair of nodes needs one. Where many nodes start
  * together, no pair may make two: an address is not dialled while the node that announces it is connected.
@@ -341,11 +342,12 @@ export class Peers {
   }
 
   /**
-   * Dials all missing members of a small cluster out of turn. Their own dials began during the partition, and TCP repeats
-   * those only after seconds.
+   * Dials all missing members of a small cluster out of turn. If a partition has just healed, their own dials began
+   * before that, and TCP repeats those only after seconds.
    */
   onQuorumFound(): void {
-    if (this.isMember && !this.isAmongMany) for (const [node] of this.#missing()) this.#dial(node);
+    if (!this.isMember || this.isAmongMany || this.overlay.isLarge) return;
+    for (const [node] of this.#missing()) this.#dial(node);
   }
 
   /** Resets all dial backoffs when this node regains the majority: the partition caused those failures. */
