@@ -163,8 +163,8 @@ export class Membership {
   }
 
   /**
-   * Repeats a request that may have found no leader, once for all elections that are applied together. Many nodes keep
-   * their pause, which spreads their requests.
+   * Repeats a request that may have found no leader, once for all elections that are applied together. In a large cluster
+   * nodes keep their pause, which spreads their requests.
    */
   onLeaderReady(): void {
     if (this.isMember() || this.isLeaving || this.#peers.isAmongMany || this.#decisions.leader === '') return;

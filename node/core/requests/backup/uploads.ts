@@ -115,7 +115,7 @@ export class Uploads {
     if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       if (this.#decisions.isProposed('arrival', id)) return;
-      // A removal or a drain does not wait for a copy whose arrival is not in the log.
+      // Removals and drains do not know of this copy, so the arrival must not name their nodes.
       if (copy.holders.some((node) => this.#choice.voters.beingRemoved.has(node))) return;
       const others = this.#insteadOfLeaving(agent, copy.holders);
       if (others !== undefined) return this.#beginCopy(upload, source, others);
