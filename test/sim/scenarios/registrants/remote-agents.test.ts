@@ -333,6 +333,9 @@ describe('the protocol of a remote agent', () => {
     });
   }
 
+  /** The host asks for the activation when a holder has confirmed the first state. */
+  const isConfirmation = ({ type, body }: Message): boolean => type === 'replicated' && body.agent === 'new';
+
   function expectFreshStart(stage: Stage, givenStates: unknown[]): void {
     stage.cluster.world.runUntil(() => givenStates.length === 2, 10_000, 'the second start');
     stage.until('that the agent is active', () => stage.view('new').status === 'active');
@@ -345,8 +348,6 @@ describe('the protocol of a remote agent', () => {
     (_, change) => {
       const stage = new Stage('protocols', { remoteAgents: 1, offers });
       const { world, leader } = stage.cluster;
-      // The host asks for the activation when a holder has confirmed the first state.
-      const isConfirmation = ({ type, body }: Message): boolean => type === 'replicated' && body.agent === 'new';
       onceSent(stage, isConfirmation, () => world.request(leader, change(stage.programs[0] as RegistrantProgram)));
       expectFreshStart(stage, deployNew(stage));
     },
@@ -361,7 +362,8 @@ describe('the protocol of a remote agent', () => {
       const { world, leader } = stage.cluster;
       for (const node of world.nodes) if (node !== leader) world.host(node).disk.syncMsLeast = 20;
       // The entries reach the leader before the request for the activation, and their acknowledgements after it.
-      const isRequest = ({ type }: Message): boolean => type === 'activate';
+      const isLocal = (): boolean => stage.cluster.simulation.ledger.agents.get('new')?.placement?.host === leader;
+      const isRequest = (sent: Message): boolean => (isLocal() ? isConfirmation(sent) : sent.type === 'activate');
       onceSent(stage, isRequest, () => {
         for (let n = 0; n < backlogEntriesMax; n++)
           world.request(leader, { type: 'kvPut', key: `k${n}`, value: Uint8Array.of(1) });
