@@ -163,10 +163,12 @@ export class Membership {
   }
 
   /**
-   * Repeats a request that may have found no leader, once for all elections that are applied together. In a large cluster
-   * nodes keep their pause, which spreads their requests.
+   * Repeats the request of a restarted node, which may have found no leader, once for all elections that are applied
+   * together. In a large cluster nodes keep their pause, which spreads their requests.
    */
   onLeaderReady(): void {
+    // A new node gets the log from a leader that has its request.
+    if (this.#context.boot === 1) return;
     if (this.isMember() || this.isLeaving || this.#peers.isAmongMany || this.#decisions.leader === '') return;
     if (this.#context.nowMs > this.#askedMs) this.#askToJoin();
   }
