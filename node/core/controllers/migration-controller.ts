@@ -112,7 +112,7 @@ export class MigrationController {
     return agents.named(begun, this.#decisions.proposed('migration'));
   }
 
-  /** Whether a move of the agent that no operator asked for may begin now. */
+  /** Whether a move of the agent that no operator asked for may begin now. None may while a plan is proposed. */
   mayBegin(agent: string): boolean {
     return !this.#decisions.isPlanProposed() && !this.isHeldBack(agent);
   }

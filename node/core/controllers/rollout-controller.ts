@@ -361,6 +361,8 @@ export class RolloutController {
       this.#migrations.forget(at.agent);
       return this.#onFailure(type.type, rollout, at.agent, reason);
     }
+    // No agent is ready while a plan is proposed, so a failing one would be chosen before the healthy ones.
+    if (this.#decisions.isPlanProposed()) return;
     // An agent whose preparation failed is tried again before all others, so that its failures are counted together.
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
     // A move may bring a sealed copy during the rollout. It runs no code, so it would settle on any version.

@@ -552,6 +552,29 @@ describe('an agent that cannot start, while the others take longer to settle tha
     cluster.finish();
   });
 
+  test('it does not undo that return either if a plan is proposed when the return begins', () => {
+    const { cluster, world, agent, over, versions, repair } = failAfterUpgrade('return beside a plan');
+    const { leader, agents } = cluster;
+    // The plan follows the return in the log, but is committed later. It is outdated, so it moves nothing.
+    const plan: Operation = { type: 'applyPlan', version: 1, moves: [{ agent: agents[1] ?? '', to: leader }] };
+    for (const node of world.nodes) world.host(node).disk.syncMsLeast = 20;
+    let isSent = false;
+    world.watch({
+      sent(_node, _cluster, { type, body }) {
+        isSent ||=
+          type === 'appendRequest' && body.entries.some(({ data }) => fromBytes(data).includes('rolloutBegin'));
+      },
+    });
+    world.request(leader, quickReturn);
+    world.runUntil(() => isSent, 1_000, 'the proposal of the return');
+    world.runFor(5);
+    expect(cluster.ask(leader, plan)).toMatchObject({ error: { code: 'planOutdated' } });
+    expect(over().rolloutEnd).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
+    expect(versions()).toEqual([1, 1, 1]);
+    repair();
+    cluster.finish();
+  });
+
   test('its state can still be converted back after it has failed through a return, an upgrade and a return', () => {
     const { cluster, asked, agent, upgrade, over, versions, logVersion, repair } = failAfterUpgrade('to and fro');
     const goBack = (): void => {
