@@ -110,7 +110,7 @@ export class Operator {
     };
     const refused = this.#whyNotDeploy(operation);
     if (refused !== undefined) return conclude(this.#decisions, refused, by, onResult);
-    const { type: _, builtin, name, ...deployment } = withKeptSource(this.#state, operation);
+    const { type: _, builtin, name, ...deployment } = this.#withKeptSource(operation);
     const draft = {
       ...deployment,
       kind: 'agentsCreate' as const,
@@ -121,6 +121,10 @@ export class Operator {
       replacesType: true,
     };
     this.codeProposals.propose(draft, builtin === true, onResult);
+  }
+
+  #withKeptSource<O extends OperationOf<'deploy' | 'setGroup' | 'upgrade'>>(operation: O): O {
+    return withKeptSource(this.#state, operation, this.#decisions.proposedDrafts());
   }
 
   #whyNotDeploy(operation: OperationOf<'deploy'>): ConclaveError | undefined {
@@ -294,7 +298,7 @@ export class Operator {
 
   /** Declares a group. Answers once the log holds the command; users query what follows from it. */
   setGroup(operation: OperationOf<'setGroup'>, by: Serial, done: Done<'setGroup'>): void {
-    const { type: _, source, builtin, ...spec } = withKeptSource(this.#state, operation);
+    const { type: _, source, builtin, ...spec } = this.#withKeptSource(operation);
     const { group, strategy } = spec;
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfGroup(group) : result);
     if (mixOf(strategy, strategies) === undefined) {
@@ -333,7 +337,7 @@ export class Operator {
 
   /** Begins a rollout. Answers once the log holds the command; users query how far the rollout has come. */
   upgrade(operation: OperationOf<'upgrade'>, by: Serial, done: Done<'upgrade'>): void {
-    const { type: _, agentType: type, ...order } = withKeptSource(this.#state, operation);
+    const { type: _, agentType: type, ...order } = this.#withKeptSource(operation);
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfRollout(type) : result);
     const early = this.#whyNotYet({ source: order.source });
     if (early !== undefined) return conclude(this.#decisions, early, by, onResult);

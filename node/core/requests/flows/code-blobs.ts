@@ -1,5 +1,7 @@
 import { blobOfSource, hashIn, largeCodeOf } from '../../model/flows/blob-references.ts';
+import { codeIn } from '../../placement/type-room.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import type { Draft } from '../../state-machine/command.ts';
 
 /** The blobs that the kept versions of all types refer to. */
 export const codeBlobs = ({ types }: ClusterState): string[] =>
@@ -16,17 +18,20 @@ export function largeCodeInUse({ types, agents }: ClusterState): string[] {
 }
 
 /**
- * The request with the source of a kept version that has the same large code, if there is one. Several references name
- * the same bytes, and the log's commands compare sources as text.
+ * The request with the source of a kept version or a `proposed` command that has the same large code, if there is one.
+ * Several references name the same bytes, and the log's commands compare sources as text.
  */
 export function withKeptSource<R extends { agentType: string; source?: string | undefined }>(
   { types }: ClusterState,
   request: R,
+  proposed: Iterable<Draft> = [],
 ): R {
   const hashOf = (source = ''): string => hashIn(largeCodeOf(source) ?? '');
   const hash = hashOf(request.source);
+  if (hash === '') return request;
   const type = types.get(request.agentType);
-  if (hash === '' || type === undefined) return request;
-  const kept = [type, ...(type.others ?? [])].find(({ source }) => hashOf(source) === hash);
+  const coming = [...proposed].map((draft) => (draft.kind === 'rolloutBegin' ? draft : codeIn(draft)));
+  const codes = [type, ...(type?.others ?? []), ...coming.filter((code) => code?.type === request.agentType)];
+  const kept = codes.find((code) => hashOf(code?.source) === hash);
   return kept === undefined ? request : { ...request, source: kept.source };
 }

@@ -32,3 +32,12 @@ test('large code is the same version whichever reference names its bytes', () =>
     expect(ask({ type: 'upgrade', agentType, source: sourceIn('cd'.repeat(32)) })).toMatchObject({ ok: true });
   }
 });
+
+test('large code is one version if two references to it are deployed at the same time', () => {
+  const cluster = new Cluster('large-code at once', { nodes: 3 }, { agents: 1, clients: 0 }, { first: idle }).begin();
+  const { world, leader } = cluster;
+  const agentType = 'first';
+  world.request(leader, deployment('first-1', { agentType, source: ofCommandLine }));
+  expect(cluster.ask(leader, deployment('first-2', { agentType, source: ofApi }))).toMatchObject({ ok: true });
+  expect(cluster.ask(leader, { type: 'agentType', agentType })).toMatchObject({ result: { version: 1 } });
+});
