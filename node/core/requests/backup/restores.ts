@@ -9,6 +9,7 @@ import { indexAfterBackup, numberedDifferently, restoredVersion } from '../../mo
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
+import { hasCode, isSameCode } from '../../model/type-capability.ts';
 import { codeIn, needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
@@ -62,8 +63,8 @@ export class Restores {
     return this.#beginning > 0 || this.#decisions.state.restore?.isDone === false;
   }
 
-  /** Creates the records of agents. `by` is undefined if the leader itself asks. */
-  declare(restoration: Declared, by: Serial | undefined, done: Done<'restoreAgents'>): void {
+  /** Creates the records of agents. */
+  declare(restoration: Declared, by: Serial, done: Done<'restoreAgents'>): void {
     const { code, agents, replaces, writtenBy } = restoration;
     const { state } = this.#decisions;
     const answer = (result: Result): void => {
@@ -73,11 +74,11 @@ export class Restores {
     };
     // A replacement deletes an agent, so it has to know for certain whether the checkpoint fits the versions.
     const interferes = (draft: Draft): boolean =>
-      replaces !== undefined && writtenBy !== undefined && mayChangeVersions(draft, code.type);
+      replaces !== undefined && writtenBy !== undefined && mayChangeVersions(state, draft, code);
     this.#afterProposed(interferes, by, answer, () => this.#declare(restoration, by, answer));
   }
 
-  #declare(restoration: Declared, by: Serial | undefined, answer: OnResult): void {
+  #declare(restoration: Declared, by: Serial, answer: OnResult): void {
     const { id, above, code, agents, replaces } = restoration;
     const { state } = this.#decisions;
     const taken = takenName(state, restoration);
@@ -100,7 +101,7 @@ export class Restores {
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
     if (needsType && !this.#makeRoom([code.type], by, answer)) return;
     if (!this.#prepare(isNew ? above : undefined, by, answer, feature)) return;
-    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, ...(by && { by }) } as const;
+    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, by } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
   }
 
@@ -162,18 +163,13 @@ export class Restores {
   }
 
   /**
-   * Takes a step when no proposed command `interferes` with it. Its checks read the applied state, which such a command
-   * would change before the step is applied. The step waits for an empty entry behind them.
+   * Runs `step` once no proposed command interferes with its checks, which read the applied state. Waits by committing an
+   * empty entry, and refuses after `waitsMax` waits.
    */
-  #afterProposed(
-    interferes: (draft: Draft) => boolean,
-    by: Serial | undefined,
-    done: OnResult,
-    step: () => void,
-  ): void {
+  #afterProposed(interferes: (draft: Draft) => boolean, by: Serial, done: OnResult, step: () => void): void {
     const attempt = (waits: number): void => {
       if (!this.#decisions.proposedDrafts().some(interferes)) return step();
-      const reason = 'deployments or upgrades arrive without a pause';
+      const reason = 'other commands that change agents or their types arrive without a pause';
       if (waits === waitsMax) return conclude(this.#decisions, errors.restoreRefused({ reason }), by, done);
       conclude(this.#decisions, undefined, undefined, (result) => (result.ok ? attempt(waits + 1) : done(result)));
     };
@@ -181,7 +177,7 @@ export class Restores {
   }
 
   /** Proposes to forget unused types if the wanted ones would exceed the limit. Returns false after a refusal. */
-  #makeRoom(wanted: string[], by: Serial | undefined, done: OnRefusal): boolean {
+  #makeRoom(wanted: string[], by: Serial, done: OnRefusal): boolean {
     if (!needsRoom(this.#decisions, { wanted })) return true;
     if (!this.#prepare(undefined, by, done, 'typesForgotten')) return false;
     this.#decisions.propose({ kind: 'typesForget', wanted });
@@ -189,12 +185,7 @@ export class Restores {
   }
 
   /** Proposes the version and the index that the next command needs. Returns false after a refusal. */
-  #prepare(
-    above: number | undefined,
-    by: Serial | undefined,
-    done: OnRefusal,
-    feature: LogFeature = 'restore',
-  ): boolean {
+  #prepare(above: number | undefined, by: Serial, done: OnRefusal, feature: LogFeature = 'restore'): boolean {
     const reason = this.#manager.logUpgrade.raise(feature);
     if (reason !== undefined) refuseInLog(this.#decisions, errors.commandInvalid({ reason }), by, done);
     else if (above !== undefined && above > this.#decisions.state.index)
@@ -211,11 +202,16 @@ export class Restores {
   }
 }
 
-function mayChangeVersions(draft: Draft, type: string): boolean {
+/** Whether a proposed command may change the version number that restored code gets. */
+function mayChangeVersions({ types }: ClusterState, draft: Draft, code: Declared['code']): boolean {
+  const { type } = code;
   if (draft.kind === 'rolloutBegin' || draft.kind === 'rolloutEnd') return draft.type === type;
   if (draft.kind === 'homeIntent' && draft.intent.order.kind === 'upgrade')
     return draft.intent.order.agentType === type;
-  return codeIn(draft)?.type === type;
+  if (codeIn(draft)?.type !== type) return false;
+  if (draft.kind === 'agentsRestore') return draft.code.version !== code.version || !isSameCode(draft.code, code);
+  if (draft.kind !== 'agentsCreate' && draft.kind !== 'groupSet') return true;
+  return hasCode(draft) && (draft.source === undefined || draft.source !== types.get(type)?.source);
 }
 
 /** Whether a checkpoint can be stored with the number that its agent's code would get now, as far as that is known. */

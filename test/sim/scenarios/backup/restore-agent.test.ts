@@ -283,6 +283,31 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.total()).toBe(502);
   });
 
+  test('is not refused because many others of its type are replaced at the same time', () => {
+    const scene = new Scene('restore-10');
+    const { world, leader } = scene.cluster;
+    const names = Array.from({ length: 24 }, (_, number) => `cart-${number}`);
+    for (const name of names) scene.result(deployment(name));
+    const replacing = names.map((name) => declaration({ replaces: scene.created(name), writtenBy: 1 }, name));
+    const asked = replacing.map((operation) => world.request(leader, operation));
+    world.runUntil(() => asked.every(({ outcome }) => outcome !== undefined), 30_000, 'the answers');
+    expect(asked.flatMap(({ outcome }) => (outcome?.ok === false ? outcome.error.message : []))).toEqual([]);
+  });
+
+  test('is not refused because agents of its type are deployed with the code that the type has', () => {
+    const scene = new Scene('restore-11');
+    const { world, leader } = scene.cluster;
+    scene.result(deployment(agent));
+    const replacing = declaration({ replaces: scene.created(), writtenBy: 1 });
+    for (const node of world.nodes) world.host(node).disk.syncMsLeast = 10;
+    const deploy = (n: number): void => {
+      world.request(leader, deployment(`web-${n}`));
+      world.timeline.after(8, () => deploy(n + 1));
+    };
+    deploy(1);
+    expect(scene.cluster.ask(leader, replacing)).toMatchObject({ ok: true });
+  });
+
   test.each([false, true])('ends a deleted group whose last agent it replaces, declared anew: %s', (isDeclared) => {
     const scene = new Scene('restore-7');
     const { world, leader } = scene.cluster;
