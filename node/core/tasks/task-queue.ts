@@ -127,7 +127,8 @@ export class TaskQueue {
     const entry = this.#ready[this.#head];
     if (entry === undefined) return undefined;
     this.#head += 1;
-    if (this.#head > 64 && this.#head * 2 > this.#ready.length) {
+    // The entries before the head keep payloads in memory that no limit counts, so they never outnumber the others.
+    if (this.#head * 2 > this.#ready.length) {
       this.#ready = this.#ready.slice(this.#head);
       this.#head = 0;
     }

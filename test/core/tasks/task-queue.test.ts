@@ -1,3 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type QueuedTask, TaskQueue } from '../../../node/core/tasks/task-queue.ts';
@@ -157,4 +160,19 @@ describe('the queue of an agent', () => {
       { numRuns: 500 },
     );
   });
+});
+
+test('an empty queue keeps no payload of a finished task', async () => {
+  const queue = new TaskQueue();
+  const payloads = Array.from({ length: 64 }, (_, at) => {
+    const next = task(`t${at}`);
+    queue.push(next);
+    drain(queue);
+    return new WeakRef(next.payload);
+  });
+  // A weak reference keeps its target until the end of the turn.
+  await setImmediate();
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc')();
+  expect([payloads.filter((payload) => payload.deref()).length, queue.length]).toEqual([0, 0]);
 });
