@@ -78,7 +78,11 @@ export class Together {
       if (others === undefined) waiting.set(key, [agent]);
       else others.push(agent);
     }
-    for (const key of this.#lastSearches.keys()) if (!waiting.has(key)) this.#lastSearches.delete(key);
+    for (const key of this.#lastSearches.keys()) {
+      if (waiting.has(key)) continue;
+      this.#lastSearches.delete(key);
+      this.#pauses.forget(key);
+    }
     for (const [key, agents] of waiting)
       if (this.#decisions.isProposed('together', key) || !isWhole(state, agents)) waiting.delete(key);
     this.#round = this.#round.filter((key) => waiting.has(key));

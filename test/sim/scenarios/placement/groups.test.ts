@@ -263,6 +263,21 @@ describe('a group', () => {
     cluster.finish();
   });
 
+  test('a group that is placed together does not wait for the pause of a deleted group of its name', () => {
+    const cluster = new Cluster('together', { agentsMax: 2, nodes: 3 }, { agents: 1, clients: 0 }).begin();
+    const { world, simulation } = cluster;
+    const agents = () => [...simulation.ledger.agents].filter(([id]) => id.startsWith('web-'));
+    const declare = (replicas: number) => insist(cluster, { ...declared, replicas, together: true } as Operation);
+    declare(6);
+    // The pause between two searches grows to its maximum.
+    world.runFor(9_000);
+    insist(cluster, { type: 'deleteGroup', group: 'web' });
+    world.runUntil(() => agents().length === 0, 5_000, 'the deletion');
+    declare(2);
+    const tookMs = world.runUntil(() => agents().filter(([, { active }]) => active).length === 2, 10_000, 'the start');
+    expect(tookMs).toBeLessThan(500);
+  });
+
   test('a group that is placed together waits until there is room for all of it, also under another leader', () => {
     const cluster = new Cluster('together', { agentsMax: 2, nodes: 3 }, { agents: 1 }).begin();
     const { world } = cluster;
