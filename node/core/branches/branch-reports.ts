@@ -94,8 +94,10 @@ export class BranchReports {
     const found = { kind: 'branchFound', agent, created, keeper: from, branch } as const;
     // Each keeper repeats its report, so commands that the log would refuse are not proposed.
     const why = whyNotFound(this.#decisions.state, found);
-    if (why === undefined) this.#decisions.proposeOnce('branch', `${from} ${agent} ${id} ${number}`, found);
-    else this.#reportWaiting(agent, why);
+    if (why !== undefined) return this.#reportWaiting(agent, why);
+    // There is room again, so the next wait is news.
+    this.#reportedAgents.delete(agent);
+    this.#decisions.proposeOnce('branch', `${from} ${agent} ${id} ${number}`, found);
   }
 
   /** The agent's host reports how a branch ended. */

@@ -26,7 +26,6 @@ test('a branch that waits for others to be deleted is reported without filling t
     holders: 3,
   };
   commit({ kind: 'agentsCreate', ...spec, name: 'a', base: 'a', count: 1, partition: 'autonomous' });
-  const { created = 0 } = state.agents.get('a') ?? {};
   const decisions = {
     state,
     mayLead: () => true,
@@ -45,7 +44,7 @@ test('a branch that waits for others to be deleted is reported without filling t
     const what = {
       agent: 'a',
       branch: `b${String(at).padStart(9, '0')}`,
-      created,
+      created: state.agents.get('a')?.created ?? 0,
       number: 1,
       numbers: [1],
       sequence: 2,
@@ -57,4 +56,11 @@ test('a branch that waits for others to be deleted is reported without filling t
   expect(proposed).toHaveLength(limits.branchesMax);
   for (let times = 0; times < 10; times++) for (const keeper of ['n2', 'n3', 'n4']) tell(99, keeper);
   expect([proposed.length, told]).toEqual([limits.branchesMax, ['branchWaits']]);
+  commit({ kind: 'agentDelete', agent: 'a' });
+  commit({ kind: 'agentGone', agent: 'a', index: state.index });
+  expect(commit({ kind: 'agentsCreate', ...spec, name: 'a', base: 'a', count: 1, partition: 'autonomous' }).ok).toBe(
+    true,
+  );
+  for (let at = 0; at <= limits.branchesMax; at++) tell(at, 'n2');
+  expect(told).toEqual(['branchWaits', 'branchWaits']);
 });
