@@ -73,12 +73,17 @@ export class RegistrantPlacer {
 
   /** Notes that the agent did not start in its registrant, or kept failing there. */
   failed({ id, placement }: AgentRecord): void {
-    this.#failures.fail(`${id} ${placement?.registrant}`, this.#leader.nowMs());
-    this.#failedAgents.fail(id, this.#leader.nowMs());
+    this.#failures.fail(`${this.#keyOf(id)} ${placement?.registrant}`, this.#leader.nowMs());
+    this.#failedAgents.fail(this.#keyOf(id), this.#leader.nowMs());
+  }
+
+  /** The failures of a deleted agent do not count for a later one of its name. */
+  #keyOf(agent: string): string {
+    return `${agent} ${this.#state.agents.get(agent)?.created}`;
   }
 
   #avoidedMs(agent: string, registrant: string): number {
-    return this.#failures.leftMs(`${agent} ${registrant}`, this.#leader.nowMs());
+    return this.#failures.leftMs(`${this.#keyOf(agent)} ${registrant}`, this.#leader.nowMs());
   }
 
   isHealthy(registrant: string): boolean {
@@ -87,7 +92,7 @@ export class RegistrantPlacer {
 
   /** The registrants in which the agent has failed lately. */
   avoidedBy({ id }: AgentRecord): ReadonlySet<string> {
-    if (this.#failedAgents.isOver(id, this.#leader.nowMs())) return new Set();
+    if (this.#failedAgents.isOver(this.#keyOf(id), this.#leader.nowMs())) return new Set();
     return new Set(this.#state.registrants.keys().filter((registrant) => this.#avoidedMs(id, registrant) > 0));
   }
 

@@ -210,6 +210,20 @@ describe('the placement of remote agents', () => {
     stage.finish('large', 'fonder', ...fond);
   });
 
+  test('a new agent goes to its preferred registrant, in which a deleted agent of its name has failed', () => {
+    const stage = new Stage('namesake', { remoteAgents: 1 });
+    const program = stage.programs[0] as RegistrantProgram;
+    const wish = { preferredContainer: program.registration.name };
+    const open = vi.spyOn(program, 'open').mockReturnValue('its config is wrong');
+    stage.deploy('guest', wish);
+    stage.until('that the agent runs elsewhere', () => stage.view('guest').status === 'active');
+    expect(stage.containerOf('guest')).not.toBe(wish.preferredContainer);
+    expect(stage.ask({ type: 'delete', agent: 'guest' }).ok).toBe(true);
+    open.mockRestore();
+    for (const name of ['other', 'guest']) stage.deploy(name, wish);
+    expect(['other', 'guest'].map((name) => stage.containerOf(name))).toEqual(['program-1', 'program-1']);
+  });
+
   test('an operator moves an agent to a named registrant or to any other, but not into a silent one', () => {
     const stage = new Stage('moves');
     const first = stage.programOf();
