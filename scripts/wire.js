@@ -186,7 +186,7 @@ function readDouble(r: PbfReader): number {
   return double.getFloat64(0, true);
 }
 
-/** Copies small values, so that they do not retain the buffer of their message. */
+/** Copies a value that is small or less than half of its message, so that it does not retain the message's buffer. */
 function readBytes(r: PbfReader): Uint8Array {
   const length = r.readVarint();
   const from = r.pos;
@@ -198,7 +198,7 @@ function readBytes(r: PbfReader): Uint8Array {
     return few;
   }
   const bytes = r.buf.subarray(from, r.pos);
-  return length > briefBytesMax ? bytes : new Uint8Array(bytes);
+  return length > briefBytesMax && length * 2 > r.buf.length ? bytes : new Uint8Array(bytes);
 }
 
 /** Returns a part of the message itself: the receiver copies fields with the option STRING_PIECE anyway. */

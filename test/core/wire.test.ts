@@ -135,3 +135,11 @@ test('texts are read as they were written, whatever was read before', () => {
   });
   fc.assert(property, { seed: 1, numRuns: 300 });
 });
+
+test('a result does not retain the larger changes that it came with', () => {
+  const { Replicate } = messages;
+  const result = { task: 't', sequence: 1, ok: true, value: new Uint8Array(5_000), valueDropped: false };
+  const change = { previousLength: 0, offset: 0, removed: 0, inserted: new Uint8Array(120_000) };
+  const { results } = Replicate.decode(Replicate.encode({ results: [result], changes: [change] }));
+  expect(results[0]?.value.buffer.byteLength).toBe(5_000);
+});
