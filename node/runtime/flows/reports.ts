@@ -32,10 +32,11 @@ function keysOf(value: unknown): string[] {
 
 function failureOf(value: unknown): Failure {
   need(isObject(value), 'error');
-  return {
+  // The journal keeps the failure, and a slice would keep the whole text in memory.
+  return structuredClone({
     name: text(value.name, 'error').slice(0, nameLengthMax),
     message: text(value.message, 'error').slice(0, textLengthMax),
-  };
+  });
 }
 
 function operationOf(value: unknown): OperationSpec<string> {

@@ -1,0 +1,18 @@
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { expect, test } from 'vitest';
+import { readReport } from '../../../node/runtime/flows/reports.ts';
+
+function heapBytes(): number {
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc')();
+  return process.memoryUsage().heapUsed;
+}
+
+test('a shortened error does not retain its whole message', () => {
+  const error = { name: 'Error', message: 'x'.repeat(500_000) };
+  const line = JSON.stringify({ type: 'threw', execution: 1, key: '1', error });
+  const before = heapBytes();
+  const reports = Array.from({ length: 100 }, () => readReport(line));
+  expect((heapBytes() - before) / reports.length).toBeLessThan(50_000);
+});
