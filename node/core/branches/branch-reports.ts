@@ -95,8 +95,9 @@ export class BranchReports {
     // Each keeper repeats its report, so commands that the log would refuse are not proposed.
     const why = whyNotFound(this.#decisions.state, found);
     if (why !== undefined) return this.#reportWaiting(agent, why);
-    // There is room again, so the next wait is news.
-    this.#reportedAgents.delete(agent);
+    // A new branch has found room, so the next wait is reported again. A known branch needs no room.
+    if (findBranch(this.#decisions.state.agents.get(agent), id, number) === undefined)
+      this.#reportedAgents.delete(agent);
     this.#decisions.proposeOnce('branch', `${from} ${agent} ${id} ${number}`, found);
   }
 
