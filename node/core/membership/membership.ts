@@ -167,7 +167,7 @@ export class Membership {
    * together. In a large cluster nodes keep their pause, which spreads their requests.
    */
   onLeaderReady(): void {
-    // A new node gets the log from a leader that has its request.
+    // On its first boot a node applies old elections while the leader is already admitting it.
     if (this.#context.boot === 1) return;
     if (this.isMember() || this.isLeaving || this.#peers.isAmongMany || this.#decisions.leader === '') return;
     if (this.#context.nowMs > this.#askedMs) this.#askToJoin();

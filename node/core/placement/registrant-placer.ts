@@ -77,7 +77,7 @@ export class RegistrantPlacer {
     this.#failedAgents.fail(this.#keyOf(id), this.#leader.nowMs());
   }
 
-  /** The failures of a deleted agent do not count for a later one of its name. */
+  /** The name and the creation index, so that the failures of a deleted agent do not count for a namesake. */
   #keyOf(agent: string): string {
     return `${agent} ${this.#state.agents.get(agent)?.created}`;
   }

@@ -127,7 +127,7 @@ export class TaskQueue {
     const entry = this.#ready[this.#head];
     if (entry === undefined) return undefined;
     this.#head += 1;
-    // The entries before the head keep payloads in memory that no limit counts, so they never outnumber the others.
+    // Taken entries keep payloads that no limit counts, so they are dropped once they outnumber the waiting ones.
     if (this.#head * 2 > this.#ready.length) {
       this.#ready = this.#ready.slice(this.#head);
       this.#head = 0;

@@ -202,7 +202,10 @@ export class Restores {
   }
 }
 
-/** Whether a proposed command may change the version number that restored code gets. */
+/**
+ * Whether a proposed command may change the version number that restored code gets. A restore of the same code gives it
+ * the same number, and a deployment of the type's present code adds no version.
+ */
 function mayChangeVersions({ types }: ClusterState, draft: Draft, code: Declared['code']): boolean {
   const { type } = code;
   if (draft.kind === 'rolloutBegin' || draft.kind === 'rolloutEnd') return draft.type === type;
