@@ -16,7 +16,7 @@ export interface AdmissionSettings {
   removalsMax: number;
   /** Whether removed nodes are in the hands of a thief; see `StolenNode`. Otherwise they end, and are started again. */
   areStolen: boolean;
-  /** Whether the operator removes only a running voter without which the running ones are no majority. */
+  /** Whether the operator removes only a voter without which those that the leader hears are no majority. */
   aimsAtMajority?: boolean;
 }
 
@@ -34,6 +34,8 @@ export function drawAdmissions(random: Random): AdmissionSettings | undefined {
 
 const candidatesMax = 30;
 const restartMs = 1_500;
+/** A majority is bare only for moments, so the operator looks for one more often than it acts, ms. */
+const aimEveryMs = 100;
 const secretHashOf = (number: number): string => number.toString(16).padStart(64, '0');
 
 /**
@@ -67,15 +69,27 @@ export class Admissions implements Observer {
   /** Acts until `untilMs`. */
   begin(untilMs: number): void {
     this.#untilMs = untilMs;
+    this.#actLater();
+    if (this.#settings.aimsAtMajority) this.#aimLater();
+  }
+
+  #aimLater(): void {
+    this.#world.timeline.after(aimEveryMs, () => {
+      if (this.#world.nowMs >= this.#untilMs) return;
+      this.#removeNeededVoter();
+      this.#aimLater();
+    });
+  }
+
+  #actLater(): void {
     this.#world.timeline.after(this.#random.between(0, this.#settings.everyMsMax), () => {
-      if (this.#world.nowMs >= untilMs) return;
+      if (this.#world.nowMs >= this.#untilMs) return;
       const draw = this.#random.next();
-      if (this.#settings.aimsAtMajority) this.#removeNeededVoter();
       if (draw < 0.25 && !this.#settings.aimsAtMajority) this.#removeAny();
       else if (draw < 0.5 || this.#invitations.length === 0) this.#invite();
       else if (draw < 0.55) this.#ask({ type: 'withdrawInvitation', id: this.#recent().id, withdrawnBy: 'operator' });
       else for (let left = 1 + this.#random.below(3); left > 0; left--) this.#apply(this.#recent());
-      this.begin(untilMs);
+      this.#actLater();
     });
   }
 
@@ -112,9 +126,9 @@ export class Admissions implements Observer {
     this.#world.timeline.after(restartMs, () => this.#world.host(node).state === 'off' && this.#world.restart(node));
   }
 
-  #ask(operation: Operation, done: (outcome: Outcome) => void = () => {}): void {
+  #ask(operation: Operation, done: (outcome: Outcome) => void = () => {}, at?: NodeId): void {
     const { running, nodes } = this.#world;
-    const entryNode = this.#random.pick(running.length > 0 ? running : nodes);
+    const entryNode = at ?? this.#random.pick(running.length > 0 ? running : nodes);
     this.#world.request(entryNode, operation, ({ outcome }) => outcome && done(outcome));
   }
 
@@ -167,22 +181,37 @@ export class Admissions implements Observer {
 
   /** Asks for a removal that would cost the quorum. A removal at a random time seldom does. */
   #removeNeededVoter(): void {
-    const { leader, voters } = this.#losses.ledger;
-    const running = this.#world.running.filter((node) => voters.includes(node));
-    const follower = running.find((node) => node !== leader);
-    const isBare = running.length >= majorityOf(voters.length) && running.length - 1 < majorityOf(voters.length - 1);
-    if (follower !== undefined && isBare) this.#remove(follower);
+    const { leader = '', voters, agents } = this.#losses.ledger;
+    const { running, network } = this.#world;
+    if (!running.includes(leader)) return;
+    const isHeard = (node: NodeId): boolean => network.reaches(leader, node) && network.reaches(node, leader);
+    const heard = running.filter((node) => node === leader || isHeard(node));
+    const answering = voters.filter((node) => heard.includes(node));
+    if (answering.length < majorityOf(voters.length) || answering.length - 1 >= majorityOf(voters.length - 1)) return;
+    // The leader would refuse to remove a node that an agent needs, before it counts the voters.
+    const isNeeded = (node: NodeId): boolean => {
+      const others = new Set(heard.filter((other) => other !== node));
+      return agents
+        .values()
+        .some((one) => one.active?.holders.includes(node) && !this.#losses.isReachable(one, others));
+    };
+    const follower = answering.find((node) => node !== leader && !isNeeded(node));
+    if (follower !== undefined) this.#remove(follower, leader);
   }
 
-  #remove(node: NodeId): void {
+  #remove(node: NodeId, entryNode?: NodeId): void {
     if (this.#doomed.size >= this.#settings.removalsMax || !this.#losses.mayLose(node)) return;
     this.#doomed.add(node);
     this.#losses.damage(node);
     this.#world.act('fault', node, 'an operator asks to remove it');
-    this.#ask({ type: 'removeNode', node, removedBy: 'operator' }, (outcome) => {
-      if (outcome.ok || !outcome.error.code.startsWith('removalLoses') || this.#world.nowMs >= this.#untilMs) return;
-      this.#doomed.delete(node);
-      this.#losses.restore(node);
-    });
+    this.#ask(
+      { type: 'removeNode', node, removedBy: 'operator' },
+      (outcome) => {
+        if (outcome.ok || !outcome.error.code.startsWith('removalLoses') || this.#world.nowMs >= this.#untilMs) return;
+        this.#doomed.delete(node);
+        this.#losses.restore(node);
+      },
+      entryNode,
+    );
   }
 }
