@@ -168,10 +168,13 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
 /**
  * A link may stay at a node whose disk hangs for good. That node applies no new intents, so the site learns of them only
  * with its next heartbeat. A lowered timeout of moves must outlast that, also where a profile makes heartbeats rarer.
+ * It must also outlast the 2 s of sealing and the last steps, each of which may take a second with the smallest fetches.
  */
 function moveTimeoutOf(plan: Plan): Partial<Settings> {
   const timeoutMs = plan.settings?.migrationTimeoutMs ?? defaultSettings.migrationTimeoutMs;
-  const factor = Math.max(...valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election));
+  const ofProfiles = valuesOf(plan, 'timeoutProfile').map((profile) => timeoutProfiles[profile].election);
+  const areCopiesSlow = (plan.settings?.stateFetchBytesMax ?? defaultSettings.stateFetchBytesMax) < 100;
+  const factor = Math.max(...ofProfiles, areCopiesSlow ? 2 : 1);
   return timeoutMs < defaultSettings.migrationTimeoutMs ? { migrationTimeoutMs: timeoutMs * factor } : {};
 }
 
