@@ -8,7 +8,7 @@ import { constants } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 
-const nodeMajorMin = 22;
+const nodeMajorMin = 26;
 const self = fileURLToPath(import.meta.url);
 const root = dirname(dirname(self));
 // If Conclave is a dependency of another package, npm installs Node beside it.

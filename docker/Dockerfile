@@ -1,6 +1,6 @@
 # Image of a Conclave node. It contains the bundle that `npm run build` makes, so nothing is installed here and no build
 # step needs a shell: the base image may be as small as a Node binary with its libraries.
-ARG BASE_IMAGE=node:24-bookworm-slim
+ARG BASE_IMAGE=node:26-bookworm-slim
 FROM ${BASE_IMAGE}
 
 # This copy makes /data belong to the user below; a new volume takes over the owner of the directory.

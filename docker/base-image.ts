@@ -10,7 +10,7 @@ import { FleetError, type OnProgress } from './fleet.ts';
 import { pullImage } from './pull.ts';
 
 /** Base image that is used when a registry can be reached; the default of BASE_IMAGE in the Dockerfile. */
-export const publicBase = 'node:24-bookworm-slim';
+export const publicBase = 'node:26-bookworm-slim';
 
 const ownRepository = 'conclave-base';
 /** Architecture names of Node → names of Docker engines, where they differ. */

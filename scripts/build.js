@@ -90,7 +90,7 @@ const shared = {
   write: false,
   platform: 'node',
   format: 'esm',
-  target: 'node22',
+  target: 'node26',
   logLevel: 'error',
   legalComments: 'none',
   absWorkingDir: root,

@@ -120,7 +120,7 @@ test('the deployed trading agent ends in the same state in its own thread, after
     write: false,
     format: 'esm',
     platform: 'node',
-    target: 'node22',
+    target: 'node26',
   });
   const source = outputFiles[0]?.text ?? '';
   const directory = await mkdtemp(join(tmpdir(), 'trading-'));

@@ -97,7 +97,7 @@ export class MutantBuilds {
       bundle: true,
       platform: 'node',
       format: 'esm',
-      target: 'node22',
+      target: 'node26',
       banner: { js: commonJs },
       nodePaths: [join(this.#root, 'node_modules')],
       define: { FLOWS_CODE: JSON.stringify(code) },
