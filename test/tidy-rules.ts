@@ -8,7 +8,7 @@ export const functionLinesMax = 70;
 
 /** Names that bring time, randomness, waiting or I/O into code that gets everything through events. */
 const impureNames = new Set(
-  ['Date', 'performance', 'process', 'console', 'crypto', 'fetch', 'globalThis', 'queueMicrotask'].concat([
+  ['Date', 'Temporal', 'performance', 'process', 'console', 'crypto', 'fetch', 'globalThis', 'queueMicrotask'].concat([
     'setTimeout',
     'setInterval',
     'setImmediate',

@@ -50,6 +50,7 @@ const checks: Record<string, Check> = {
     wrong: [
       'const at = Date.now();',
       'let at: Date;',
+      'Temporal.Now.instant();',
       'performance.now();',
       'const r = Math.random();',
       'setTimeout(f, 1);',

@@ -57,9 +57,11 @@ function timelessDate(real: DateConstructor): DateConstructor {
  */
 function listSwaps(): Swap[] {
   const hrtime = Object.assign(refuse('process.hrtime'), { bigint: refuse('process.hrtime.bigint') });
+  const clocksOfTemporal = ['instant', 'zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO'];
   const entropy = ['randomBytes', 'randomFill', 'randomFillSync', 'randomInt', 'randomUUID'];
   return [
     { owner: globalThis, name: 'Date', value: timelessDate(Date) },
+    ...(typeof Temporal === 'undefined' ? [] : refusals(Temporal.Now, 'Temporal.Now', clocksOfTemporal)),
     ...refusals(Math, 'Math', ['random']),
     ...refusals(globalThis, '', ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask']),
     ...refusals(globalThis, '', ['fetch', 'WebSocket']),

@@ -1,6 +1,6 @@
 import type { Outside, Tools } from './outside.ts';
 
-/** Defines `Date`, `performance` and `Intl` with the clock of the simulated machine. Runs inside a realm. */
+/** Defines `Date`, `Temporal.Now`, `performance` and `Intl` with the clock of the simulated machine. Runs inside a realm. */
 export function installClock({ wallMs, startedMs }: Outside, { define }: Tools): void {
   const RealDate = Date;
   const now = (): number => Math.floor(wallMs());
@@ -37,6 +37,17 @@ export function installClock({ wallMs, startedMs }: Outside, { define }: Tools):
     },
     prototype,
   );
-  // The Node.js version of production has no `Temporal`; that of a later version would show the real clock.
-  Reflect.deleteProperty(globalThis, 'Temporal');
+
+  // Node can be built without `Temporal`.
+  if (typeof Temporal === 'undefined') return;
+  const { Now, Instant } = Temporal;
+  const { timeZoneId } = Now;
+  const instant = (): Temporal.Instant => Instant.fromEpochMilliseconds(now());
+  const zoned = (zone: Temporal.TimeZoneLike = timeZoneId()): Temporal.ZonedDateTime =>
+    instant().toZonedDateTimeISO(zone);
+  define('instant', instant, Now);
+  define('zonedDateTimeISO', zoned, Now);
+  define('plainDateTimeISO', (zone?: Temporal.TimeZoneLike) => zoned(zone).toPlainDateTime(), Now);
+  define('plainDateISO', (zone?: Temporal.TimeZoneLike) => zoned(zone).toPlainDate(), Now);
+  define('plainTimeISO', (zone?: Temporal.TimeZoneLike) => zoned(zone).toPlainTime(), Now);
 }

@@ -134,6 +134,20 @@ describe('an agent module in the simulated world', () => {
     expect((once[1] as unknown[])[2]).toBe(new Date(1767225603000).toString());
   });
 
+  test('Temporal shows the simulated clock', () => {
+    wallMs = Date.UTC(2026, 0, 1, 23, 30);
+    const shown = `[Temporal.Now.instant(), ...['zonedDateTimeISO', 'plainDateTimeISO', 'plainDateISO', 'plainTimeISO']
+      .map((name) => Temporal.Now[name]('Europe/Berlin')), Temporal.Now.zonedDateTimeISO().epochMilliseconds].map(String)`;
+    expect(saying(shown)).toEqual([
+      '2026-01-01T23:30:00Z',
+      '2026-01-02T00:30:00+01:00[Europe/Berlin]',
+      '2026-01-02T00:30:00',
+      '2026-01-02',
+      '00:30:00',
+      String(wallMs),
+    ]);
+  });
+
   test('an instance runs while the real clock and real randomness are forbidden', () => {
     const said = guarded(() => [saying('Date.now() > 0 && Math.random() < 1'), saying('new Date(5).getTime()')]);
     expect(said).toEqual([true, 5]);
