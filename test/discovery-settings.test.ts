@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readDiscovery } from '../node/discovery-settings.ts';
 import { hostsOf } from '../node/runtime/discovery/subnet-scan.ts';
@@ -34,7 +34,7 @@ describe('the settings of discovery', () => {
     (text) => expect(() => scan(text)).toThrow('not an IPv4 subnet and a port'),
   );
 
-  test('any address of a subnet names the subnet', () => {
+  test('any address of a subnet names the subnet', async () => {
     const octet = fc.integer({ min: 0, max: 255 });
     const check = (third: number, fourth: number, length: number): void => {
       const [subnet] = scan(`198.18.${third}.${fourth}/${length}:80`)?.subnets ?? [];
@@ -43,6 +43,6 @@ describe('the settings of discovery', () => {
       const blocks = new Set(subnet && hostsOf(subnet).map(block));
       expect([...blocks]).toEqual([block(`198.18.${third}.${fourth}`)]);
     };
-    fc.assert(fc.property(octet, octet, fc.integer({ min: 22, max: 32 }), check), { seed: 27, numRuns: 50 });
+    await fc.assert(fc.property(octet, octet, fc.integer({ min: 22, max: 32 }), check), { seed: 27, numRuns: 50 });
   });
 });

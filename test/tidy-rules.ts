@@ -80,6 +80,13 @@ export const noEnvironment: Rule = (file, text) =>
     ts.isPropertyAccessExpression(node) && node.getText() === 'process.env' ? 'reads process.env' : undefined,
   );
 
+/** A property that is not awaited cannot fail its test. A promise in a variable is left to the check for unused names. */
+export const awaitedProperties: Rule = (file, text) =>
+  judgeNodes(file, text, (node) => {
+    if (!ts.isCallExpression(node) || node.expression.getText() !== 'fc.assert') return undefined;
+    return ts.isAwaitExpression(node.parent) || ts.isVariableDeclaration(node.parent) ? undefined : 'is not awaited';
+  });
+
 export const noGrabBag: Rule = (file) =>
   /(^|\/)(utils?|helpers?|misc)(\.|\/)/i.test(file) ? [`${file} says nothing about what is in it`] : [];
 

@@ -91,6 +91,12 @@ const checks: Record<string, Check> = {
     wrong: ["process.env['A'];", 'f(process.env);'],
     right: ['environment.name;', '// process.env is not read here'],
   },
+  'every property test is awaited': {
+    rule: rules.awaitedProperties,
+    files: tree.filter(([file, text]) => file.endsWith('.ts') && text.includes('fc.assert')),
+    wrong: ['fc.assert(property);', 'const always = () => fc.assert(property);'],
+    right: ['await fc.assert(property);', 'const judged = fc.assert(property);'],
+  },
   'no file is a grab bag': {
     rule: (file) => rules.noGrabBag(file, ''),
     files: tree,

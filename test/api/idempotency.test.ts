@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonicalNumbers } from '../../node/api/json/canonical-numbers.ts';
 import { contentHash } from '../../node/api/json/content-hash.ts';
@@ -82,10 +82,10 @@ describe('the canonical text of numbers', () => {
     }
   });
 
-  it('no digit is lost, and what JavaScript writes stays as it is', () => {
+  it('no digit is lost, and what JavaScript writes stays as it is', async () => {
     const long = ['12345678901234567890', '12345678901234567891', '9007199254740993', '9007199254740992'];
     expect(long.map(canonicalNumbers)).toEqual(long);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const json = JSON.stringify(value);
         expect(canonicalNumbers(json)).toBe(json);
@@ -106,8 +106,8 @@ describe('the hash of a content', () => {
     );
   }
 
-  it('the hash does not depend on the order of keys', () => {
-    fc.assert(
+  it('the hash does not depend on the order of keys', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         expect(contentHash(JSON.stringify(turned(value)))).toBe(contentHash(JSON.stringify(value)));
       }),

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BackupError } from '../../node/backup/backup-error.ts';
 import { encrypted } from '../../node/backup/encryption.ts';
@@ -47,9 +47,9 @@ describe.each([
 ])('%s backup file', (_, isEncrypted) => {
   const options = { passphrase: isEncrypted ? passphrase : undefined };
   const problemOf = (pieces: Uint8Array[]) => problemWith(pieces, options.passphrase);
-  const forAll = (check: (pieces: Uint8Array[], n: number, records: BackupRecord[]) => Promise<void>) =>
-    fc.assert(
-      fc.asyncProperty(states, fc.nat(), async (all, n) => {
+  const forAll = async (check: (pieces: Uint8Array[], n: number, records: BackupRecord[]) => Promise<void>) =>
+    await fc.assert(
+      fc.property(states, fc.nat(), async (all, n) => {
         const records = sampleRecords(all);
         await check(await piecesOf(records, isEncrypted), n, records);
       }),

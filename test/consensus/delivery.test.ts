@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { RaftMessage } from '../../consensus/raft.ts';
 import { Cluster } from './cluster.ts';
@@ -104,8 +104,8 @@ function isSettled(cluster: Cluster): boolean {
   return members.every(({ id }) => cluster.applied(id).length === leader.lastIndex);
 }
 
-it('every accepted write is committed after reordered messages, with one of three voters down', () => {
-  fc.assert(
+it('every accepted write is committed after reordered messages, with one of three voters down', async () => {
+  await fc.assert(
     fc.property(lives, ({ seed, delayMsMax, loss, learners, steps }) => {
       const voters = ['a', 'b', 'c'];
       const cluster = new Cluster(seed, voters, options);

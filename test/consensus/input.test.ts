@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { entriesFault } from '../../consensus/message.ts';
 import { completeOptions } from '../../consensus/options.ts';
@@ -183,8 +183,8 @@ describe('a configuration', () => {
 
 describe('buffers of the caller', () => {
   // `Cluster` overwrites every buffer that it has passed in as soon as the call returns.
-  it('a caller may reuse its buffers, through restarts and snapshots', () => {
-    fc.assert(
+  it('a caller may reuse its buffers, through restarts and snapshots', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.array(fc.string({ minLength: 1 }), { minLength: 1, maxLength: 6 }), (seed, texts) => {
         const cluster = new Cluster(seed, voters, { snapshotChunkBytes: 60 });
         const leader = cluster.leader();

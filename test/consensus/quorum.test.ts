@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { majorityOf, reachedByMajority } from '../../consensus/quorum.ts';
 
@@ -13,8 +13,8 @@ function slowly(values: readonly number[]): number {
 }
 
 describe('a quorum', () => {
-  it('a quorum is reached exactly where a count says so', () => {
-    fc.assert(
+  it('a quorum is reached exactly where a count says so', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(12), { maxLength: 9 }), (values) => {
         expect(reachedByMajority(values)).toBe(slowly(values));
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Serial, Sessions } from '../../consensus/sessions.ts';
 
@@ -74,8 +74,8 @@ const step = fc.record({
 });
 
 describe('all sessions', () => {
-  it('sessions give the same outcomes as their whole history, also after a snapshot', () => {
-    fc.assert(
+  it('sessions give the same outcomes as their whole history, also after a snapshot', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const wide = { sessionsMax: 100, resultsMax: 100, idleEntriesMax: 1_000 };
         let copy = new Sessions<number>(wide);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, test } from 'vitest';
 import * as messages from '../../node/core/wire/messages.ts';
@@ -80,9 +80,9 @@ function plain(name: string, message: object): object {
 describe('the wire and disk format', () => {
   const { root } = protobuf.parse(readFileSync(proto, 'utf8'));
 
-  test.each(all.map(({ name }) => name))('%s is read and written like by another implementation', (name) => {
+  test.each(all.map(({ name }) => name))('%s is read and written like by another implementation', async (name) => {
     const [our, their] = [ours[name] as Codec, root.lookupType(name)];
-    fc.assert(
+    await fc.assert(
       fc.property(anyOf(name, 3), (message) => {
         const bytes = their.encode(plain(name, message)).finish();
         expect(Buffer.from(our.encode(message)).equals(bytes)).toBe(true);
@@ -121,7 +121,7 @@ test('a small value does not retain the buffer that it was read from', () => {
   }
 });
 
-test('texts are read as they were written, whatever was read before', () => {
+test('texts are read as they were written, whatever was read before', async () => {
   const { Profile } = messages;
   // "Aa" and "BB" have the same hash, so these texts compete for the slots of recent texts.
   const alike = fc.string({ unit: fc.constantFrom('Aa', 'BB', '\0'), maxLength: 3 });
@@ -133,7 +133,7 @@ test('texts are read as they were written, whatever was read before', () => {
   const property = fc.property(fc.array(text), (capabilities) => {
     expect(Profile.decode(Profile.encode({ capabilities })).capabilities).toEqual(capabilities);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
 test('a result does not retain the larger changes that it came with', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { manifestIn, whatIsWrongWithManifest } from '../../node/flows/model/manifest.ts';
 import { readReport } from '../../node/runtime/flows/reports.ts';
@@ -7,7 +7,7 @@ import { nextTry } from '../../sdk/flow/failures.ts';
 
 const seeded = { seed: 30, numRuns: 300 };
 
-test('a duration is the sum of its parts, however they are spaced', () => {
+test('a duration is the sum of its parts, however they are spaced', async () => {
   const units = [
     ['ms', 1],
     ['s', 1_000],
@@ -24,7 +24,7 @@ test('a duration is the sum of its parts, however they are spaced', () => {
       expect(msOf(text)).toBe(parts.reduce((sum, [amount, , [, ms]]) => sum + amount * ms, 0));
     },
   );
-  fc.assert(property, seeded);
+  await fc.assert(property, seeded);
 });
 
 test.for(['', '5', '3 months', '-1 s', '1 s and', -1, Number.NaN, Number.POSITIVE_INFINITY])(
@@ -48,7 +48,7 @@ test.for([429, 503])('from the hundredth try a %i counts as a failure', (status)
   expect([after(99, 0)?.counts, after(100, 0)?.counts, after(101, 1)]).toEqual([false, true, undefined]);
 });
 
-test("any line of an executor is a message with a valid key, is printed, or is refused with the field's name", () => {
+test("any line of an executor is a message with a valid key, is printed, or is refused with the field's name", async () => {
   const types = fc.constantFrom('open', 'done', 'threw', 'piece', 'end', 'idle', 'other');
   const field = fc.oneof(
     fc.jsonValue({ maxDepth: 1 }),
@@ -66,15 +66,15 @@ test("any line of an executor is a message with a valid key, is printed, or is r
       }
     },
   );
-  fc.assert(property, seeded);
+  await fc.assert(property, seeded);
 });
 
-test('any JSON that is no manifest gets a reason', () => {
+test('any JSON that is no manifest gets a reason', async () => {
   const code = { blob: '0'.repeat(64), runtime: 'node' };
   const flow = fc.record({ name: fc.constant('a'), budget: fc.jsonValue(), schedule: fc.jsonValue() });
   const property = fc.property(fc.jsonValue(), flow, (value, one) => {
     expect(manifestIn(`//conclave:flows ${JSON.stringify(value)}`)).toBeTypeOf('string');
     expect(whatIsWrongWithManifest({ code, flows: [one] })).toContain('in the flow "a"');
   });
-  fc.assert(property, seeded);
+  await fc.assert(property, seeded);
 });

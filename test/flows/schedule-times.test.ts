@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { lastTime, nextTime, whatIsWrongWithSchedule } from '../../node/flows/model/schedule.ts';
 
@@ -97,7 +97,7 @@ function firings(
   });
 }
 
-test('the next and the last time are those of a daemon that watches the clock', () => {
+test('the next and the last time are those of a daemon that watches the clock', async () => {
   const offsetMs = fc.oneof(
     fc.integer({ min: -8, max: 8 }).map((quarters) => quarters * 15 * minuteMs),
     fc.integer({ min: -90 * minuteMs, max: 90 * minuteMs }),
@@ -114,7 +114,7 @@ test('the next and the last time are those of a daemon that watches the clock', 
     else expect(next).toBeGreaterThan(ticks.at(-1)?.atMs ?? 0);
     expect(lastTime(schedule, fromMs, untilMs)).toBe(later.findLast((atMs) => atMs <= untilMs));
   });
-  fc.assert(property, { seed: 30, numRuns: Number(process.env.SCHEDULE_RUNS ?? 400) });
+  await fc.assert(property, { seed: 30, numRuns: Number(process.env.SCHEDULE_RUNS ?? 400) });
 });
 
 test('a time that is years away is found, with the offset of its own season', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Need } from '../../strategies/need.ts';
 import { placeBatch } from '../../strategies/planner/batch.ts';
@@ -63,8 +63,8 @@ describe('placing a batch of agents', () => {
     fc.constantFrom(...strategies.keys()),
   );
 
-  test('a batch overfills no node, moves nobody unnecessarily, and is deterministic', () => {
-    fc.assert(
+  test('a batch overfills no node, moves nobody unnecessarily, and is deterministic', async () => {
+    await fc.assert(
       fc.property(anyBatch, ([nodes, before, needs, strategy]) => {
         const planner = plannerOf(nodes);
         const there = asksOf(before, 'least_loaded', 'before');
@@ -86,8 +86,8 @@ describe('placing a batch of agents', () => {
     );
   });
 
-  test('a batch places at least as many agents as one by one', () => {
-    fc.assert(
+  test('a batch places at least as many agents as one by one', async () => {
+    await fc.assert(
       fc.property(fc.array(anyNode, { maxLength: 6 }), fc.array(anyNeed, { maxLength: 16 }), (nodes, needs) => {
         const asks = asksOf(needs, 'least_loaded');
         const planner = plannerOf(nodes);

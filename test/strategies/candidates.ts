@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Candidate } from '../../strategies/candidate.ts';
 import type { Affinity, PlacementRequest } from '../../strategies/need.ts';
 

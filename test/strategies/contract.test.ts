@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../strategies/candidate.ts';
 import { alone, type Mix, mixOf } from '../../strategies/mix.ts';
@@ -17,16 +17,16 @@ const mixed: [string, Mix][] = mixes.map((text) => [text, mixOf(text, strategies
 /** Properties of every strategy, and of every mix of strategies. */
 describe.each([...alike, ...mixed])('the strategy %s', (name, mix) => {
   const decide = (asked: PlacementRequest, candidates: readonly Candidate[]) => choose(mix, asked, candidates);
-  const always = (check: (asked: PlacementRequest, candidates: Candidate[]) => void) =>
-    fc.assert(fc.property(anyRequest, anyCandidates, check));
+  const always = async (check: (asked: PlacementRequest, candidates: Candidate[]) => void) =>
+    await fc.assert(fc.property(anyRequest, anyCandidates, check));
 
   test('the strategy has the name under which it is registered', () => {
     expect(mix.name).toBe(name);
     expect(decide(request(), [])).toEqual({ strategy: name, node: undefined, ranked: [], rejected: [] });
   });
 
-  test('the strategy never chooses or ranks an unsuitable or full node, and rejects no other', () => {
-    always((asked, candidates) => {
+  test('the strategy never chooses or ranks an unsuitable or full node, and rejects no other', async () => {
+    await always((asked, candidates) => {
       const { ranked, node } = decide(asked, candidates);
       const able = feasibleNodes(asked, candidates);
       expect(ranked.map((one) => one.node).sort()).toEqual(able.map((one) => one.node).sort());
@@ -34,8 +34,8 @@ describe.each([...alike, ...mixed])('the strategy %s', (name, mix) => {
     });
   });
 
-  test('every candidate is in exactly one list, with its name and a reason', () => {
-    always((asked, candidates) => {
+  test('every candidate is in exactly one list, with its name and a reason', async () => {
+    await always((asked, candidates) => {
       const { ranked, rejected } = decide(asked, candidates);
       const listed = [...ranked, ...rejected].map((one) => `${one.node} ${one.name}`);
       expect(listed.sort()).toEqual(candidates.map((one) => `${one.node} ${one.name}`).sort());
@@ -44,8 +44,8 @@ describe.each([...alike, ...mixed])('the strategy %s', (name, mix) => {
     });
   });
 
-  test('nodes are ranked by the spread of the type if any, then by score, 0 to 100, then by node id', () => {
-    always((asked, candidates) => {
+  test('nodes are ranked by the spread of the type if any, then by score, 0 to 100, then by node id', async () => {
+    await always((asked, candidates) => {
       const { ranked } = decide(asked, candidates);
       for (const [at, { score, node }] of ranked.entries()) {
         expect(score >= 0 && score <= 100).toBe(true);
@@ -57,11 +57,11 @@ describe.each([...alike, ...mixed])('the strategy %s', (name, mix) => {
     });
   });
 
-  test('the decision is deterministic, independent of the order of nodes, and changes no argument', () => {
+  test('the decision is deterministic, independent of the order of nodes, and changes no argument', async () => {
     const shuffled = anyCandidates.chain((candidates) =>
       fc.tuple(fc.constant(candidates), fc.shuffledSubarray(candidates, { minLength: candidates.length })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyRequest, shuffled, (asked, [candidates, otherwise]) => {
         const before = structuredClone({ asked, candidates });
         const decision = decide(asked, candidates);
@@ -74,11 +74,11 @@ describe.each([...alike, ...mixed])('the strategy %s', (name, mix) => {
 });
 
 describe.each([...strategies])('the partial scores of %s', (_name, strategy) => {
-  test('partial scores are whole numbers, and add up to at most the maximum score', () => {
+  test('partial scores are whole numbers, and add up to at most the maximum score', async () => {
     const site = fc
       .array(fc.nat(9), { minLength: 3, maxLength: 3 })
       .map((counts) => counts.toSorted((a, b) => a - b) as [number, number, number]);
-    fc.assert(
+    await fc.assert(
       fc.property(anyRequest, anyCandidates, site, fc.nat(20), (asked, candidates, [least, count, most], turn) => {
         const [can] = feasibleNodes(asked, candidates);
         if (can === undefined) return;

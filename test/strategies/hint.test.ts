@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../strategies/candidate.ts';
 import { wayOut } from '../../strategies/hint.ts';
@@ -159,9 +159,9 @@ describe('hints for unsuitable nodes', () => {
     expect(rejected.map(({ hint }) => hint)).toEqual(['fits when 3 agents of type a leave site eu']);
   });
 
-  test('a node becomes suitable after the change in the hint', () => {
+  test('a node becomes suitable after the change in the hint', async () => {
     let tried = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(anyRequest, anyCandidates, (asked, nodes) => {
         // A change on one site also changes the spread over the others.
         const { spread: _none, ...alike } = asked;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type Mix, mixOf } from '../../strategies/mix.ts';
 import { choose } from '../../strategies/planner/ranking.ts';
@@ -37,9 +37,9 @@ describe('a weighted mix of strategies', () => {
     expect(mixOf(text, strategies)).toBeUndefined();
   });
 
-  test('the weights of a mix add up to the same sum, whatever was requested', () => {
+  test('the weights of a mix add up to the same sum, whatever was requested', async () => {
     const weights = fc.array(fc.integer({ min: 1, max: 999_999 }), { minLength: 1, maxLength: strategies.size });
-    fc.assert(
+    await fc.assert(
       fc.property(weights, (each) => {
         const text = each.map((weight, at) => `${[...strategies.keys()][at]}=${weight}`).join(',');
         const sum = weightsOf(text)?.reduce((total, [, weight]) => total + (weight as number), 0);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { byNode, type Candidate } from '../../strategies/candidate.ts';
 import { type Mix, mixOf, nodeTotal, siteTotal, turnTotal } from '../../strategies/mix.ts';
@@ -173,8 +173,8 @@ function run(profiles: readonly NodeProfile[], steps: readonly Step[]): void {
 }
 
 describe('the planner', () => {
-  test('the planner decides like a search over all nodes, whatever happened before', () => {
-    fc.assert(
+  test('the planner decides like a search over all nodes, whatever happened before', async () => {
+    await fc.assert(
       fc.property(anyRun, ([profiles, steps]) => run(profiles, steps)),
       { numRuns: 1_000 },
     );
@@ -226,9 +226,9 @@ describe('the planner', () => {
   });
 });
 
-test('a tree of scores finds the best nodes in the same order as a search over all leaves', () => {
+test('a tree of scores finds the best nodes in the same order as a search over all leaves', async () => {
   const scores = fc.array(fc.oneof(fc.constant(-1), fc.nat(5)), { minLength: 1, maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(scores, fc.nat(60), fc.nat(6), (each, turn, step) => {
       const tree = new ScoreTree(each.length);
       for (const [leaf, score] of each.entries()) tree.set(leaf, score);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { leastLoaded, loadAlone } from '../../strategies/least-loaded.ts';
 import type { Need } from '../../strategies/need.ts';
@@ -60,9 +60,9 @@ function replay(counts: readonly number[], { moves }: RebalancePlan): number[] {
 }
 
 describe('the leading nodes without the barred ones', () => {
-  test('the leaders are those of a planner in which the barred nodes are full, and the ranking stays as it was', () => {
+  test('the leaders are those of a planner in which the barred nodes are full, and the ranking stays as it was', async () => {
     const nodes = fc.array(fc.record({ count: fc.nat(5), cpu: fc.nat(9), isBarred: fc.boolean() }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(nodes, fc.constantFrom(leastLoaded.name, loadAlone), (all, strategy) => {
         const counts = all.map(({ count }) => count);
         const place = (i: number) => ({ site: `s${i % 2}`, cpu: (all[i]?.cpu ?? 0) / 10 });
@@ -85,9 +85,9 @@ describe('the leading nodes without the barred ones', () => {
 });
 
 describe('a rebalance', () => {
-  test('ten nodes that gain five end within a tenth of the mean, with at most 1.2 times the minimum of moves', () => {
+  test('ten nodes that gain five end within a tenth of the mean, with at most 1.2 times the minimum of moves', async () => {
     const counts = fc.array(fc.integer({ min: 95, max: 105 }), { minLength: 10, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(counts, (ten) => {
         const before = [...ten, 0, 0, 0, 0, 0];
         const planner = plannerOf(before);
@@ -102,7 +102,7 @@ describe('a rebalance', () => {
     );
   });
 
-  test('a rebalance moves no agent twice or to an unsuitable node, is deterministic, and then has nothing to do', () => {
+  test('a rebalance moves no agent twice or to an unsuitable node, is deterministic, and then has nothing to do', async () => {
     const nodes = fc.array(
       fc.record({
         count: fc.nat(30),
@@ -119,7 +119,7 @@ describe('a rebalance', () => {
       resources: fc.record({ memory: fc.integer({ min: 1, max: 10 }) }),
       perNodeMax: fc.option(fc.integer({ min: 5, max: 40 }), { nil: undefined }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(nodes, need, (each, wanted) => {
         const but = (i: number): Partial<NodeProfile> => {
           const { agentsMax = 0, memory = 0, site = '', draining = false } = each[i] ?? {};

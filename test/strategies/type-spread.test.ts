@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Candidate } from '../../strategies/candidate.ts';
 import type { Need } from '../../strategies/need.ts';
@@ -121,10 +121,10 @@ describe('a rebalance', () => {
     return pairs(3) * 1e8 + pairs(2) * 1e4 + pairs(1);
   }
 
-  test('rebalances never bring a type closer together, and come to rest without a cool-down', () => {
+  test('rebalances never bring a type closer together, and come to rest without a cool-down', async () => {
     const names = ['eu', 'us'].flatMap((site) => ['a/1', 'a/2', 'b/1', 'b/2'].map((rest) => `${site}/${rest}`));
     const anyNodes = fc.dictionary(fc.constantFrom(...names), fc.nat(12), { minKeys: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(anyNodes, fc.array(fc.nat(), { maxLength: 12 }), (nodes, picks) => {
         const planner = plannerOf(nodes);
         const ids = Object.keys(nodes);

@@ -16,7 +16,12 @@ export interface TracingSettings {
   url: string;
   headers: Record<string, string>;
   sampler: Sampler;
-  batch: Required<Omit<BatchSpanProcessorOptions, 'exporter' | 'selfObsMeterProvider'>>;
+  batch: Required<
+    Pick<
+      BatchSpanProcessorOptions,
+      'maxQueueSize' | 'maxExportBatchSize' | 'scheduledDelayMillis' | 'exportTimeoutMillis'
+    >
+  >;
 }
 
 const headersFileName = 'CONCLAVE_OTLP_HEADERS_FILE';

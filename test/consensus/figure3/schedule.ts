@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type Configuration, Raft } from '../../../consensus/raft.ts';
 import { seeded } from '../random.ts';
 import { Stage } from '../stage.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { acceptAppend } from '../../../consensus/acceptance.ts';
 import type { AppendReply, AppendRequest } from '../../../consensus/message.ts';
@@ -63,9 +63,9 @@ function requestOf(log: readonly Entry[], [, start, length, commit]: number[], r
 describe('a follower beside its reference implementation', () => {
   const draws = fc.array(fc.tuple(fc.nat(50), fc.nat(50), fc.nat(50), fc.nat(50)), { minLength: 1, maxLength: 12 });
 
-  it('the follower acts and replies by the rules of the paper, whatever the order and the senders', () => {
+  it('the follower acts and replies by the rules of the paper, whatever the order and the senders', async () => {
     const seen = { accepted: 0, refused: 0, impossible: 0, cut: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(histories(), fc.nat(50), draws, (logs, own, requests) => {
         const entries = logs[own % logs.length] ?? [];
         const state = new State({ id: 'a', hardState: { term, vote: '' }, entries, random: () => 0, nowMs: 0 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { acceptAppend } from '../../../consensus/acceptance.ts';
 import type { AppendReply, AppendRequest } from '../../../consensus/message.ts';
@@ -37,9 +37,9 @@ function searchSlowly(ours: readonly Entry[], theirs: readonly Entry[]): number 
 }
 
 describe('a leader that looks for the last common entry', () => {
-  it('the leader finds the last common entry with one probe per term, and all logs end equal', () => {
+  it('the leader finds the last common entry with one probe per term, and all logs end equal', async () => {
     let refusals = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(pairs(root), ({ ours, theirs, term }) => {
         const { state, replication } = leading(ours, term);
         const follower = stateOf('follower', theirs, term);
@@ -72,9 +72,9 @@ describe('a leader that looks for the last common entry', () => {
     expect(refusals).toBeGreaterThan(100);
   });
 
-  it('the leader goes back by at least one entry per refusal, and never before the beginning', () => {
+  it('the leader goes back by at least one entry per refusal, and never before the beginning', async () => {
     const refusal = fc.record({ conflictIndex: fc.nat(30), conflictTerm: fc.nat(9) });
-    fc.assert(
+    await fc.assert(
       fc.property(pairs(root), fc.array(refusal, { minLength: 1, maxLength: 20 }), ({ ours, term }, refusals) => {
         const { state, replication } = leading(ours, term);
         let before = Number.POSITIVE_INFINITY;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Log } from '../../../consensus/log.ts';
 import type { Entry } from '../../../consensus/raft.ts';
@@ -177,7 +177,7 @@ function askBoth(slow: SlowLog, log: Log, draw: number): void {
 }
 
 describe('the log beside a plain array', () => {
-  it('the log equals a plain array, and a disk that follows its persists', () => {
+  it('the log equals a plain array, and a disk that follows its persists', async () => {
     const commands = [
       fc.array(fc.nat(2), { maxLength: 4 }).map((terms) => new Append(terms)),
       fc.nat(20).map((draw) => new Truncate(draw)),
@@ -186,7 +186,7 @@ describe('the log beside a plain array', () => {
       fc.constant(new Save()),
       fc.nat(200).map((draw) => new Ask(draw)),
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.commands(commands, { maxCommands: 40 }), (run) => {
         fc.modelRun(() => ({ model: { slow: new SlowLog(), disk: [] }, real: new Log([], 0) }), run);
       }),
@@ -194,8 +194,8 @@ describe('the log beside a plain array', () => {
     );
   });
 
-  it('a log that was read from a disk has nothing to write', () => {
-    fc.assert(
+  it('a log that was read from a disk has nothing to write', async () => {
+    await fc.assert(
       fc.property(histories(), (logs) => {
         const entries = logs.at(-1) ?? [];
         const log = new Log(entries, entries.at(-1)?.term ?? 0);
@@ -205,8 +205,8 @@ describe('the log beside a plain array', () => {
     );
   });
 
-  it('a log is up to date if its last term is higher, or equal with at least the same length', () => {
-    fc.assert(
+  it('a log is up to date if its last term is higher, or equal with at least the same length', async () => {
+    await fc.assert(
       fc.property(pairs(), ({ ours, theirs, term }) => {
         const [own, other] = [ours.at(-1), theirs.at(-1)];
         // The paper, 5.4.1: "If the logs have last entries with different terms, then the log with the later term is more

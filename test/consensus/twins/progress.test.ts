@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Progress } from '../../../consensus/progress.ts';
 
@@ -105,10 +105,10 @@ function act(fast: Progress, slow: SlowProgress, what: Act, draw: number, round:
 }
 
 describe("the leader's record of a follower", () => {
-  it('the record equals what follows from a list of all requests and replies', () => {
+  it('the record equals what follows from a list of all requests and replies', async () => {
     const steps = fc.array(fc.tuple(fc.constantFrom(...acts), fc.nat(60)), { maxLength: 60, size: 'max' });
     let full = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (drawn) => {
         const fast = new Progress(1, 0, limits);
         const slow = new SlowProgress();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Configuration, votersChanged } from '../../../consensus/configuration.ts';
 import { failoverRank } from '../../../consensus/failover.ts';
@@ -29,9 +29,9 @@ describe('a majority', () => {
     }
   });
 
-  it('a majority has reached the median of all match indexes', () => {
+  it('a majority has reached the median of all match indexes', async () => {
     const value = fc.oneof(fc.nat(9), fc.double({ noNaN: true }), fc.constantFrom(-Infinity, Infinity));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value, { minLength: 1, maxLength: 9 }), (values) => {
         const inOrder = [...values].sort((a, b) => a - b);
         const middle = inOrder[Math.ceil(inOrder.length / 2) - 1];
@@ -41,8 +41,8 @@ describe('a majority', () => {
     );
   });
 
-  it('majorities before and after a change of one voter intersect', () => {
-    fc.assert(
+  it('majorities before and after a change of one voter intersect', async () => {
+    await fc.assert(
       fc.property(ids, ids, (before, after) => {
         const all = [...new Set([...before, ...after])];
         const quorums = (voters: string[]): number[] =>
@@ -64,8 +64,8 @@ function of(voters: readonly string[]): Configuration {
 }
 
 describe('the voters that differ between two configurations', () => {
-  it('the number of differing voters equals a comparison of all ids', () => {
-    fc.assert(
+  it('the number of differing voters equals a comparison of all ids', async () => {
+    await fc.assert(
       fc.property(ids, ids, (a, b) => {
         let slow = 0;
         for (const id of ['a', 'b', 'c', 'd', 'e', 'f', 'g']) if (a.includes(id) !== b.includes(id)) slow += 1;
@@ -76,8 +76,8 @@ describe('the voters that differ between two configurations', () => {
 });
 
 describe('the position in a fast election', () => {
-  it('the position equals a walk round the ring from the leader', () => {
-    fc.assert(
+  it('the position equals a walk round the ring from the leader', async () => {
+    await fc.assert(
       fc.property(ids, fc.constantFrom('a', 'd', 'g', 'z'), fc.nat(6), (voters, leader, which) => {
         const self = voters[which % Math.max(1, voters.length)];
         if (self === undefined || self === leader) return;
@@ -89,8 +89,8 @@ describe('the position in a fast election', () => {
     );
   });
 
-  it('each voter has another position, whatever the order of the ids', () => {
-    fc.assert(
+  it('each voter has another position, whatever the order of the ids', async () => {
+    await fc.assert(
       fc.property(ids, fc.constantFrom('a', 'd', 'z'), (voters, leader) => {
         const others = voters.filter((voter) => voter !== leader);
         const ranks = others.map((voter) => failoverRank(leader, [...voters].reverse(), voter));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decode, encode, frameBytesMax, wireVersion } from '../../../node/core/interface/codec.ts';
 import { ConclaveError } from '../../../node/core/model/errors.ts';
@@ -80,9 +80,9 @@ describe('the wire codec', () => {
     },
   );
 
-  test('the codec answers arbitrary bytes with an error from the table', () => {
+  test('the codec answers arbitrary bytes with an error from the table', async () => {
     const frame = encode('c', probe);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(frame.length), (noise, cut) => {
         for (const input of [noise, new Uint8Array([...frame.subarray(0, cut), ...noise])]) {
           try {

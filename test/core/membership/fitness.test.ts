@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fitness } from '../../../node/core/membership/fitness.ts';
 import { Cluster } from '../../sim/cluster.ts';
@@ -11,13 +11,13 @@ describe('fitness to lead', () => {
     expect(fitness({ cpu: 0.2, loopDelayMs: 3, reach: 0 })).toBe(0);
   });
 
-  it('fitness never grows with load, never falls with connections, and stays between 0 and 1', () => {
+  it('fitness never grows with load, never falls with connections, and stays between 0 and 1', async () => {
     const condition = fc.record({
       cpu: fc.double({ min: 0, max: 4, noNaN: true }),
       loopDelayMs: fc.double({ min: 0, max: 1_000, noNaN: true }),
       reach: fc.double({ min: 0, max: 1, noNaN: true }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(condition, fc.double({ min: 0, max: 1, noNaN: true }), (one, more) => {
         const value = fitness(one);
         expect(value).toBeGreaterThanOrEqual(0);

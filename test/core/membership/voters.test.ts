@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import {
@@ -265,14 +265,14 @@ function settle(
 }
 
 describe('voter changes from any start', () => {
-  const check = (judge: (start: VoterPicture, target: VoterRules) => void) =>
-    fc.assert(
+  const check = async (judge: (start: VoterPicture, target: VoterRules) => void) =>
+    await fc.assert(
       fc.property(anyPicture, anyTarget, (start, votersMax) => judge(start, { ...rules, votersMax })),
       { numRuns: 3_000 },
     );
 
-  test('the changes end, each of one voter, and never exceed the target by more than one', () => {
-    check((start, target) => {
+  test('the changes end, each of one voter, and never exceed the target by more than one', async () => {
+    await check((start, target) => {
       settle(start, target, (before, after) => {
         expect(Math.abs(after.voters.length - before.voters.length)).toBe(1);
         if (after.voters.length > before.voters.length) {
@@ -283,15 +283,15 @@ describe('voter changes from any start', () => {
     });
   });
 
-  test('the responding voters are a majority after every step if they were before', () => {
-    check((start, target) => {
+  test('the responding voters are a majority after every step if they were before', async () => {
+    await check((start, target) => {
       fc.pre(hasMajority(start));
       settle(start, target, (_before, after) => expect(hasMajority(after)).toBe(true));
     });
   });
 
-  test('a lost voter is removed only if that costs no responding majority or gains something', () => {
-    check((start, target) => {
+  test('a lost voter is removed only if that costs no responding majority or gains something', async () => {
+    await check((start, target) => {
       settle(start, target, (before, after) => {
         const gone = before.voters.find((voter) => !after.voters.includes(voter));
         if (gone === undefined || before.voters.length > target.votersMax) return;
@@ -305,8 +305,8 @@ describe('voter changes from any start', () => {
     });
   });
 
-  test('with enough stable members the target number votes, and no site could give a voter to another', () => {
-    check((drawn, target) => {
+  test('with enough stable members the target number votes, and no site could give a voter to another', async () => {
+    await check((drawn, target) => {
       // Learners have any health, living voters are healthy, and dead ones have been dead for long.
       const members = new Map(
         [...drawn.members].map(([node, one]) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { drainsProgress } from '../../../node/core/controllers/drain-progress.ts';
 import {
@@ -158,17 +158,16 @@ const anyWanted: fc.Arbitrary<Wanted> = fc
   }));
 
 describe('the explanation for an agent that no node can take', () => {
-  test('the agent fits exactly after the change that the hint names', () => {
+  test('the agent fits exactly after the change that the hint names', async () => {
     let tried = 0;
     const drained = fc.subarray(['n1', 'n2']);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.tuple(anyNode, anyNode),
         fc.array(anyResident, { maxLength: 4 }),
         drained,
         anyWanted,
-        (...given) => {
-          const [nodes, residents, drains, wanted] = given;
+        (nodes, residents, drains, wanted) => {
           /** The same small cluster each time, with a new agent. */
           const begin = (): Log => {
             const log = new Log(...nodes.map((node) => ({ ...node })));

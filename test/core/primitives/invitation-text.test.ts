@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   formatInvitation,
@@ -34,16 +34,16 @@ const contents: fc.Arbitrary<InvitationContent> = fc.record(
 const letters = [...'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'];
 
 describe('the text of an invitation', () => {
-  test('is one word for a shell, and has all that was put into it', () => {
+  test('is one word for a shell, and has all that was put into it', async () => {
     const property = fc.property(contents, (content) => {
       const text = formatInvitation(content);
       expect(text).toMatch(/^conclave-join-[\w-]+$/);
       expect(parseInvitation(text)).toEqual(content);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  test('is read with line breaks and spaces in it, in quotes, and inside the whole command', () => {
+  test('is read with line breaks and spaces in it, in quotes, and inside the whole command', async () => {
     const gaps = fc.constantFrom('\n', '\r\n', ' ', '\t', '\u00a0', '\u200b', '\u00ad', '\\\n', '\n> ');
     const frames = fc.constantFrom(
       ['', '\n'],
@@ -63,10 +63,10 @@ describe('the text of an invitation', () => {
         expect(parseInvitation(`${before}${text}${after}`)).toEqual(content);
       },
     );
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  test('is refused when a character is changed, lost, added or swapped, or the end is missing', () => {
+  test('is refused when a character is changed, lost, added or swapped, or the end is missing', async () => {
     const property = fc.property(contents, fc.nat(), fc.constantFrom(...letters), (content, place, letter) => {
       const text = formatInvitation(content);
       const at = place % (text.length - 1);
@@ -76,11 +76,11 @@ describe('the text of an invitation', () => {
       for (const slip of [...slips, head].filter((one) => !one.endsWith(text)))
         expect(() => parseInvitation(slip)).toThrow(InvitationUnreadable);
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  test('of any other kind is refused with the cause', () => {
-    const [content] = fc.sample(contents, { seed: 27, numRuns: 1 }) as [InvitationContent];
+  test('of any other kind is refused with the cause', async () => {
+    const [content] = (await fc.sample(contents, { seed: 27, numRuns: 1 })) as [InvitationContent];
     expect(() => parseInvitation(' \n')).toThrow('is empty');
     expect(() => parseInvitation('eyJhbGciOi')).toThrow('does not begin with "conclave-join-"');
     expect(() => parseInvitation('conclave-join-…')).toThrow('is mistyped or incomplete');

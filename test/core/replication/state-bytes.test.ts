@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ChangeLog } from '../../../node/core/hosting/change-log.ts';
 import { changeBetween, fits } from '../../../node/core/model/state-change.ts';
@@ -10,8 +10,8 @@ const splices = fc.array(fc.record({ at: fc.nat(), removed: fc.nat(40), inserted
 });
 
 describe('the bytes of a state', () => {
-  test('the bytes equal those of a plain array after any splices, in parts of the right size, with the right checksum', () => {
-    fc.assert(
+  test('the bytes equal those of a plain array after any splices, in parts of the right size, with the right checksum', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.integer({ min: 1, max: 33 }), splices, (first, max, all) => {
         let plain = [...first];
         let state = StateBytes.of(first, max);
@@ -53,8 +53,8 @@ describe('the bytes of a state', () => {
 });
 
 describe('a change between two states', () => {
-  test('a change leads from one state to the other, and is minimal at both ends', () => {
-    fc.assert(
+  test('a change leads from one state to the other, and is minimal at both ends', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60, max: 2 }), fc.uint8Array({ maxLength: 60, max: 2 }), (a, b) => {
         const change = changeBetween(a, b);
         if (change === undefined) return void expect(a).toEqual(b);

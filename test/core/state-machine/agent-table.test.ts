@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
@@ -49,8 +49,8 @@ function expectIndexesToMatchRecords(table: AgentTable): void {
   expect(table.runsAny('n1')).toBe(running.length > 0);
 }
 
-test('every index of the agents says what a search through all records finds, after any changes', () => {
-  fc.assert(
+test('every index of the agents says what a search through all records finds, after any changes', async () => {
+  await fc.assert(
     fc.property(histories, (history) => {
       const table = new AgentTable();
       for (const [index, [id, fields]] of history.entries()) {

@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NumberedNames } from '../../../node/core/state-machine/numbered-names.ts';
 
-test('the free names are those that a search from 1 finds, after any names were taken and released', () => {
+test('the free names are those that a search from 1 finds, after any names were taken and released', async () => {
   const base = fc.constantFrom('a', 'a-1');
   const change = fc.record({ base, isRelease: fc.boolean(), number: fc.integer({ min: 1, max: 8 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 40 }), (changes) => {
       const taken = new Set<string>();
       const names = new NumberedNames((name) => taken.has(name));

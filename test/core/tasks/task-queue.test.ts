@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type QueuedTask, TaskQueue } from '../../../node/core/tasks/task-queue.ts';
 
@@ -125,7 +125,7 @@ describe('the queue of an agent', () => {
     }
   }
 
-  test('the queue agrees with a simple implementation that examines all tasks each time', () => {
+  test('the queue agrees with a simple implementation that examines all tasks each time', async () => {
     const arrival = fc.record({
       do: fc.constant('push' as const),
       id: fc.integer({ min: 0, max: 9 }),
@@ -137,7 +137,7 @@ describe('the queue of an agent', () => {
       { weight: 2, arbitrary: fc.record({ do: fc.constant('take' as const), again: fc.boolean() }) },
       { weight: 1, arbitrary: fc.record({ do: fc.constant('remove' as const), id: fc.integer({ min: 0, max: 9 }) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
         const queue = new TaskQueue();
         const twin = new Twin();

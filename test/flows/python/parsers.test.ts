@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { createPrivateKey, sign } from 'node:crypto';
 import { join } from 'node:path';
 import { createParser } from 'eventsource-parser';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { msOf } from '../../../sdk/flow/duration.ts';
 import { nextTry } from '../../../sdk/flow/failures.ts';
@@ -11,8 +11,8 @@ import { python, withPackage } from './python-cluster.ts';
 const seed = 30;
 
 /** Python answers all cases in one process. Returns each case with its answer. */
-function answers<T>(name: string, arbitrary: fc.Arbitrary<T>, numRuns = 500): [T, unknown][] {
-  const cases = fc.sample(arbitrary, { seed, numRuns });
+async function answers<T>(name: string, arbitrary: fc.Arbitrary<T>, numRuns = 500): Promise<[T, unknown][]> {
+  const cases = await fc.sample(arbitrary, { seed, numRuns });
   const options = { input: JSON.stringify(cases), env: withPackage, encoding: 'utf8' } as const;
   const all = JSON.parse(execFileSync(python as string, [join(import.meta.dirname, 'pure-parts.py'), name], options));
   return cases.map((one, at) => [one, all[at]]);
@@ -22,7 +22,7 @@ const textOf = (parts: string[], maxLength: number) =>
   fc.array(fc.constantFrom(...parts), { maxLength, size: 'max' }).map((chosen) => chosen.join(''));
 
 describe.skipIf(python === undefined)('the pure parts of the Python package (needs python3)', () => {
-  test('a text is the same duration as in JavaScript, or none in both', () => {
+  test('a text is the same duration as in JavaScript, or none in both', async () => {
     const parts = [
       '1 ms',
       '2.5s',
@@ -39,7 +39,7 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
       '٣ s',
       'x',
     ];
-    const found = answers('duration', textOf(parts, 4));
+    const found = await answers('duration', textOf(parts, 4));
     for (const [text, ms] of found) {
       if (ms === null) expect(() => msOf(text), text).toThrow('not a duration');
       else expect(ms, text).toBe(msOf(text));
@@ -47,14 +47,14 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
     expect(found.filter(([, ms]) => ms !== null).length).toBeGreaterThan(50);
   });
 
-  test('server-sent events are those that another parser reads, wherever the bytes are cut', () => {
+  test('server-sent events are those that another parser reads, wherever the bytes are cut', async () => {
     const parts = ['data: é😀', 'data:', 'data', 'event: piece', 'id: 7', ': comment', ' ', '\u2028'];
     const stream = textOf([...parts, '\n', '\n', '\r\n', '\r', '\n\n', '\r\n\r\n'], 30).map((text) => `${text}\n:`);
     const cut = fc.tuple(stream, fc.integer({ min: 1, max: 9 })).map(([text, size]) => {
       const bytes = [...Buffer.from(text)];
       return Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) => bytes.slice(at * size, (at + 1) * size));
     });
-    const found = answers('events', cut);
+    const found = await answers('events', cut);
     for (const [chunks, events] of found) {
       const [text, expected] = [Buffer.from(chunks.flat()).toString(), [] as unknown[]];
       createParser({ onEvent: ({ event, data, id }) => expected.push([event ?? 'message', data, id ?? null]) }).feed(
@@ -65,13 +65,13 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
     expect(found.flatMap(([, events]) => events).length).toBeGreaterThan(200);
   });
 
-  test('JSON that is read and written again is the same text', () => {
+  test('JSON that is read and written again is the same text', async () => {
     const number = fc.stringMatching(/^-?[1-9]\d{0,30}(\.\d{1,30})?([eE][+-]?\d{1,3})?$/);
     const text = fc.tuple(fc.json({ stringUnit: 'binary' }), number).map((parts) => `[${parts}]`);
-    for (const [given, written] of answers('value', text, 200)) expect(written).toBe(given);
+    for (const [given, written] of await answers('value', text, 200)) expect(written).toBe(given);
   });
 
-  test('an error of an HTTP library is tried again as in JavaScript', () => {
+  test('an error of an HTTP library is tried again as in JavaScript', async () => {
     const nowMs = Date.UTC(2027, 0, 4);
     const after = fc.constantFrom('0', '2', '1.5', '9999999', new Date(nowMs + 90_000).toUTCString(), 'soon');
     const failure = fc.record({
@@ -84,26 +84,26 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
       retries: fc.nat(4),
       nowMs: fc.constant(nowMs),
     });
-    for (const [one, again] of answers('again', failure))
+    for (const [one, again] of await answers('again', failure))
       expect(again, JSON.stringify(one)).toEqual(nextTry(one, one) ?? null);
   });
 
-  test('the text of a stream is that of its last try, and starts anew only if a try says something else', () => {
+  test('the text of a stream is that of its last try, and starts anew only if a try says something else', async () => {
     const pieces = fc.array(fc.constantFrom('a', 'aa', 'aaa', 'a', 'ab'), { maxLength: 4 });
-    for (const [tries, answer] of answers('shown', fc.array(pieces, { minLength: 1, maxLength: 3 }))) {
+    for (const [tries, answer] of await answers('shown', fc.array(pieces, { minLength: 1, maxLength: 3 }))) {
       const [[page, cleared], texts] = [answer as [string, number], tries.map((one) => one.join(''))];
       expect(page, JSON.stringify(tries)).toBe(texts.at(-1));
       expect(cleared === 0, JSON.stringify(tries)).toBe(texts.every((text) => page.startsWith(text)));
     }
   });
 
-  test('a signature is the one that OpenSSL makes', () => {
+  test('a signature is the one that OpenSSL makes', async () => {
     const prefix = Buffer.from('302e020100300506032b657004220420', 'hex');
     const pem = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((secret) => {
       const key = createPrivateKey({ key: Buffer.concat([prefix, secret]), format: 'der', type: 'pkcs8' });
       return key.export({ format: 'pem', type: 'pkcs8' }).toString();
     });
-    for (const [one, signature] of answers('signature', fc.record({ pem, message: fc.string() }), 20))
+    for (const [one, signature] of await answers('signature', fc.record({ pem, message: fc.string() }), 20))
       expect(signature).toBe(sign(null, Buffer.from(one.message), one.pem).toString('hex'));
   });
 });

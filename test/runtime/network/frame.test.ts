@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeFrames, FrameReader, FrameTooLarge } from '../../../node/runtime/network/frame.ts';
 
@@ -8,8 +8,8 @@ const frame = fc.oneof(
   fc.integer({ min: 4 * kib - 2, max: 4 * kib + 2 }).map((bytes) => new Uint8Array(bytes).fill(bytes % 251)),
 );
 
-test('frames are decoded as they were encoded, wherever the stream is cut', () => {
-  fc.assert(
+test('frames are decoded as they were encoded, wherever the stream is cut', async () => {
+  await fc.assert(
     fc.property(fc.array(frame, { maxLength: 8 }), fc.array(fc.nat(), { maxLength: 12 }), (frames, cuts) => {
       const stream = encodeFrames(frames);
       const ends = [...cuts.map((cut) => cut % (stream.byteLength + 1)), stream.byteLength].sort((a, b) => a - b);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
@@ -36,9 +36,9 @@ function read(result: string): (string | undefined)[] {
   return [readState('json', answer), readResult(answer)].map((bytes) => bytes && fromBytes(bytes));
 }
 
-test('a state and a result keep their numbers and their order of keys, without white space and needless escapes', () => {
+test('a state and a result keep their numbers and their order of keys, without white space and needless escapes', async () => {
   const names = fc.constantFrom('"state"', escaped('state'));
-  fc.assert(
+  await fc.assert(
     fc.property(values, values, values, names, (state, result, other, name) => {
       const answer = `{"state":${other.sent}, ${name} :${state.sent},"result":${result.sent},"x":{"state":${other.sent}}}`;
       expect(read(answer)).toEqual([state.stored, result.stored]);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type TextOptions, textOf } from '../../../sdk/client/run-text.ts';
 import type { RunEvent } from '../../../sdk/client/wire.ts';
@@ -35,7 +35,7 @@ it.each([
 it('the text behind the last mark is that of the last try', async () => {
   const tries = fc.array(fc.array(fc.stringMatching(/^[ab]{0,3}$/), { maxLength: 4 }), { minLength: 1, maxLength: 4 });
   await fc.assert(
-    fc.asyncProperty(tries, async (all) => {
+    fc.property(tries, async (all) => {
       expect((await given(all, { onRestart: () => '|' })).split('|').at(-1)).toBe(all.at(-1)?.join(''));
     }),
   );

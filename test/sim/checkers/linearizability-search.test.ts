@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type CounterInput, type CounterOutput, counterModel } from '../../../sim/checkers/counter-model.ts';
 import { checkLinearizable, type Model, type Operation, type Verdict } from '../../../sim/checkers/linearizability.ts';
@@ -82,8 +82,8 @@ function plain<State, Input, Output>(model: Model<State, Input, Output>): Model<
 }
 
 describe('the search for an order', () => {
-  test('operations that happened one after the other are linearizable, whatever their intervals', () => {
-    fc.assert(
+  test('operations that happened one after the other are linearizable, whatever their intervals', async () => {
+    await fc.assert(
       fc.property(plans(registerInputs, 40, 12), plans(counterInputs, 40, 12), (ofRegister, ofCounter) => {
         const writes = happen(ofRegister, 0, register);
         const writesVerdict = checkLinearizable(registerModel, writes, limits);
@@ -98,9 +98,9 @@ describe('the search for an order', () => {
     );
   });
 
-  test('the search agrees with brute force for a register', () => {
+  test('the search agrees with brute force for a register', async () => {
     const tally = newTally();
-    fc.assert(
+    await fc.assert(
       fc.property(plans(registerInputs, 7), (list) => {
         const operations = happen(list, 0, register, lieRegister);
         const verdict = checkLinearizable(registerModel, operations, limits);
@@ -113,9 +113,9 @@ describe('the search for an order', () => {
     expectBoth(tally, 200);
   });
 
-  test('the search agrees with brute force for the counter', () => {
+  test('the search agrees with brute force for the counter', async () => {
     const tally = newTally();
-    fc.assert(
+    await fc.assert(
       fc.property(plans(counterInputs, 7), (list) => {
         const operations = happen<readonly number[], CounterInput, CounterOutput>(list, [], runCounter, lieCounter);
         const verdict = checkLinearizable(counterModel, operations, limits);
@@ -128,12 +128,12 @@ describe('the search for an order', () => {
     expectBoth(tally, 200);
   });
 
-  test('the search agrees with brute force for names', () => {
+  test('the search agrees with brute force for names', async () => {
     const tally = newTally();
     const inputs = fc.oneof(fc.constantFrom('r', 's', 't').map(deploy), fc.constant(remove), fc.constant(migrate));
     const outputs = fc.constantFrom<(NamesOutput | undefined)[]>('ok', 'ok', 'agentExists', 'agentUnknown', undefined);
     const seen = fc.record({ input: inputs, output: outputs, atMs: fc.nat({ max: 30 }), tookMs: fc.nat({ max: 12 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(seen, { minLength: 1, maxLength: 5 }), (list) => {
         const operations = history<NamesInput, NamesOutput>(
           ...list.map(
@@ -152,9 +152,9 @@ describe('the search for an order', () => {
     expectBoth(tally, 200);
   });
 
-  test('the search gives the same verdict for longer histories with and without its shortcuts', () => {
+  test('the search gives the same verdict for longer histories with and without its shortcuts', async () => {
     const tally = newTally();
-    fc.assert(
+    await fc.assert(
       fc.property(plans(registerInputs, 14, 4), plans(counterInputs, 12, 4), (ofRegister, ofCounter) => {
         const writes = happen(ofRegister, 0, register, lieRegister);
         const quick = checkLinearizable(registerModel, writes, limits);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import { type CounterInput, type CounterOutput } from '../../../sim/checkers/counter-model.ts';
 import { type Operation, type Verdict } from '../../../sim/checkers/linearizability.ts';

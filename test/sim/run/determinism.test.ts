@@ -68,6 +68,7 @@ describe('the guard around a world', () => {
     ['Date.now', () => Date.now()],
     ['new Date()', () => new Date()],
     ['Math.random', () => Math.random()],
+    ['Temporal.Now.instant', () => Temporal.Now.instant()],
     ['performance.now', () => performance.now()],
     ['process.hrtime', () => process.hrtime()],
     ['process.hrtime.bigint', () => process.hrtime.bigint()],
