@@ -34,7 +34,7 @@ class Wired {
 
   /** Delivers messages until no node has any output left. */
   run(): void {
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       isBusy = false;
       for (const node of this.#nodes) isBusy = this.#runOne(node) || isBusy;
     }

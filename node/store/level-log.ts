@@ -25,7 +25,7 @@ export function scanLog(file: Uint8Array, kind: 'log' | 'manifest'): { records: 
   const records: Uint8Array[] = [];
   let intactBytes = 0;
   let parts: Uint8Array[] = [];
-  for (let at = 0; at < file.length; ) {
+  for (let at = 0; at < file.length;) {
     const blockEnd = at - (at % blockBytes) + blockBytes;
     if (blockEnd - at < headerBytes) {
       at = blockEnd;

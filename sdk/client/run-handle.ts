@@ -34,7 +34,7 @@ export class RunHandle<Output = unknown> {
   /** Waits for the end of the run, however long that takes. Throws `RunFailed` unless the run has succeeded. */
   async result({ signal }: CallOptions = {}): Promise<Output> {
     // A long wait does not fetch the input, which may be large, again and again.
-    for (let withValues = true; ; ) {
+    for (let withValues = true; ;) {
       const run: RunDetail<Output> = await this.#get(withValues, resultWaitMs, signal);
       if (run.status === 'failed' || run.status === 'cancelled') throw new RunFailed(run);
       if (run.status === 'succeeded' && withValues) return run.result as Output;

@@ -68,7 +68,7 @@ export function awaitAgreed(
 ): void {
   guarded(() => {
     let open: string | undefined;
-    for (const endMs = home.nowMs + withinMs; home.nowMs < endMs; ) {
+    for (const endMs = home.nowMs + withinMs; home.nowMs < endMs;) {
       const asked = home.request(entryNode ?? home.running[0] ?? (home.nodes[0] as string), { type: 'sites' });
       home.runFor(pollMs);
       open = whatIsOpen({ ...look(), views: asked.outcome?.ok ? (asked.outcome.result as SiteView[]) : undefined });

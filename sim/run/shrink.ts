@@ -43,7 +43,7 @@ class Shrinker {
   }
 
   run(): void {
-    for (let before: Plan | undefined; before !== this.best && this.#hasTime; ) {
+    for (let before: Plan | undefined; before !== this.best && this.#hasTime;) {
       before = this.best;
       this.#dropStrikes(this.best.strikes, (strikes) => ({ ...this.best, strikes }));
       const { remoteSites } = this.best;
@@ -69,7 +69,7 @@ class Shrinker {
     let kept = all;
     let size = Math.ceil(kept.length / 2);
     while (size >= 1 && this.#hasTime) {
-      for (let at = 0; at < kept.length && this.#hasTime; ) {
+      for (let at = 0; at < kept.length && this.#hasTime;) {
         const strikes = kept.toSpliced(at, size);
         if (this.#try(planWith(strikes))) kept = strikes;
         else at += size;

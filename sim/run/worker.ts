@@ -3,9 +3,7 @@ import { type Done, type Job, type Progress, perform } from './job.ts';
 
 /** Messages from a worker: its progress, and then the result of the job or the failure of the program. */
 export type FromWorker =
-  | { type: 'progress'; progress: Progress }
-  | { type: 'done'; done: Done }
-  | { type: 'failed'; message: string };
+  { type: 'progress'; progress: Progress } | { type: 'done'; done: Done } | { type: 'failed'; message: string };
 
 /** Runs jobs from the main thread, one at a time. */
 export function serve(): void {

@@ -115,7 +115,7 @@ class Batch {
     const size = this.#sizes();
     // From here on the smallest agents come first, so that more of them find room.
     left.sort((a, b) => size(a).share - size(b).share || (a.agent < b.agent ? -1 : 1));
-    for (let before = Number.POSITIVE_INFINITY; left.length > 0 && left.length < before; ) {
+    for (let before = Number.POSITIVE_INFINITY; left.length > 0 && left.length < before;) {
       before = left.length;
       this.#evenOut();
       const hopeless = new Set<Need>();
@@ -206,7 +206,7 @@ class Batch {
   #exchange(unplaced: readonly Ask[]): Ask[] {
     let left = [...unplaced];
     let triesLeft = Math.min(exchangesMax, this.#triesMax);
-    for (let before = Number.POSITIVE_INFINITY; left.length > 1 && left.length < before; ) {
+    for (let before = Number.POSITIVE_INFINITY; left.length > 1 && left.length < before;) {
       before = left.length;
       const movable = this.#oneOfEach();
       for (const candidate of this.#planner.candidates()) {

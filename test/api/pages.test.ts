@@ -14,7 +14,7 @@ interface Listed {
 /** All pages of the list of agents. */
 async function pages(limit: number): Promise<string[][]> {
   const found: string[][] = [];
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const more = after === '' ? '' : `&after=${encodeURIComponent(after)}`;
     const listed = (await served.send('GET', `/agents?limit=${limit}${more}`)).json() as Listed;
     found.push(listed.agents.map(({ id }) => id));

@@ -289,7 +289,7 @@ export class Cluster {
     const raft = machine.raft;
     if (raft === undefined) return;
     this.checker.sawRole(raft);
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const output = raft.takeOutput();
       for (const { to, message } of output.early) this.#send(machine.id, to, message);
       const writing = machine.writes.at(-1);

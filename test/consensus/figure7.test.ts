@@ -29,7 +29,7 @@ function sevenServers(): Stage {
 function campaign(stage: Stage, candidate: string): string[] {
   const voters: string[] = [];
   stage.wake(candidate);
-  for (let isBusy = true; isBusy; ) {
+  for (let isBusy = true; isBusy;) {
     const [envelope] = stage.wire;
     if (envelope?.message.type === 'voteReply') {
       const { granted, term, pre } = envelope.message.body;

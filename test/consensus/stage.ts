@@ -188,7 +188,7 @@ export class Stage {
     const { id, raft } = actor;
     if (raft === undefined) return;
     this.#audience({ kind: 'acted', raft });
-    for (let more = true; more; ) {
+    for (let more = true; more;) {
       const output = raft.takeOutput();
       this.#say(id, output.early);
       if (output.persist !== undefined) {

@@ -4,9 +4,7 @@ import type { NamesInput } from '../../sim/checkers/names-model.ts';
 
 /** A register, as in the literature. */
 export type RegisterInput =
-  | { type: 'read' }
-  | { type: 'write'; value: number }
-  | { type: 'swap'; from: number; to: number };
+  { type: 'read' } | { type: 'write'; value: number } | { type: 'swap'; from: number; to: number };
 export type RegisterOutput = number | 'ok' | 'no';
 
 export function register(value: number, input: RegisterInput): [number, RegisterOutput] {

@@ -6,9 +6,7 @@ import type { Flow } from '../model/traffic.ts';
 
 /** The item that the user selected. */
 export type Picked =
-  | { what: 'event'; event: TimelineEvent }
-  | { what: 'span'; span: Span }
-  | { what: 'flow'; flow: Flow };
+  { what: 'event'; event: TimelineEvent } | { what: 'span'; span: Span } | { what: 'flow'; flow: Flow };
 
 /** All state that determines what the timeline shows. */
 export interface Shown {

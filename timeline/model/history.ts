@@ -1,14 +1,6 @@
 /** Kind of an event. Each kind has a symbol; the page that shows the timeline says what it means there. */
 export type EventKind =
-  | 'violation'
-  | 'error'
-  | 'fault'
-  | 'mend'
-  | 'move'
-  | 'report'
-  | 'request'
-  | 'acknowledged'
-  | 'phase';
+  'violation' | 'error' | 'fault' | 'mend' | 'move' | 'report' | 'request' | 'acknowledged' | 'phase';
 
 export interface TimelineEvent {
   atMs: number;

@@ -79,7 +79,7 @@ export class AgentList {
 /** Reads page by page, so that no single answer keeps the node busy for long. */
 async function loadAll(stop: AbortSignal): Promise<void> {
   const all: AgentSummary[] = [];
-  for (let after: string | null = ''; after !== null && all.length < agentsMax; ) {
+  for (let after: string | null = ''; after !== null && all.length < agentsMax;) {
     const query = new URLSearchParams({ limit: '1000', ...(after !== '' && { after }) });
     const page: Listed = await request(`/agent-summaries?${query}`, { signal: stop });
     all.push(...page.agents);

@@ -187,7 +187,7 @@ async function waitUntilMember(options: JoinClusterOptions, startedMs: number, i
   const { fleet, timeoutMs = timeoutMsDefault, onProgress = () => {}, signal } = options;
   const deadlineMs = performance.now() + timeoutMs;
   let shown = 0;
-  for (let isReady = false; ; ) {
+  for (let isReady = false; ;) {
     const [node] = await fleet.list();
     if (node === undefined) throw new FleetError('The node was removed while it joined. Run this again.');
     const lines = await readLog(fleet, node.name, isNew ? 0 : startedMs);

@@ -65,7 +65,7 @@ function rowsShown(rows: Rows, focus: PaneName, lines: number): Map<PaneName, nu
   const names = lines >= paneNames.length * (paneHeadLines + 1) ? paneNames : [focus];
   const shown = new Map(names.map((name) => [name, 0]));
   const turns = [focus, ...names.filter((name) => name !== focus), focus, focus];
-  for (let left = lines - names.length * paneHeadLines, before = 0; left > 0 && left !== before; ) {
+  for (let left = lines - names.length * paneHeadLines, before = 0; left > 0 && left !== before;) {
     before = left;
     for (const name of turns) {
       const count = shown.get(name) ?? 0;

@@ -24,7 +24,7 @@ const settleMs = 3_000;
 /** Reads the nodes that have not left. Pages keep each answer small enough for the leader to forward it. */
 export async function readNodes(trial: Trial): Promise<NodeJson[]> {
   const nodes: NodeJson[] = [];
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     const path = `/nodes?limit=${pageItems}${after}`;
     const page = await clientOf(trial).get<{ nodes: NodeJson[]; next?: string | null }>(path);
     nodes.push(...page.nodes.filter(({ status }) => status !== 'left'));

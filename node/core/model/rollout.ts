@@ -81,14 +81,7 @@ export type RolloutCommand =
 
 /** Stage of an agent in a rollout. */
 export type AgentProgress =
-  | 'pending'
-  | 'upgrading'
-  | 'settling'
-  | 'upgraded'
-  | 'going_back'
-  | 'back'
-  | 'stays'
-  | 'left';
+  'pending' | 'upgrading' | 'settling' | 'upgraded' | 'going_back' | 'back' | 'stays' | 'left';
 
 /** A rollout in progress, for people and programs. */
 export interface RolloutView {

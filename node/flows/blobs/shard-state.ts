@@ -42,7 +42,7 @@ export class ShardState {
 
   /** Reads the next bytes of a stored state. Throws `SyntaxError` if they are not those of a shard. */
   restore(bytes: Uint8Array): void {
-    for (let at = 0; at < bytes.byteLength; ) {
+    for (let at = 0; at < bytes.byteLength;) {
       const filling = this.#filling;
       const next = bytes.subarray(at, at + filling.bytes.byteLength - filling.filled);
       filling.bytes.set(next, filling.filled);

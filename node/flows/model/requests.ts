@@ -28,8 +28,7 @@ export type Command =
 
 /** `isNew`: false if the command had taken effect before. `newest`: a start is refused since its own is lower. */
 export type CommandResult =
-  | { ok: true; run: RunSummary; isNew: boolean }
-  | { ok: false; error: ErrorBody; newest?: number };
+  { ok: true; run: RunSummary; isNew: boolean } | { ok: false; error: ErrorBody; newest?: number };
 
 export interface RunFilter {
   flow?: string;

@@ -24,7 +24,7 @@ export async function withCalledRuns(service: FlowService, run: RunDetail): Prom
   // A user who may see one type learns nothing of the runs of another.
   const visible = new Set((await service.types()).map(({ type }) => type));
   const root = treeOf(run, stepsMax.root);
-  for (let level = [root], left = runsMax; level.length > 0 && left > 0; ) {
+  for (let level = [root], left = runsMax; level.length > 0 && left > 0;) {
     const all = level.flatMap(({ steps }) => steps).filter(({ step }) => visible.has(step.child?.type ?? ''));
     const calls = all.sort((a, b) => isOver(a) - isOver(b)).slice(0, left);
     left -= calls.length;

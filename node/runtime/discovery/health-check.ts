@@ -5,8 +5,7 @@ import { fieldsOf } from './candidate.ts';
 
 /** What a healthy program can do, or why it is none. `isSilent`: no HTTP server answered. */
 export type HealthCheck =
-  | Pick<Registration, 'protocol' | 'capabilities' | 'resources'>
-  | { problem: string; isSilent?: boolean };
+  Pick<Registration, 'protocol' | 'capabilities' | 'resources'> | { problem: string; isSilent?: boolean };
 
 const isAmount = (entry: [string, unknown]): entry is [string, number] => typeof entry[1] === 'number' && entry[1] >= 0;
 

@@ -182,7 +182,7 @@ export class Exchange {
     if (this.#call === undefined) return;
     const value = await this.#store(await encodeAnswer(answer));
     // The agent may start again on this node, and its new try then takes the exchange over.
-    for (let tried: ModelCall | undefined; value !== undefined && tried !== this.#call; ) {
+    for (let tried: ModelCall | undefined; value !== undefined && tried !== this.#call;) {
       const call: ModelCall = this.#call;
       if (await new Promise<boolean>((done) => call.keep(value, usage, done))) return;
       tried = call;

@@ -76,7 +76,7 @@ export class Scratch {
   /** Measures the directories one after the other, with long pauses, because the node needs the disk first. */
   async #lookAround(): Promise<void> {
     this.#isLooking = true;
-    for (let tookMs = 0; this.#callbacks.size > 0; ) {
+    for (let tookMs = 0; this.#callbacks.size > 0;) {
       await delay(Math.max(this.#roundMs / this.#callbacks.size, tookMs / lookingShare), undefined, { ref: false });
       const [next] = this.#callbacks;
       if (next === undefined) break;

@@ -39,7 +39,7 @@ export async function waitAtRelay(wait: RelayWait, events: RelayEvents, signal: 
   const report = (reason: string | undefined): void => {
     if (reason !== trouble && !signal.aborted) events.trouble((trouble = reason));
   };
-  for (let waitMs = pauseMs.first; !signal.aborted; ) {
+  for (let waitMs = pauseMs.first; !signal.aborted;) {
     const socket = await openWait(wait, signal).catch((error: Error) => report(error.message));
     if (socket !== undefined) report(undefined);
     if (socket !== undefined && (await takeCall(socket, wait.cluster, events, signal))) waitMs = pauseMs.first;

@@ -12,7 +12,7 @@ export interface Manifest {
 export function readManifest(records: readonly Uint8Array[]): Manifest {
   const manifest: Manifest = { tables: new Map(), logNumber: 0 };
   for (const record of records) {
-    for (let at = 0; at < record.length; ) at = readEdit(record, at, manifest);
+    for (let at = 0; at < record.length;) at = readEdit(record, at, manifest);
   }
   return manifest;
 }

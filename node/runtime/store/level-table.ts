@@ -53,7 +53,7 @@ function handlesIn(block: Uint8Array): Handle[] {
   const restarts = new DataView(block.buffer, block.byteOffset + block.length - 4, 4).getUint32(0, true);
   const end = block.length - 4 * (restarts + 1);
   const handles: Handle[] = [];
-  for (let at = 0; at < end; ) {
+  for (let at = 0; at < end;) {
     const shared = readVarint(block, at);
     const own = readVarint(block, shared.next);
     const length = readVarint(block, own.next);

@@ -207,7 +207,7 @@ export class PickyOperator implements Participant {
     const world = this.#world;
     let wrong: string | undefined;
     let askMs = 0;
-    for (const endMs = world.nowMs + withinMs; world.nowMs < endMs; ) {
+    for (const endMs = world.nowMs + withinMs; world.nowMs < endMs;) {
       if (world.nowMs >= askMs) {
         askMs = world.nowMs + askAgainMs;
         for (const set of sets) if (set.isGroup || this.#placed.agentsOf(set).length === 0) this.#declare(set, true);

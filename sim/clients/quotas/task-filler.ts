@@ -227,7 +227,7 @@ export class TaskFiller implements Participant {
     const isThere = (): boolean => this.#ledger.agents.get(agent)?.active?.host === target;
     if (!isThere() && !this.#client.awaitOutcome({ type: 'migrate', agent, target, wait: false }, withinMs, name).ok)
       return false;
-    for (const endMs = world.nowMs + movedWithinMs; !isThere() && world.nowMs < endMs; ) world.runFor(lookMs / 10);
+    for (const endMs = world.nowMs + movedWithinMs; !isThere() && world.nowMs < endMs;) world.runFor(lookMs / 10);
     return isThere();
   }
 

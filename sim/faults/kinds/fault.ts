@@ -40,16 +40,7 @@ export type Variant =
 
 /** Groups that `--faults` accepts; a group stands for all of its kinds. */
 export type FaultGroup =
-  | 'network'
-  | 'partition'
-  | 'crash'
-  | 'pause'
-  | 'disk'
-  | 'wipe'
-  | 'clock'
-  | 'agent'
-  | 'operator'
-  | 'aimed';
+  'network' | 'partition' | 'crash' | 'pause' | 'disk' | 'wipe' | 'clock' | 'agent' | 'operator' | 'aimed';
 
 /** Context of one strike: the world, and how to end the fault. */
 export interface Scene {

@@ -18,12 +18,7 @@ type Counts = CounterState['counts'];
 
 /** What the docs promise an agent, by the number of its holders that survived; later, what the operator made of it. */
 export type Fate =
-  | 'continues'
-  | 'continues from an older state'
-  | 'waits'
-  | 'is lost'
-  | 'was redeployed'
-  | 'is deleted';
+  'continues' | 'continues from an older state' | 'waits' | 'is lost' | 'was redeployed' | 'is deleted';
 
 /** What clients were told by the lost cluster, and how much of its log the survivors knew to be committed. */
 export class LostHistory implements Observer, LoadEvents {

@@ -218,7 +218,7 @@ export class SitesSimulation {
     const name = this.all.sites[brokenLine.site]?.cluster.name;
     const aim = world.random.fork('aim of the break').pick(['sealing', 'copying', 'copying', 'switching']);
     const isDue = (): boolean => this.#moves.latest.some(({ site, phase }) => site === name && phase === aim);
-    for (const endMs = world.nowMs + aimMsMax; world.nowMs < endMs && !isDue(); ) world.runFor(10);
+    for (const endMs = world.nowMs + aimMsMax; world.nowMs < endMs && !isDue();) world.runFor(10);
   }
 
   #endFaults(): void {

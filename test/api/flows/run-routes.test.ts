@@ -76,7 +76,7 @@ describe('runs', () => {
     for (const id of 'abcde') await served.send('POST', '/flows/echo/runs', { id });
     await asking();
     const pages: string[] = [];
-    for (let before = ''; before !== '&before=null'; ) {
+    for (let before = ''; before !== '&before=null';) {
       const { runs, next } = await get(`/runs?flow=echo&limit=2${before}`);
       pages.push(runs.map(({ id }: { id: string }) => id).join(''));
       before = `&before=${next}`;

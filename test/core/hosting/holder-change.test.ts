@@ -66,7 +66,7 @@ class Stage {
 
   /** Completes writes and delivers messages until none is left. */
   settle(): void {
-    for (let isQuiet = false; !isQuiet; ) {
+    for (let isQuiet = false; !isQuiet;) {
       isQuiet = true;
       for (const [id, { context }] of this.#nodes) {
         for (const effect of context.out.take()) {

@@ -35,7 +35,7 @@ function place(count: number, type: string, host: string): void {
 function after(ms: number): number[] {
   // The test changes the state without entries.
   state.index += 1;
-  for (const untilMs = context.nowMs + ms; context.nowMs < untilMs; ) {
+  for (const untilMs = context.nowMs + ms; context.nowMs < untilMs;) {
     context.nowMs += 50;
     reserve.tick();
   }

@@ -59,7 +59,7 @@ class Stage {
   }
 
   run(forMs: number): string[] {
-    for (const untilMs = this.context.nowMs + forMs; this.context.nowMs < untilMs; ) {
+    for (const untilMs = this.context.nowMs + forMs; this.context.nowMs < untilMs;) {
       this.context.nowMs += 200;
       this.health.observe();
       this.health.tick();

@@ -30,7 +30,7 @@ it('the pages of a list are the whole list, whatever their size', () => {
     expect([...whole].sort(), `seed ${seed}`).toEqual([...ids].sort());
     const limit = 1 + random.below(random.pick([3, 50, 700]));
     const found: string[] = [];
-    for (let page = pageOf(ids, itself, { limit }); page.length > 0; ) {
+    for (let page = pageOf(ids, itself, { limit }); page.length > 0;) {
       expect(page.length, `seed ${seed}`).toBeLessThanOrEqual(limit);
       found.push(...page);
       page = pageOf(ids, itself, { limit, after: page.at(-1) as string });

@@ -53,7 +53,7 @@ class EntryNode {
   }
 
   pass(ms: number): void {
-    for (const untilMs = this.context.nowMs + ms; this.context.nowMs < untilMs; ) {
+    for (const untilMs = this.context.nowMs + ms; this.context.nowMs < untilMs;) {
       this.context.nowMs += defaultSettings.tickMs;
       this.requests.tick();
     }

@@ -92,7 +92,7 @@ export class PythonCluster extends SmallCluster {
   }
 
   async #reaches(run: RunAddress, isThere: (detail: RunDetail) => boolean): Promise<void> {
-    for (const endMs = performance.now() + patienceMs; ; ) {
+    for (const endMs = performance.now() + patienceMs; ;) {
       const detail = await this.detail(run);
       if (isThere(detail)) return;
       if (detail.endedMs !== undefined || performance.now() > endMs) throw new Error(JSON.stringify(detail));

@@ -8,7 +8,7 @@ afterEach(() => void vi.useRealTimers());
 async function outcomeOf<T>(call: Promise<T>): Promise<T> {
   let isOver = false;
   const end = (): void => void (isOver = true);
-  for (call.then(end, end); !isOver; ) await vi.advanceTimersByTimeAsync(100);
+  for (call.then(end, end); !isOver;) await vi.advanceTimersByTimeAsync(100);
   return call;
 }
 

@@ -11,9 +11,7 @@ import { stateAfter } from '../../state-after.ts';
 
 /** What a host reports of an instance: its first state, the answer to each task, and why it was lost. */
 type Told =
-  | { started: string }
-  | { ok: boolean; value: string; state: string; progress?: string[] }
-  | { failed: string };
+  { started: string } | { ok: boolean; value: string; state: string; progress?: string[] } | { failed: string };
 
 interface Case {
   /** The module's default export. */

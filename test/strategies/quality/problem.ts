@@ -123,7 +123,7 @@ export function grownProblem(seed: string): Problem & { old: number } {
     return { need: { agentType: `kind-${i}`, capabilities: [], resources: { memory }, perNodeMax }, count: 0 };
   });
   let wanted = random.between(0.3, 0.8) * old * 64_000;
-  for (; wanted > 0; ) {
+  for (; wanted > 0;) {
     const kind = random.pick(kinds);
     kind.count += 1;
     wanted -= kind.need.resources?.memory ?? 0;

@@ -17,7 +17,7 @@ const unreadable = (what: string, error: unknown): CommandRefused =>
   new CommandRefused(`${what}: ${(error as Error).message}. Nothing was changed.`);
 
 async function* from(file: FileHandle): AsyncGenerator<Uint8Array> {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(readBytes), 0, readBytes, position);
     if (bytesRead === 0) return;
     position += bytesRead;

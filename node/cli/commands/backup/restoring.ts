@@ -51,7 +51,7 @@ export class Restoring {
   async send(id: string, agent: string, checkpoint: Uint8Array): Promise<void> {
     const path = `/restore/checkpoints/${encodeURIComponent(agent)}?id=${id}&total=${checkpoint.byteLength}`;
     const deadlineMs = performance.now() + storedWithinMs;
-    for (let offset = 0; performance.now() < deadlineMs; ) {
+    for (let offset = 0; performance.now() < deadlineMs;) {
       const part = checkpoint.subarray(offset, offset + partBytes);
       const { next, stored } = await repeated(() => this.#client.put<PartJson>(`${path}&offset=${offset}`, part));
       if (stored) return;
@@ -107,7 +107,7 @@ export class Restoring {
 
   async #inactive(query: string): Promise<Waiting[]> {
     const inactive: Waiting[] = [];
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const page = await this.#client.get<{ agents: (Waiting & { status: string })[]; next: string | null }>(
         `/agent-summaries?${query}&consistency=leader${after}`,
       );

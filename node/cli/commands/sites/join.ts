@@ -109,7 +109,7 @@ async function join(session: Session, body: object, started: Fleet | undefined):
     session.console.err.write('The cluster that this command had started is removed again.\n');
     throw error;
   });
-  for (const untilMs = performance.now() + link.withinMs; home.state !== 'connected' && performance.now() < untilMs; ) {
+  for (const untilMs = performance.now() + link.withinMs; home.state !== 'connected' && performance.now() < untilMs;) {
     await delay(link.pollMs);
     home = await client.getFromLeader<HomeAnswer>('/home');
   }

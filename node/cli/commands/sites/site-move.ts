@@ -22,7 +22,7 @@ export async function moveBetweenSites(
   let answer = (await client.post<{ agent: FullAgent }>(`${path}/migrate`, body)).agent;
   // An ended move is an earlier one: the agent was there already.
   if (tell === undefined || ['done', 'failed', 'unknown'].includes(answer.site_move?.phase ?? 'done')) return answer;
-  for (let told = ''; answer.site_move !== undefined; ) {
+  for (let told = ''; answer.site_move !== undefined;) {
     const move = answer.site_move;
     const text = siteMoveText(agent, move);
     if (move.reason !== null) throw new CommandRefused(`${text}. "conclave agent ${agent}" shows where it is.`);
