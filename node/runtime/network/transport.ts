@@ -25,7 +25,7 @@ import { noiseWithLengths } from './noise-lengths.ts';
 import { SendTurns } from './send-turns.ts';
 import { ShutOut } from './shut-out.ts';
 import { WaitingFrames } from './waiting-frames.ts';
-import { yamuxWithFewUpdates } from './window-updates.ts';
+import { yamuxWithSizedWindows } from './window-updates.ts';
 
 export interface TransportInit {
   identity: Ed25519PrivateKey;
@@ -135,7 +135,7 @@ function create(
     addresses: { listen: [...listen], announce: [...announce] },
     transports: [tcp({ dialOpts })],
     connectionEncrypters: [noiseWithLengths({ crypto: noiseCrypto })],
-    streamMuxers: [yamuxWithFewUpdates()],
+    streamMuxers: [yamuxWithSizedWindows()],
     ...(guard.protector && { connectionProtector: withJoinPreamble(guard.protector, onJoin) }),
     connectionGater: {
       denyDialMultiaddr: () => false,
@@ -589,7 +589,7 @@ class Libp2pTransport implements Transport {
 const hostOf = (address: string): string => address.split('/', 3).join('/');
 
 /** Whether another node than the expected one answered. */
-const isReplaced = (error: Error): boolean => /does not match expected remote identity/.test(error.message);
+const isReplaced = (error: Error): boolean => /does not match expected remote peer id/.test(error.message);
 
 /** Extracts the lines with an address and its problem from an error text that also contains stack traces. */
 function whyNoListener(text: string): string {

@@ -17,9 +17,8 @@ interface Windowed {
 const usedShareMax = 0.5;
 
 /**
- * Makes a stream send a window update only when half of its window is used up, as other implementations of yamux do.
- * The original sends one for every chunk received, which doubles the number of messages. `ReceiveWindow` sets the size.
- * A stream with unexpected fields stays as it is.
+ * Lets `ReceiveWindow` set the size of a stream's window whenever half of it is used up, which is when yamux sends an
+ * update. A stream with unexpected fields stays as it is.
  */
 export function controlWindow(stream: Stream): void {
   const windowed = stream as Stream & Windowed;
@@ -44,7 +43,7 @@ export function controlWindow(stream: Stream): void {
 
 /**
  * Drops window updates once the connection is closed. Yamux sends the first one of an outgoing stream in a microtask.
- * If the connection is aborted before that, the write throws where no caller can catch it, and the process ends. The
+ * If the connection begins to close before that, the write throws where no caller can catch it, and the process ends. The
  * connection's status cannot be checked instead: Noise stays writable while the layer below it closes.
  */
 function dropUpdatesWhenClosed(stream: Stream & Windowed): Stream & Windowed {
@@ -65,8 +64,8 @@ interface StreamHooks {
   onRemoteStream(stream: Stream): void;
 }
 
-/** Yamux with fewer window updates on all incoming streams, also on those of gossip and other libp2p protocols. */
-export function yamuxWithFewUpdates(): ReturnType<typeof yamux> {
+/** Yamux with our window sizes on all incoming streams, also on those of gossip and other libp2p protocols. */
+export function yamuxWithSizedWindows(): ReturnType<typeof yamux> {
   return () => {
     const factory = yamux()();
     const create = factory.createStreamMuxer.bind(factory);

@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { readLengths } from '../../../node/runtime/network/noise-lengths.ts';
 
 const decoderOf = () => {
-  const connection = { decoder: new LengthPrefixedDecoder({ encodingLength: () => 2 }) };
+  // Like Noise's, this decoder has a length decoder of its own, so it does not count the bytes of a varint.
+  const connection = { decoder: new LengthPrefixedDecoder({ lengthDecoder: () => 0, encodingLength: () => 2 }) };
   readLengths(connection);
   return (...bytes: number[]) =>
     [...connection.decoder.decode(Uint8Array.from(bytes))].map((each) => [...each.subarray()]);

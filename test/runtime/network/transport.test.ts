@@ -437,7 +437,7 @@ describe('the transport', () => {
     const between = await openDoor((socket) => {
       const toBusy = connect(port, '127.0.0.1').on('error', () => {});
       toBusy.pipe(socket);
-      const reading = setInterval(() => toBusy.write(socket.read() ?? ''), 50);
+      const reading = setInterval(() => toBusy.write(socket.read(socket.readableLength) ?? ''), 50);
       socket.on('close', () => toBusy.destroy());
       doors.push(() => clearInterval(reading));
     });

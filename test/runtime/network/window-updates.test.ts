@@ -1,7 +1,7 @@
 import type { MultiaddrConnection, Stream } from '@libp2p/interface';
 import { multiaddrConnectionPair } from '@libp2p/utils';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { controlWindow, yamuxWithFewUpdates } from '../../../node/runtime/network/window-updates.ts';
+import { controlWindow, yamuxWithSizedWindows } from '../../../node/runtime/network/window-updates.ts';
 
 const KiB = 1024;
 
@@ -9,7 +9,7 @@ const KiB = 1024;
 function incomingStream(roundTripMs: number) {
   vi.useFakeTimers({ toFake: ['Date', 'performance'] });
   onTestFinished(() => void vi.useRealTimers());
-  const muxer = yamuxWithFewUpdates()().createStreamMuxer(multiaddrConnectionPair()[0]);
+  const muxer = yamuxWithSizedWindows()().createStreamMuxer(multiaddrConnectionPair()[0]);
   onTestFinished(() => muxer.abort(new Error('the test is over')));
   const stream = (muxer as unknown as { onCreateStream(options: object): Stream }).onCreateStream({});
   const inner = stream as unknown as { recvWindowCapacity: number; sendWindowUpdate(): void };
@@ -46,22 +46,24 @@ test('a stream of another kind is not modified', () => {
   expect(Object.keys(stream)).toEqual(['send']);
 });
 
+const refusedWrite = { type: 'throw', value: { name: 'StreamStateError' } };
+
 test.each([
-  ['is aborted', (connection: MultiaddrConnection) => connection.abort(new Error('hung up'))],
-  ['begins to close', (connection: MultiaddrConnection) => void connection.close()],
-])('a window update is dropped if the connection %s in the turn that opens a stream', async (_, end) => {
+  ['is aborted', (connection: MultiaddrConnection) => connection.abort(new Error('hung up')), []],
+  ['begins to close', (connection: MultiaddrConnection) => void connection.close(), [refusedWrite]],
+])('a window update is dropped if the connection %s in the turn that opens a stream', async (_, end, writes) => {
   // Yamux enlarges the window of a stream that is younger than four round trips, so the clock stands still.
   vi.useFakeTimers({ toFake: ['Date'] });
   onTestFinished(() => void vi.useRealTimers());
   const [connection, otherEnd] = multiaddrConnectionPair();
-  const muxer = yamuxWithFewUpdates()().createStreamMuxer(connection);
-  yamuxWithFewUpdates()().createStreamMuxer(otherEnd);
+  const muxer = yamuxWithSizedWindows()().createStreamMuxer(connection);
+  yamuxWithSizedWindows()().createStreamMuxer(otherEnd);
   await (muxer as unknown as { ping(): Promise<number> }).ping();
 
   const opening = muxer.createStream();
   end(connection);
   const send = vi.spyOn(connection, 'send');
   await opening;
-  // The run fails if this error is uncaught.
-  expect(send.mock.results).toMatchObject([{ type: 'throw', value: { name: 'StreamStateError' } }]);
+  // The run fails if the error of a write is uncaught.
+  expect(send.mock.results).toMatchObject(writes);
 });
