@@ -1,4 +1,5 @@
 import { PassThrough } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { HomeAnswer } from '../../../api/routes/sites/site-json.ts';
@@ -95,7 +96,7 @@ async function start(session: Session, given: StartOptions, { addresses }: SiteI
   const quiet = { ...options, json: true, timeoutMs: timeout * 1_000 };
   session.exitCode = await up(given.nodes ?? nodesDefault, quiet, { out: answer, err });
   if (session.exitCode === 0) return (await openFleet(fleetOptions(options))).fleet;
-  if (json) out.write(answer.read() ?? '');
+  if (json) out.write(await text(answer.end()));
   return undefined;
 }
 

@@ -1,4 +1,5 @@
 import { PassThrough, Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { expect, test, vi } from 'vitest';
 import { readSecret } from '../../../../node/cli/options/secret-input.ts';
 import { atNode } from '../../run.ts';
@@ -23,7 +24,7 @@ test('the prompt for a secret does not show what is typed', async () => {
   const [terminal, err] = [Object.assign(new PassThrough(), { isTTY: true }), new PassThrough()];
   const value = readSecret('KEY', { err }, terminal);
   terminal.write('sk-hidden\r');
-  expect([await value, String(err.read())]).toEqual(['sk-hidden', 'Value of KEY (not shown): \n']);
+  expect([await value, await text(err.end())]).toEqual(['sk-hidden', 'Value of KEY (not shown): \n']);
 });
 
 test('provider set passes its settings on, and refuses an address with a password', async () => {
