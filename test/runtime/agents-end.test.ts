@@ -16,7 +16,7 @@ import {
 useScriptedAgents();
 
 /** More than a heap in a few large pieces, which no limit of a thread stops: the whole process ends. */
-const fillAtOnce = 'for (const all = []; ; ) all.push(new Array(1e7).fill(1))';
+const fillAtOnce = 'for (const all = []; ; ) all.push(new Array(3e7).fill(1))';
 
 describe('memory that an agent fills', () => {
   test.each([

@@ -12,8 +12,9 @@ interface OtlpSpan {
   traceState?: string;
   name: string;
   attributes: OtlpAttributes;
-  events: { name: string }[];
-  links: { traceId: string; spanId: string }[];
+  /** OTLP leaves out empty lists. */
+  events?: { name: string }[];
+  links?: { traceId: string; spanId: string }[];
   status: { code: number };
 }
 
@@ -22,7 +23,8 @@ interface OtlpExport {
 }
 
 /** A span with the attributes of its resource among its own. */
-export type Collected = Omit<OtlpSpan, 'attributes'> & { attributes: Record<string, unknown> };
+export type Collected = Omit<OtlpSpan, 'attributes'> &
+  Required<Pick<OtlpSpan, 'events' | 'links'>> & { attributes: Record<string, unknown> };
 
 const plain = (attributes: OtlpAttributes): Record<string, unknown> =>
   Object.fromEntries(attributes.map(({ key, value }) => [key, Object.values(value)[0]]));
@@ -58,7 +60,12 @@ export class Collector {
     if (this.behaviour === 'refuses') return void response.writeHead(401).end(JSON.stringify(request.headers));
     for (const { resource, scopeSpans } of resourceSpans) {
       for (const span of scopeSpans.flatMap(({ spans }) => spans)) {
-        this.spans.push({ ...span, attributes: plain([...resource.attributes, ...span.attributes]) });
+        this.spans.push({
+          events: [],
+          links: [],
+          ...span,
+          attributes: plain([...resource.attributes, ...span.attributes]),
+        });
       }
     }
     response.end('{}');
