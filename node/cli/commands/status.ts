@@ -109,9 +109,9 @@ const largeShare = 0.75;
 
 /**
  * Formats the size of an agent's state, with the limit if that is near. The size is known only if the leader or the
- * agent's host answered.
+ * agent's host answered, and the first release omits it.
  */
-function stateText({ state_bytes: bytes, state_bytes_max: bytesMax }: AgentJson): string {
+function stateText({ state_bytes: bytes = null, state_bytes_max: bytesMax = null }: AgentJson): string {
   if (bytes === null || bytesMax === null || bytes < largeShare * bytesMax) return bytesText(bytes);
   return colors.yellow(`${bytesText(bytes)} of ${bytesText(bytesMax)}`);
 }
@@ -160,7 +160,7 @@ export function agentText(agent: FullAgent): string {
     const each = `${disks} lost ${disks === 1 ? 'disk' : 'disks'}, ${unreachable} out of reach`;
     lines.push(`${text} (${each}), as its host reported ${ageMs} ms ago`);
   }
-  if (agent.state_bytes !== null)
+  if (typeof agent.state_bytes === 'number')
     lines.push(`its state has ${bytesText(agent.state_bytes)} of at most ${bytesText(agent.state_bytes_max)}`);
   if (agent.stuck !== null) lines.push(stuckText(agent.id, agent.stuck));
   if (agent.loss !== null) {
