@@ -845,6 +845,7 @@ export class Node {
       if (applied.kind === 'agentDeleted') this.#manager.deletions.onDeleted();
       if (applied.kind === 'agentGone') this.#holder.onGone(agent, Number(applied.details.index));
       if (applied.kind === 'agentGone') this.#operator.onGone(agent);
+      this.#autonomy.onDecided(agent);
       this.#hosting.onDecided(agent);
       this.#queries.onDecided(agent);
       this.#requests.onDecided(agent);
@@ -866,6 +867,7 @@ export class Node {
     this.#backups.pins.onMembersChanged();
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
+    this.#autonomy.onSnapshotInstalled();
     this.#hosting.onSnapshotInstalled();
     this.#requests.onSnapshotInstalled();
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));

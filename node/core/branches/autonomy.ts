@@ -112,6 +112,21 @@ export class Autonomy {
     this.#init.hosting.acknowledge();
   }
 
+  /**
+   * The log has no branches, so an agent that it places here may need their ports or memory. A node applies the entries
+   * that it has missed before it notices the majority, which would close the branches only a moment later.
+   */
+  onDecided(agent: string): void {
+    const { agents, index } = this.#decisions.state;
+    const { host, epoch } = agents.get(agent)?.placement ?? {};
+    if (host === this.#context.self && epoch === index) this.runs.closeRunning();
+  }
+
+  /** A snapshot may stand for any placement. */
+  onSnapshotInstalled(): void {
+    this.runs.closeRunning();
+  }
+
   #end(): void {
     this.runs.closeAll();
     this.#manager.reset();

@@ -171,6 +171,11 @@ export class BranchRuns {
     this.#parts.store.close(key);
   }
 
+  /** Closes the branches that run on this node. */
+  closeRunning(): void {
+    for (const key of [...this.#runs.keys()]) this.close(key);
+  }
+
   closeAll(): void {
     const { store } = this.#parts;
     for (const key of [...this.#runs.keys()]) this.#end(key);
