@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { baseAfter } from '../../../docker/base-image.ts';
 import { FleetError } from '../../../docker/fleet.ts';
 import { buildOf, type Program, readProgram } from '../../../docker/program.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
@@ -112,7 +113,8 @@ async function goalOf(program: Program, roll: Roll, { fleet, home, back, dryRun 
   const wanted = (setup: NodeSetup): NodeSetup | undefined => {
     if (setup.build === build && !setup.lacking.includes('--base')) return undefined;
     const { container } = setup;
-    return { ...setup, build, ...(container && { container: { ...container, base: base ?? container.base } }) };
+    const next = base ?? (back ? container?.base : baseAfter(container?.base));
+    return { ...setup, build, ...(container && { container: { ...container, base: next } }) };
   };
   const check = async (status: Status): Promise<void> => {
     const view = await tellingView(status, roll);

@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { publicBase } from '../../../docker/base-image.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import { noteInJournal, restoreInterrupted } from '../../../node/cli/local-cluster/upgrade-journal.ts';
 import { type UpgradeOptions, upgradeNodes } from '../../../node/cli/rolling/program-change.ts';
@@ -33,6 +34,18 @@ describe('an upgrade of the nodes', () => {
     expect((await upgrade()).nodes).toEqual([]);
     for (const _twice of [1, 2]) await upgrade({ back: true });
     expect([cluster.builds, cluster.done]).toEqual(['aaa', stepsOf(2, 3, 1, 2, 3, 1)]);
+  });
+
+  test("moves containers from an earlier release's default base to the present one, unless a base is given", async () => {
+    const former = 'node:24-bookworm-slim';
+    const bases = () => [...cluster.setups.values()].map(({ container }) => container?.base);
+    for (const setup of cluster.setups.values())
+      setup.container = { base: setup.number === 2 ? 'own:1' : former, secrets: {}, expect: 3, portFirst: 8000 };
+    await upgrade();
+    expect(bases()).toEqual([publicBase, 'own:1', publicBase]);
+    cluster.given.container = { base: former, secrets: {} };
+    await upgrade({ to: await cluster.program('c') });
+    expect(bases()).toEqual([former, former, former]);
   });
 
   test('keeps only the present and the previous program, and finds a kept one by its build', async () => {
