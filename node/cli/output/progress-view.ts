@@ -14,7 +14,8 @@ export interface ProgressView {
 
 /** Chooses live lines for a terminal, and plain lines on the error stream for anything else. */
 export function progressOn(console: Console, json: boolean | undefined): ProgressView {
-  const live = console.out.isTTY === true && console.out === process.stdout && !json;
+  // A terminal that nobody has sized has 0 columns, and would get a line for each letter.
+  const live = console.out === process.stdout && process.stdout.isTTY && process.stdout.columns > 0 && !json;
   return live ? terminalProgress() : plainProgress(console.err);
 }
 
