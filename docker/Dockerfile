@@ -33,5 +33,5 @@ require(env.CONCLAVE_HTTPS === 'on' || env.CONCLAVE_TLS_CERT_FILE ? 'https' : 'h
 ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))"]
 # The young generation of the heap is small and collected by one thread: pauses are half as long as with 16 MB, it does
 # not grow while a node is idle, and on few cores the collector does not wait for helper threads. The memory of
-# the start goes back to the system after 2 s of calm, not after 8.
+# the start goes back to the system after 2 s of calm, not after 30.
 ENTRYPOINT ["/usr/local/bin/node", "--gc-memory-reducer-start-delay-ms=2000", "--max-semi-space-size=8", "--no-parallel-scavenge", "/opt/conclave/node.mjs"]
