@@ -31,7 +31,7 @@ export const membership: readonly Mutant[] = [
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
     file: 'node/core/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
-    foundAfter: 28,
+    foundAfter: 56,
   },
   {
     name: 'removal-keeps-the-network-key',
@@ -79,7 +79,7 @@ export const membership: readonly Mutant[] = [
         to: 'return answering > 0;',
       },
     ],
-    foundAfter: 351,
+    foundAfter: 116,
   },
   {
     name: 'older-disk-accepted',
@@ -90,7 +90,7 @@ export const membership: readonly Mutant[] = [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
     ],
-    foundAfter: 32,
+    foundAfter: 110,
   },
   {
     name: 'log-version-follows-the-leader',

@@ -31,7 +31,7 @@ export const replication: readonly Mutant[] = [
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
     file: 'node/core/replication/holder.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
-    foundAfter: 1,
+    foundAfter: 3,
   },
   {
     name: 'outdated-fencing-token',
@@ -57,7 +57,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer.sequence <= durableSequence + 1_000 && confirmed.size >= needed;',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 1,
   },
   {
     name: 'duplicate-acknowledges-a-later-step',
@@ -71,7 +71,7 @@ export const replication: readonly Mutant[] = [
         to: 'answer({ ...reply, sequence: held.sequence, accepted: true })',
       },
     ],
-    foundAfter: 23,
+    foundAfter: 34,
   },
   {
     name: 'diverged-results-stay-on-disk',
@@ -79,7 +79,7 @@ export const replication: readonly Mutant[] = [
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
     file: 'node/core/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
-    foundAfter: 2,
+    foundAfter: 18,
   },
   {
     name: 'epoch-active-after-local-copy',
