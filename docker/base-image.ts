@@ -12,7 +12,7 @@ import { pullImage } from './pull.ts';
 /** Base image that is used when a registry can be reached; the default of BASE_IMAGE in the Dockerfile. */
 export const publicBase = 'node:26-bookworm-slim';
 
-/** The base for a new program in a container that has `base`: the default of earlier releases has too old a Node. */
+/** Returns a container's base image after an upgrade. The default of earlier releases is replaced, as it has Node 24. */
 export const baseAfter = (base: string | undefined): string | undefined =>
   base === 'node:24-bookworm-slim' ? publicBase : base;
 

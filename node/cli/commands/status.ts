@@ -109,7 +109,7 @@ const largeShare = 0.75;
 
 /**
  * Formats the size of an agent's state, with the limit if that is near. The size is known only if the leader or the
- * agent's host answered, and the first release omits it.
+ * agent's host answered. Nodes of the first release never report it.
  */
 function stateText({ state_bytes: bytes = null, state_bytes_max: bytesMax = null }: AgentJson): string {
   if (bytes === null || bytesMax === null || bytes < largeShare * bytesMax) return bytesText(bytes);

@@ -14,7 +14,7 @@ export interface ProgressView {
 
 /** Chooses live lines for a terminal, and plain lines on the error stream for anything else. */
 export function progressOn(console: Console, json: boolean | undefined): ProgressView {
-  // A terminal that nobody has sized has 0 columns, and would get a line for each letter.
+  // A pseudo-terminal without a window size reports 0 columns, so the live display would wrap after each character.
   const live = console.out === process.stdout && process.stdout.isTTY && process.stdout.columns > 0 && !json;
   return live ? terminalProgress() : plainProgress(console.err);
 }

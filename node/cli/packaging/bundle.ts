@@ -35,7 +35,7 @@ export const badTypeName = (type: string): UsageError =>
   );
 /** Largest source text that the log takes. The simulator has no blobs for more. */
 const sourceBytesMax = 256 * 1024;
-/** Older than the Node of this program: another target could turn an unchanged folder into a new version of its type. */
+/** The target stays fixed: another one could change the bundle of an unchanged folder, and so create a new version. */
 const target = 'node22';
 /** Global in which the simulator looks for the exports: `agentGlobalName` of its `agent-module.ts`. */
 const globalName = 'conclaveAgent';

@@ -44,7 +44,7 @@ export const flowBuildOptions = ({ folder, entry }: FlowFolder) =>
     legalComments: 'none',
     format: 'esm',
     platform: 'node',
-    // As in `bundle.ts`: an unchanged folder must stay the same code.
+    // The target stays fixed, as in `bundle.ts`.
     target: 'node22',
     logLevel: 'silent',
     banner: { js: commonJs },

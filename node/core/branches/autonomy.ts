@@ -113,8 +113,8 @@ export class Autonomy {
   }
 
   /**
-   * The log has no branches, so an agent that it places here may need their ports or memory. A node applies the entries
-   * that it has missed before it notices the majority, which would close the branches only a moment later.
+   * Closes the running branches if this entry places an agent here. The leader does not know of them, so the agent may
+   * need their ports or memory. `onQuorumChanged` comes too late: a node first applies the entries that it has missed.
    */
   onDecided(agent: string): void {
     const { agents, index } = this.#decisions.state;
@@ -122,7 +122,7 @@ export class Autonomy {
     if (host === this.#context.self && epoch === index) this.runs.closeRunning();
   }
 
-  /** A snapshot may stand for any placement. */
+  /** Closes the running branches, since the skipped entries may have placed an agent here. */
   onSnapshotInstalled(): void {
     this.runs.closeRunning();
   }

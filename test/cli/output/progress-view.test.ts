@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Console } from '../../../node/cli/output/output.ts';
 import { progressOn } from '../../../node/cli/output/progress-view.ts';
 
-test('a terminal without a size gets plain lines of progress', async () => {
+test('a terminal with 0 columns gets plain lines of progress', async () => {
   const { isTTY, columns } = process.stdout;
   onTestFinished(() => void Object.assign(process.stdout, { isTTY, columns }));
   const err = new PassThrough();
