@@ -2,6 +2,7 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { ReturnCause } from '../interface/event.ts';
 import type { AgentTasksView } from '../interface/operation.ts';
 import { errors } from '../model/errors.ts';
+import { isReplyTask } from '../model/message-id.ts';
 import { limits } from '../model/settings.ts';
 import type { StepChanges } from '../model/state-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
@@ -299,7 +300,10 @@ export class AgentTasks {
       if (typeof why === 'string') this.onRan(id, false, reasonBytes(why));
       else if (this.#runningTasks.get(id)?.task.retry) return this.onFailed(why.why);
       this.onStopped();
-      if (typeof why !== 'string') this.#turnAway(id, why);
+      if (typeof why === 'string') return;
+      this.#turnAway(id, why);
+      // A message keeps its room until its reply has run. Each task before the reply would run only to be refused, too.
+      this.#queue.expedite(({ task }) => isReplyTask(task));
     });
   }
 

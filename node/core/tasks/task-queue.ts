@@ -82,6 +82,8 @@ interface QueueEntry {
   task: QueuedTask;
   /** Number of the arrival: among tasks of one priority the earlier goes first. */
   arrival: number;
+  /** Whether the task goes before the others, whatever their priorities. */
+  isExpedited: boolean;
 }
 
 /**
@@ -111,7 +113,7 @@ export class TaskQueue {
 
   push(task: QueuedTask): void {
     this.#arrivals += 1;
-    const entry = { task, arrival: this.#arrivals };
+    const entry = { task, arrival: this.#arrivals, isExpedited: false };
     const first = task.key === '' ? undefined : this.#entriesByKey.get(task.key);
     if (first === undefined) {
       if (task.key !== '') this.#entriesByKey.set(task.key, [entry]);
@@ -147,6 +149,14 @@ export class TaskQueue {
   /** Ends a task that was taken out, so that the next one with its key may start. */
   done(task: QueuedTask): void {
     if (this.#takenEntries.delete(task)) this.#release(task.key);
+  }
+
+  /** Moves the tasks that match and may start ahead of the others. */
+  expedite(isMeant: (task: QueuedTask) => boolean): void {
+    const ready = this.#ready.slice(this.#head);
+    for (const entry of ready) entry.isExpedited ||= isMeant(entry.task);
+    this.#ready = ready.sort((a, b) => (goesFirst(a, b) ? -1 : 1));
+    this.#head = 0;
   }
 
   /** Removes all waiting tasks that match, for good. */
@@ -210,6 +220,7 @@ export class TaskQueue {
 }
 
 function goesFirst(a: QueueEntry, b: QueueEntry): boolean {
+  if (a.isExpedited !== b.isExpedited) return a.isExpedited;
   if (a.task.priority !== b.task.priority) return a.task.priority > b.task.priority;
   return a.arrival < b.arrival;
 }

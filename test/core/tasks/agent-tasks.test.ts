@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { mergeTaskOf } from '../../../node/core/model/branch.ts';
+import { messageId, replyIdOf } from '../../../node/core/model/message-id.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
@@ -197,6 +198,16 @@ describe('a task without room for its messages', () => {
     stage.submit('order', { key: 'k' });
     stage.done();
     expect(stage.told).toEqual(['order backlogFull', 'next done', 'order done']);
+  });
+
+  test('the replies that wait run next, since they make room for the other tasks', () => {
+    const stage = new Stage();
+    const replies = [1, 2].map((step) => replyIdOf(messageId('agent:1', step, 0, 0)));
+    for (const task of ['refused', 'urgent', 'later']) stage.submit(task, { priority: 9 });
+    for (const reply of replies) stage.submit(reply);
+    unkept(stage, 'refused');
+    for (let i = 0; i < 4; i++) stage.done();
+    expect(stage.told).toEqual(['refused backlogFull', ...[...replies, 'urgent', 'later'].map((id) => `${id} done`)]);
   });
 
   test('the task is refused for good if it was sent twice, since its caller keeps sending it', () => {
