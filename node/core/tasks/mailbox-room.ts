@@ -2,6 +2,9 @@ import { type AgentMessage, encodeMailbox, type Mailbox, whyTooMuch } from '../m
 import { limits, type Settings } from '../model/settings.ts';
 import { toBytes } from '../primitives/text.ts';
 
+const reasonPrefix = 'there is no room now for its messages to other agents: ';
+const retryAfterMs = 1_000;
+
 /**
  * The temporary refusal of a client's task whose messages have no room now: some that are under way have to end first.
  */
@@ -12,9 +15,16 @@ export class NoRoom {
   readonly full: { full: string; fullMax: number; retryAfterMs: number };
 
   constructor(full: string, fullMax: number) {
-    this.why = `there is no room now for its messages to other agents: ${full}, at most ${fullMax}`;
-    this.full = { full, fullMax, retryAfterMs: 1_000 };
+    this.why = `${reasonPrefix}${full}, at most ${fullMax}`;
+    this.full = { full, fullMax, retryAfterMs };
   }
+}
+
+/** The limit that a refused task has reached, if the reason of its `taskFailed` is that of a `NoRoom`. */
+export function limitReachedIn(reason: string): { what: string; max: number; retryAfterMs: number } | undefined {
+  if (!reason.startsWith(reasonPrefix)) return undefined;
+  const [what = '', max] = reason.slice(reasonPrefix.length).split(', at most ');
+  return { what, max: Number(max), retryAfterMs };
 }
 
 interface Outgoing {

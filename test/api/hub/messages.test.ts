@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { emptyInbox, handleInboxTask } from '../../../node/core/inbox/inbox.ts';
 import { errors } from '../../../node/core/model/errors.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
 import { registrantView } from '../registrants/registrant-view.ts';
 import { Served } from '../served.ts';
 
@@ -86,5 +87,19 @@ describe('a message that is repeated under its id', () => {
     const digest = 'n--nancwEGuYobCE0ihCos';
     runInbox().sent.push({ id, by: 'operator', digest, expiresMs: Date.now(), receivers: [], bytes: 0 });
     expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
+  });
+});
+
+describe('an inbox under load', () => {
+  test('a sender gets 429 also if the lack of room was recorded as the result of its task', async () => {
+    const refusalFor = async (reason: string) => {
+      served.node.answers.task = ({ agent, task }) => errors.taskFailed({ agent, task, reason });
+      return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });
+    };
+    const what = 'bytes of its messages and timers';
+    const full = await refusalFor(new NoRoom(what, 262_144).why);
+    expect([full.statusCode, full.headers['retry-after']]).toEqual([429, '1']);
+    expect(full.json().error).toMatchObject({ code: 'backlogFull', details: { what, max: 262_144 } });
+    expect((await refusalFor('its messages would be too large')).json().error.code).toBe('taskFailed');
   });
 });

@@ -2,9 +2,10 @@ import { randomUUID } from 'node:crypto';
 import { commandTaskId } from '../../../core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState, InboxStatus } from '../../../core/hub/inbox-state.ts';
 import { type Priority, taskPriorities } from '../../../core/hub/message.ts';
-import { errors } from '../../../core/model/errors.ts';
+import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import { mayActFor, type RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
+import { limitReachedIn } from '../../../core/tasks/mailbox-room.ts';
 import type { Caller } from '../access.ts';
 import { type Api, perform } from '../route.ts';
 
@@ -39,8 +40,15 @@ export async function command(
   priority: Priority = 'normal',
 ): Promise<InboxStatus> {
   const task = { agent, task: commandTaskId(randomUUID()), payload: toBytes(JSON.stringify(what)), ttlMs: inboxTtlMs };
-  const { value } = await perform(api, { type: 'task', ...task, priority: taskPriorities[priority] });
-  return JSON.parse(fromBytes(value)) as InboxStatus;
+  try {
+    const { value } = await perform(api, { type: 'task', ...task, priority: taskPriorities[priority] });
+    return JSON.parse(fromBytes(value)) as InboxStatus;
+  } catch (error) {
+    // A task that was sent twice is refused for good. The client's next request is a new task, and may find room.
+    const isRefused = error instanceof ConclaveError && error.code === 'taskFailed';
+    const limit = isRefused ? limitReachedIn(String(error.details['reason'])) : undefined;
+    throw limit === undefined ? error : errors.backlogFull(limit);
+  }
 }
 
 /**
