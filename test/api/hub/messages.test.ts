@@ -102,4 +102,26 @@ describe('an inbox under load', () => {
     expect(full.json().error).toMatchObject({ code: 'backlogFull', details: { what, max: 262_144 } });
     expect((await refusalFor('its messages would be too large')).json().error.code).toBe('taskFailed');
   });
+
+  test('requests that wait for one inbox share the reads after its step', async () => {
+    const state = emptyInbox();
+    const step = Promise.withResolvers<void>();
+    const count = (kind: string): number => served.node.asked.filter(({ type }) => type === kind).length;
+    served.node.answers.state = ({ agent }) => ({
+      agent,
+      epoch: 1,
+      sequence: 1,
+      state: toBytes(JSON.stringify(state)),
+    });
+    served.node.answers.nextStep = ({ agent }) => step.promise.then(() => ({ agent }));
+    const requests = Array.from({ length: 20 }, () => served.send('GET', '/hub/inboxes/worker?wait_ms=60000'));
+    await expect.poll(() => count('nextStep')).toBe(requests.length);
+    const before = count('state');
+    const post = { from: { agent: 'clerk' }, task: 'news', priority: 5, expiresMs: Date.now() + 600_000 };
+    handleInboxTask({ agent: 'inbox', state, nowMs: Date.now() }, post, 'post-1');
+    step.resolve();
+    for (const answer of await Promise.all(requests))
+      expect(answer.json().messages).toMatchObject([{ payload: 'news' }]);
+    expect(count('state') - before).toBe(2);
+  });
 });

@@ -53,7 +53,8 @@ export async function command(
 
 /**
  * Reads an inbox after each of its steps until `look` has seen enough, or `waitMs` are over, and returns the last view.
- * `look` returns the time until which it would go on waiting, ms since 1970.
+ * `look` returns the time until which it would go on waiting, ms since 1970. It must not change the state, which it shares
+ * with other requests.
  */
 export async function watchInbox<View>(
   api: Api,
@@ -62,9 +63,9 @@ export async function watchInbox<View>(
   look: (state: InboxState) => { view: View; untilMs: number },
 ): Promise<View> {
   const endMs = Date.now() + waitMs;
-  const { open } = api.hub;
+  const { open, inboxReads } = api.hub;
   for (;;) {
-    const { state, sequence } = await readInbox(api, agent);
+    const { state, sequence } = await inboxReads.read(agent, () => readInbox(api, agent));
     const { view, untilMs } = look(state);
     const ttlMs = Math.min(endMs, untilMs) - Date.now();
     if (ttlMs <= 0) return view;
