@@ -32,3 +32,27 @@ test('a host refuses a branch without room and reports that, though the acting m
   onTestFinished(() => unaware.mockRestore());
   expect(branchesOnLoneNode()).toEqual({ running: ['web-1~'], refused: ['web-2'] });
 });
+
+test('a node that catches up after a partition stops a branch before it starts an agent with the same port', () => {
+  const cluster = new Cluster('placed beside a branch', { nodes: 3 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  const spec = { agentType: 'plain-tally', source: 'simulated', constraints: { ports: [9_000] } };
+  cluster.ask(leader, deployment('web', { ...spec, partition: 'autonomous' }));
+  world.runFor(500);
+  const lone = world.nodes.find((node) => node !== leader && node !== cluster.hostOf('web')) ?? '';
+  world.partition([[lone]]);
+  // The leader has not noticed the partition yet, and only two nodes have the port free.
+  cluster.ask(leader, deployment('api', { ...spec, count: 2 }));
+  world.runFor(6_000);
+  const orders: string[] = [];
+  world.watch({
+    did(node, effect) {
+      if (node === lone && (effect.type === 'startAgent' || effect.type === 'stopAgent'))
+        orders.push(`${effect.type} ${effect.agent.replace(/[~-].*/, '')}`);
+    },
+  });
+  world.heal();
+  world.runFor(5_000);
+  expect(orders.slice(0, 2)).toEqual(['stopAgent web', 'startAgent api']);
+  cluster.finish();
+});
