@@ -21,25 +21,43 @@ const compiled = join(dirname(dirname(ownNode)), '.cache', 'conclave');
 
 const majorOf = (version) => Number(String(version).replace(/^v/, '').split('.')[0]);
 
-function refuse() {
+const reinstall = `Run "npm ci" in ${root}`;
+const otherNode = `install Node ${nodeMajorMin} on this machine`;
+
+function refuse(problem, advice) {
   console.error(
-    `conclave needs Node ${nodeMajorMin} or newer, this is ${process.version}. Nothing was done. Run "npm ci" in ${root}.`,
+    `conclave needs Node ${nodeMajorMin} or newer, and this is ${process.version}. The package's own Node, ${ownNode}, ` +
+      `${problem}\nNothing was changed. ${advice}.`,
   );
   process.exit(1);
 }
 
-function isOwnNodeNewEnough() {
-  if (!existsSync(ownNode)) return false;
-  const { stdout } = spawnSync(ownNode, ['--version'], { encoding: 'utf8' });
-  return majorOf(stdout) >= nodeMajorMin;
+/** Reports why the package's Node did not start, from a result of `spawnSync`. */
+function refuseFailedStart({ error, signal, status, stderr }) {
+  const ending = signal ? `it was ended by ${signal}` : `it ended with code ${status}`;
+  const cause = stderr?.trim() || error?.message || ending;
+  const advice = /libatomic\.so\.1: cannot open/.test(cause)
+    ? 'Install the system package "libatomic1" (Debian, Ubuntu, SUSE) or "libatomic" (Fedora, RHEL)'
+    : `Correct that, or ${otherNode}`;
+  refuse(`cannot start:\n${cause}`, advice);
+}
+
+/** Ends the process unless the package's Node starts and is new enough. */
+function checkOwnNode() {
+  if (!existsSync(ownNode)) refuse('is not installed.', `${reinstall}, or ${otherNode}`);
+  const result = spawnSync(ownNode, ['--version'], { encoding: 'utf8' });
+  if (result.status !== 0) refuseFailedStart(result);
+  const version = result.stdout.trim();
+  if (!(majorOf(version) >= nodeMajorMin)) refuse(`has the version "${version}".`, reinstall);
 }
 
 function startOnOwnNode() {
+  checkOwnNode();
   const child = spawn(ownNode, [self, ...process.argv.slice(2)], { stdio: 'inherit' });
   // A terminal sends Ctrl-C to both processes; passing it on as well would make two of one.
   process.on('SIGINT', () => process.stdin.isTTY || child.kill('SIGINT'));
   for (const signal of ['SIGTERM', 'SIGHUP']) process.on(signal, () => child.kill(signal));
-  child.on('error', refuse);
+  child.on('error', (error) => refuseFailedStart({ error }));
   child.on('exit', (code, signal) => process.exit(code ?? 128 + constants.signals[signal]));
 }
 
@@ -55,5 +73,4 @@ async function run() {
 }
 
 if (majorOf(process.version) >= nodeMajorMin) await run();
-else if (isOwnNodeNewEnough()) startOnOwnNode();
-else refuse();
+else startOnOwnNode();
