@@ -104,6 +104,10 @@ describe('the lock file', () => {
     expect(Object.keys(packages).filter((place) => packages[place]?.resolved?.includes('://'))).toEqual([]);
   });
 
+  it('the lock file has one compiler of schemas, for both Fastify and the API', () => {
+    expect(lockedVersions('@fastify/ajv-compiler')).toHaveLength(1);
+  });
+
   it('the lock file has the optional packages of every platform, without which "npm ci" refuses', () => {
     const missing = Object.entries(packages).flatMap(([place, { optionalDependencies = {} }]) =>
       Object.keys(optionalDependencies).filter(
