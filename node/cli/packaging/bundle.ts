@@ -5,6 +5,7 @@ import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
 import { fileText } from '../../core/primitives/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Console } from '../output/output.ts';
+import { bundleTarget } from './bundle-target.ts';
 import { flowFolderOf } from './flow-folder.ts';
 import { type PackedCode, packedCode } from './large-code.ts';
 import { packPython, pythonFile } from './python-pack.ts';
@@ -35,8 +36,6 @@ export const badTypeName = (type: string): UsageError =>
   );
 /** Largest source text that the log takes. The simulator has no blobs for more. */
 const sourceBytesMax = 256 * 1024;
-/** The target stays fixed: another one could change the bundle of an unchanged folder, and so create a new version. */
-const target = 'node22';
 /** Global in which the simulator looks for the exports: `agentGlobalName` of its `agent-module.ts`. */
 const globalName = 'conclaveAgent';
 
@@ -158,7 +157,7 @@ export const agentBuildOptions = (file: string) =>
     minify: true,
     format: 'esm',
     platform: 'node',
-    target,
+    target: bundleTarget,
     logLevel: 'silent',
     plugins: [agentHelper],
   }) satisfies BuildOptions;
@@ -185,7 +184,7 @@ async function asScript(source: string, file: string): Promise<string> {
       format: 'iife',
       globalName,
       minify: true,
-      target,
+      target: bundleTarget,
       supported,
       platform: 'node',
       logLevel: 'silent',

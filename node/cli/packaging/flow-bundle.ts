@@ -5,6 +5,7 @@ import type { BuildFailure, BuildOptions, BuildResult, Message, PluginBuild } fr
 import { packageDirectory } from '../local-cluster/package-directory.ts';
 import { UsageError } from '../output/command-error.ts';
 import { quoted } from '../output/shell-word.ts';
+import { bundleTarget } from './bundle-target.ts';
 import type { FlowFolder } from './flow-folder.ts';
 
 const errorsShownMax = 5;
@@ -44,8 +45,7 @@ export const flowBuildOptions = ({ folder, entry }: FlowFolder) =>
     legalComments: 'none',
     format: 'esm',
     platform: 'node',
-    // The target stays fixed, as in `bundle.ts`.
-    target: 'node22',
+    target: bundleTarget,
     logLevel: 'silent',
     banner: { js: commonJs },
     plugins: [ownModule],
