@@ -26,6 +26,19 @@ const starters = ['/bin/sh', '/usr/bin/setpriv'];
 /** Libraries for name resolution. Some C libraries load them by name at run time, so ldd does not list them. */
 const nameResolution = ['libnss_files.so.2', 'libnss_dns.so.2', 'libresolv.so.2'];
 
+/** The oldest major version of Node that the program is tested with. */
+export const nodeMajorMin = 26;
+
+/**
+ * Returns the major version of a container's Node; undefined if neither its variables nor its base tell it. The official
+ * images, and those built on them, have NODE_VERSION. A base that was made of this machine's Node has it in its tag.
+ */
+export function nodeMajorOf(base: string | undefined, nodeVersion: string | undefined): number | undefined {
+  const version = nodeVersion ?? base?.split(`${ownRepository}:`)[1] ?? '';
+  const major = /^v?(\d+)\./.exec(version)?.[1];
+  return major === undefined ? undefined : Number(major);
+}
+
 /** Whether images that the engine lacks may be pulled; `never` contacts no registry. */
 export type PullPolicy = 'missing' | 'never';
 

@@ -3,6 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import tar from 'tar-stream';
 import { type AgentPrograms, allAddresses } from '../agent-programs.ts';
+import { nodeMajorOf } from '../base-image.ts';
 import { labels } from '../container.ts';
 import { type Engine, engineStatus } from '../engine.ts';
 import {
@@ -125,7 +126,7 @@ export class ContainerReplacer implements Replacer {
       settings: Object.fromEntries(settings),
       https: admin.startsWith('https:'),
       lacking: [...(lacksBase ? ['--base'] : []), ...otherSecrets.map((key) => secretVariables[key].ofUser)],
-      container: { base, secrets, expect, portFirst },
+      container: { base, nodeMajor: nodeMajorOf(base, variables['NODE_VERSION']), secrets, expect, portFirst },
     };
   }
 

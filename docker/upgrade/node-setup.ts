@@ -18,6 +18,8 @@ export interface NodeSetup {
 export interface ContainerSetup {
   /** The image that the node's own image is built on; undefined if the engine does not know it any more. */
   base: string | undefined;
+  /** The major version of Node in the present container, if that tells it. */
+  nodeMajor?: number | undefined;
   /** The user's secrets in the volume, in base64. Among given settings, `undefined` takes one away. */
   secrets: Partial<Record<UserSecret, string | undefined>>;
   expect: number;

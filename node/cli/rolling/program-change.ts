@@ -10,6 +10,7 @@ import { accessHome } from '../local-cluster/home-access.ts';
 import { claimHome } from '../local-cluster/home-claim.ts';
 import { type Journal, noteInJournal, readJournal } from '../local-cluster/upgrade-journal.ts';
 import { namesText, versionText } from '../output/program-text.ts';
+import { baseNotes } from './base-notes.ts';
 import { type Change, type Goal, Roll, type RollOptions } from './roll.ts';
 import { memberOf, type Status } from './wellness.ts';
 
@@ -36,6 +37,8 @@ export interface Upgraded {
   nodes: { name: string; from: string | null }[];
   /** The build that `back` goes to; null if there is none. */
   previous: string | null;
+  /** Sentences about base images that change, or that stay with an old Node. */
+  notes: string[];
 }
 
 /** Gives all nodes of a fleet one program, one after the other. Their settings stay. Throws `FleetError`. */
@@ -72,6 +75,7 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
       build,
       nodes: names.map((name) => ({ name, from: from(name) })),
       previous: noted.previous ?? null,
+      notes: baseNotes(roll.setups, goal, fleet.name),
     };
   } finally {
     await release();

@@ -48,6 +48,38 @@ describe('an upgrade of the nodes', () => {
     expect(bases()).toEqual([former, former, former]);
   });
 
+  test('names the containers whose base changes, and those that keep one with an old Node', async () => {
+    const bases = [
+      { base: 'node:24-bookworm-slim', nodeMajor: 24 },
+      { base: 'own:1', nodeMajor: 24 },
+      { base: 'own:2', nodeMajor: 26 },
+    ];
+    for (const setup of cluster.setups.values())
+      setup.container = { base: undefined, ...bases[setup.number - 1], secrets: {}, expect: 3, portFirst: 8000 };
+    const notes = [
+      `node-1: the base image changes to ${publicBase}.`,
+      expect.stringMatching(/^node-2: the base image own:1 stays\. It has Node 24, .*--base <image> --name c"\.$/),
+    ];
+    expect((await upgrade({ dryRun: true })).notes).toEqual(notes);
+    expect((await upgrade()).notes).toEqual(notes);
+    expect(cluster.builds).toBe('bbb');
+    expect((await upgrade()).notes).toContainEqual(expect.stringContaining('own:1 stays'));
+  });
+
+  test('goes back to the former program on the present base, unless a base is given', async () => {
+    const former = 'node:24-bookworm-slim';
+    const bases = () => new Set([...cluster.setups.values()].map(({ container }) => container?.base));
+    for (const setup of cluster.setups.values())
+      setup.container = { base: former, nodeMajor: 24, secrets: {}, expect: 3, portFirst: 8000 };
+    await upgrade();
+    expect((await upgrade({ back: true })).notes).toEqual([]);
+    expect([cluster.builds, bases()]).toEqual(['aaa', new Set([publicBase])]);
+    await upgrade();
+    cluster.given.container = { base: former, secrets: {} };
+    await upgrade({ back: true });
+    expect([cluster.builds, bases()]).toEqual(['aaa', new Set([former])]);
+  });
+
   test('keeps only the present and the previous program, and finds a kept one by its build', async () => {
     await upgrade();
     await upgrade({ to: await cluster.program('c') });

@@ -42,7 +42,10 @@ export function registerUpgradeNodes(program: Command, session: Session): void {
     .addOption(new Option('--back', 'the program that the nodes had before the last upgrade').conflicts('to'))
     .option('--dry-run', 'check the cluster and show the order; change nothing')
     .addOption(allowPauseOption())
-    .option('--base <image>', 'in Docker: another base image (default: the one that each node has)')
+    .option(
+      '--base <image>',
+      'in Docker: another base image (default: the one that each node has, but Node 26 in place of the former default)',
+    )
     .addOption(pullOption())
     .addHelpText('after', help)
     .action((options: Options) => session.run((globals) => run(options, globals, session.console)));
@@ -69,7 +72,7 @@ async function run(options: Options, globals: Globals, console: Console): Promis
     await view.end();
     const elapsedMs = Math.round(performance.now() - startedMs);
     print(console, json, { ok: true, dry_run: dryRun, ...result, elapsed_ms: elapsedMs }, () =>
-      textOf(result, dryRun, name),
+      [textOf(result, dryRun, name), ...result.notes].join('\n'),
     );
   } catch (error) {
     await view.end(error);
