@@ -60,5 +60,7 @@ export function drawConsensusPlan(seed: string, wishes: Wishes = {}): Plan {
   if (plan.mixedSettings?.leaseReads !== undefined && wanted.includes('unplug') && !plan.faultsFromStart) {
     plan.strikes = withUnpluggedLeaders(new Random(seed).fork('unplugged leaders'), plan);
   }
+  // Work is never preempted. On a slower core, a node that keeps restarting would stop all others for an election timeout.
+  if (plan.processor !== undefined) plan.processor = { ...plan.processor, slowness: 1 };
   return { ...plan, ...(plan.network.lossChance !== 0 && { firstLossChance }), alone: 'consensus', pressure };
 }

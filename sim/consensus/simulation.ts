@@ -91,6 +91,7 @@ export class ConsensusSimulation {
       clocksAlwaysRun: (plan.mixedSettings?.leaseReads ?? [settings.options.leaseReads]).includes(true),
       network: plan.network,
       disk: plan.disk,
+      ...(plan.processor && { processor: plan.processor }),
       ...(plan.rejoins !== undefined && { rejoins: plan.rejoins }),
       createNode: (init) => {
         const { leaseReads = settings.options.leaseReads ?? false } = settingsOfStart(plan, init.start);

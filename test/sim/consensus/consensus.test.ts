@@ -20,6 +20,13 @@ describe('consensus alone', () => {
     expect(runConsensusSeed('twice', wishes).hash).toBe(runConsensusSeed('twice', wishes).hash);
   });
 
+  test('work takes processor time if the nodes share a machine', () => {
+    const processor = { cores: 1, slowness: 1, nodes: 5 };
+    const { world } = new ConsensusSimulation({ ...drawConsensusPlan('shared', { nodes: 5, faults: [] }), processor });
+    world.runUntil(() => world.processorWaitMs > 0, 10_000, 'that work waits for the core');
+    expect(world.processorWaitMs).toBeGreaterThan(0);
+  });
+
   test('votes that are sent before they are on disk are detected', () => {
     const plan = drawConsensusPlan('planted', { nodes: 3, minutes: 0.2 });
     const hasty = (node: ConsensusNode): SimNode => ({
