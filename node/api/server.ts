@@ -22,6 +22,7 @@ import { type StartRequestSpan, traceRequests } from './request-tracing.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import { type CallContainer, createHub } from './routes/hub/hub.ts';
 import { proxyBase, proxyRoutes } from './routes/hub/proxy-routes.ts';
+import { SharedReads } from './routes/hub/shared-reads.ts';
 import { kvRoutes } from './routes/kv-routes.ts';
 import { Settling } from './routes/orchestration/settling.ts';
 import { noDiscovery } from './routes/registrants/discovery-routes.ts';
@@ -139,6 +140,7 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
   const tickets = new EventTickets(() => init.keys.ticketKeys());
   return {
     hub: createHub(init.self, init.callContainer),
+    stateReads: new SharedReads(),
     ask,
     nodeName,
     settling: new Settling(init.self, ask),

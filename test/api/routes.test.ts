@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { errors } from '../../node/core/model/errors.ts';
-import { agentView, leader, nodeView } from './fake-node.ts';
+import { agentView, leader, makeToken, nodeView } from './fake-node.ts';
 import { Served } from './served.ts';
 
 const served = new Served('/api/v1/cluster');
@@ -263,6 +263,27 @@ describe('tasks and states', () => {
       encoding: 'base64',
       state: '/wAB',
     });
+  });
+
+  it('clients that ask for one state share a read, but none that began before they asked', async () => {
+    const count = (kind: string): number => served.node.asked.filter(({ type }) => type === kind).length;
+    const held = Promise.withResolvers<void>();
+    served.node.answers.state = ({ agent }) => {
+      const sequence = count('state');
+      return held.promise.then(() => ({ agent, epoch: 1, sequence, state: new Uint8Array(0) }));
+    };
+    const read = async () => (await served.send('GET', '/agents/counter/state')).json().sequence;
+    const first = read();
+    await expect.poll(() => count('state')).toBe(1);
+    // A token for one type makes each request look its agent up, which shows that it has arrived.
+    const claims = { role: 'read', agent_type: agentView('counter').type };
+    served.token = await makeToken({ audience: 'conclave', claims });
+    const later = Array.from({ length: 50 }, read);
+    await expect.poll(() => count('agent')).toBe(later.length);
+    held.resolve();
+    expect(await first).toBe(1);
+    expect(Math.min(...(await Promise.all(later)))).toBe(2);
+    expect(count('state')).toBeLessThan(later.length / 2);
   });
 
   it('a request that should be repeated is answered with Retry-After', async () => {

@@ -21,6 +21,7 @@ import type { RunStreams } from '../streams/run-stream.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Hub } from './hub/hub.ts';
+import type { SharedReads } from './hub/shared-reads.ts';
 import type { Settling } from './orchestration/settling.ts';
 import type { Protocols } from './protocols/exchange.ts';
 
@@ -58,6 +59,8 @@ export interface Api {
   flows: FlowService;
   tickets: EventTickets;
   hub: Hub;
+  /** By agent. A copy of a large state for each client would overflow the connection to the agent's host. */
+  stateReads: SharedReads<Outcome<'state'>>;
   blobs: BlobStore;
   backups(): Promise<BackupService>;
   /** Loads the library for cron expressions, which a node needs only for flows. */

@@ -8,7 +8,8 @@ const mayBeJournal = (outcome: Outcome<'state'>): boolean =>
 
 /** The state of an agent. A journal is no JSON and may be too large for an answer, so counts stand in its place. */
 export async function readState(api: Api, agent: string, ttlMs: number): Promise<Results['state']> {
-  const outcome = (await api.ask({ type: 'state', agent, ttlMs })) as Outcome<'state'>;
+  const ask = () => api.ask({ type: 'state', agent, ttlMs }) as Promise<Outcome<'state'>>;
+  const outcome = await api.stateReads.read(agent, ask);
   const types = mayBeJournal(outcome) ? await api.flows.types() : [];
   if (!types.some(({ agents }) => agents.some(({ id }) => id === agent))) {
     if (outcome.ok) return outcome.result;
