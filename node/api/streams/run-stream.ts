@@ -5,6 +5,7 @@ import type { EventPage } from '../../flows/model/views.ts';
 import { problemOf } from '../json/problem.ts';
 import { runEventJson } from '../json/run-json.ts';
 import { toSafeJson } from '../json/views.ts';
+import { SharedPages } from './shared-pages.ts';
 import { streamHeaders } from './stream-headers.ts';
 
 export interface RunStreamLimits {
@@ -25,6 +26,8 @@ export const runStreamLimits: RunStreamLimits = {
 };
 
 export interface RunSource {
+  /** Equal for all readers of one run, and for no others. */
+  key: string;
   /** The position of the last event that the reader has. */
   after: number;
   events(after: number, waitMs: number): Promise<EventPage>;
@@ -42,6 +45,7 @@ const waitMs = 10_000;
 export class RunStreams {
   readonly #limits: RunStreamLimits;
   readonly #open = new Set<ServerResponse>();
+  readonly #pages = new SharedPages();
 
   constructor(limits: RunStreamLimits) {
     this.#limits = limits;
@@ -76,9 +80,10 @@ export class RunStreams {
   }
 
   async #send(response: ServerResponse, source: RunSource): Promise<void> {
+    const pageAfter = this.#pages.forFollower(source.key, (after) => source.events(after, waitMs));
     let position = source.after;
     while (isOpen(response)) {
-      const page = await source.events(position, waitMs).catch((error) => this.#waitOut(error));
+      const page = await pageAfter(position).catch((error) => this.#waitOut(error));
       if (!mayGoOn(response, source) || page === undefined) continue;
       const texts = page.events.map(
         (event) => `id: ${++position}\nevent: ${event.type}\ndata: ${JSON.stringify(runEventJson(event))}\n\n`,

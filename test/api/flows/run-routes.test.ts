@@ -1,3 +1,4 @@
+import { text as textOf } from 'node:stream/consumers';
 import { describe, expect, it, vi } from 'vitest';
 import { fieldText } from '../../../node/api/json/field-text.ts';
 import { errors } from '../../../node/core/model/errors.ts';
@@ -145,6 +146,12 @@ describe('the stream of a run', () => {
   const path = '/flows/ask/runs/r/events';
   const lines = (text: string, field: string) => text.match(new RegExp(`(?<=^${field}: ).*`, 'gm'));
   const polls = () => served.node.asked.filter((one) => one.type === 'query' && one.question.includes('"events"'));
+  /** Its answer comes when the stream has begun. */
+  const streamRequest = (after = 0) => ({
+    url: `/api/v1${path}?after=${after}`,
+    headers: { authorization: `Bearer ${served.token}` },
+    payloadAsStream: true,
+  });
 
   async function follow(init: Parameters<Served['node']['serve']>[0] = {}) {
     await served.server.close();
@@ -168,6 +175,37 @@ describe('the stream of a run', () => {
     expect(lines(all, 'id')?.join('')).toBe('1234567');
     const resumed = await served.send('GET', `${path}?after=1`, undefined, { 'last-event-id': '5' });
     expect(lines(resumed.payload, 'id')).toEqual(['6', '7']);
+  });
+
+  it('followers at the same position share a query, and each gets all events', async () => {
+    deploy();
+    const approval = await asking();
+    const streams = await Promise.all(Array.from({ length: 50 }, () => served.server.inject(streamRequest(5))));
+    expect(polls().length).toBeLessThan(streams.length / 2);
+    await served.send('POST', `/approvals/${approval}`, { approved: true });
+    for (const one of streams) expect(lines(await textOf(one.stream()), 'event')?.join()).toBe('closed,ended,over');
+  });
+
+  it('a follower that connects after a retry is not ended by a query from before it', async () => {
+    deploy();
+    await asking();
+    await served.send('POST', '/flows/ask/runs/r/cancel');
+    const { query } = served.node.answers;
+    const [read, held] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    served.node.answers.query = (async (one: Parameters<NonNullable<typeof query>>[0]) => {
+      const answer = await query?.(one);
+      if (!one.question.includes('"events"')) return answer;
+      read.resolve();
+      return held.promise.then(() => answer);
+    }) as never;
+    const early = served.send('GET', path);
+    await read.promise;
+    await served.send('POST', '/flows/ask/runs/r/retry', {});
+    const late = await served.server.inject(streamRequest());
+    held.resolve();
+    expect(lines((await early).payload, 'event')).not.toContain('retried');
+    await served.send('POST', '/flows/ask/runs/r/cancel');
+    expect(lines(await textOf(late.stream()), 'event')).toContain('retried');
   });
 
   it('the stream ends when its token is revoked', async () => {

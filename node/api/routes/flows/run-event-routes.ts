@@ -57,6 +57,8 @@ export const runEventRoutes: readonly Route[] = [
       reply.hijack();
       if (isHead) return void reply.raw.writeHead(200, { ...headers, ...streamHeaders }).end();
       return api.runStreams.follow(reply.raw, headers, {
+        // The id of a forgotten run may start a new one.
+        key: `${run.agent} ${run.run} ${run.startedMs}`,
         after: positionIn(request),
         events: (after, waitMs) => api.flows.events(run, after, waitMs),
         refusal: () => endOfToken(api, request),
