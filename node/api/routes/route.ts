@@ -21,9 +21,9 @@ import type { RunStreams } from '../streams/run-stream.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Hub } from './hub/hub.ts';
-import type { SharedReads } from './hub/shared-reads.ts';
 import type { Settling } from './orchestration/settling.ts';
 import type { Protocols } from './protocols/exchange.ts';
+import type { SharedReads } from './shared-reads.ts';
 
 /** The keys of a node, which change while it runs. */
 export interface ApiKeys {

@@ -1,8 +1,8 @@
 import type { InboxState } from '../../../core/hub/inbox-state.ts';
 import type { CallAnswer, CallRequest } from '../../../core/hub/operations.ts';
 import type { NodeId } from '../../../core/wire/message.ts';
+import { SharedReads } from '../shared-reads.ts';
 import { Breakers, breakerLimits } from './breakers.ts';
-import { SharedReads } from './shared-reads.ts';
 
 /** Calls a container through the guarded client. Rejects with an error whose `kind` is `tooLarge` if the answer is. */
 export type CallContainer = (

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { SharedReads } from '../../../node/api/routes/hub/shared-reads.ts';
+import { SharedReads } from '../../node/api/routes/shared-reads.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
