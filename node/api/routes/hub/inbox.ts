@@ -26,8 +26,12 @@ export const isOwner = ({ name, role }: Caller, container: RegistrantView): bool
 
 export const notOwner = ({ name }: Caller, { id }: RegistrantView) => errors.ownerForbids({ registrant: id, name });
 
-/** Reads the acknowledged state of an inbox, with the number of its step. */
-export async function readInbox(api: Api, agent: string, ttlMs = inboxTtlMs) {
+/** Reads the acknowledged state of an inbox, with the number of its step. Callers share the state, and must not change it. */
+export const readInbox = (api: Api, agent: string) =>
+  api.hub.inboxReads.read(agent, () => readInboxWithin(api, agent, inboxTtlMs));
+
+/** The same for a caller that has too little time to wait for the read of another one. */
+export async function readInboxWithin(api: Api, agent: string, ttlMs: number) {
   const { state, sequence } = await perform(api, { type: 'state', agent, ttlMs });
   return { state: JSON.parse(fromBytes(state)) as InboxState, sequence };
 }
@@ -53,8 +57,7 @@ export async function command(
 
 /**
  * Reads an inbox after each of its steps until `look` has seen enough, or `waitMs` are over, and returns the last view.
- * `look` returns the time until which it would go on waiting, ms since 1970. It must not change the state, which it shares
- * with other requests.
+ * `look` returns the time until which it would go on waiting, ms since 1970.
  */
 export async function watchInbox<View>(
   api: Api,
@@ -63,9 +66,9 @@ export async function watchInbox<View>(
   look: (state: InboxState) => { view: View; untilMs: number },
 ): Promise<View> {
   const endMs = Date.now() + waitMs;
-  const { open, inboxReads } = api.hub;
+  const { open } = api.hub;
   for (;;) {
-    const { state, sequence } = await inboxReads.read(agent, () => readInbox(api, agent));
+    const { state, sequence } = await readInbox(api, agent);
     const { view, untilMs } = look(state);
     const ttlMs = Math.min(endMs, untilMs) - Date.now();
     if (ttlMs <= 0) return view;

@@ -3,7 +3,7 @@ import { containerOf } from '../../../core/hub/inbox-name.ts';
 import { type Counts, countNames, countsOf } from '../../../core/hub/inbox-state.ts';
 import { counter, type Metric, type MetricValue } from '../../../core/interface/metric.ts';
 import { type Api, perform } from '../route.ts';
-import { readInbox } from './inbox.ts';
+import { readInboxWithin } from './inbox.ts';
 
 const answerMsMax = 3_000;
 /** A scrape has to show a disk that hangs, so it does not wait long for an inbox. */
@@ -22,7 +22,7 @@ export async function askEach<T, R>(all: readonly T[], ask: (one: T) => Promise<
 }
 
 async function readCounts(api: Api, agent: string, ttlMs: number): Promise<Counts & { waiting: number }> {
-  const { state } = await readInbox(api, agent, ttlMs);
+  const { state } = await readInboxWithin(api, agent, ttlMs);
   return { ...countsOf(state), waiting: state.waiting.length };
 }
 
