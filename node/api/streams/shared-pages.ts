@@ -16,10 +16,11 @@ export class SharedPages {
     const earlierCount = this.#begunCount;
     return async (after) => {
       const key = `${after} ${run}`;
-      const { number, page } = this.#underWay.getOrInsertComputed(key, () => ({
+      const { number, page } = this.#underWay.get(key) ?? {
         number: ++this.#begunCount,
         page: read(after).finally(() => this.#underWay.delete(key)),
-      }));
+      };
+      this.#underWay.set(key, { number, page });
       const { events, isOver } = await page;
       // Events never change, but a query from before the follower connected may miss a retry that the follower knows of.
       return { events, isOver: isOver && number > earlierCount };
