@@ -383,6 +383,8 @@ export class RolloutController {
    * leader checks this, since nodes of all versions must apply an entry alike.
    */
   #beginUpgrade(agent: AgentRecord, version: number, reason: string): void {
+    // The log forgets a planned move when an upgrade of its agent begins, so the move goes first.
+    if (this.#decisions.state.plannedMoves.has(agent.id)) return;
     const host = agent.placement?.host ?? '';
     if (!this.#members.isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });
   }

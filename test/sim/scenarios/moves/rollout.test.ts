@@ -51,6 +51,23 @@ function begin(seed: string, plan: Partial<Plan> = {}) {
 }
 
 describe('a new version of the code', () => {
+  test('a rollout does not cancel the moves that an applied plan has yet to begin', () => {
+    const { cluster, world, upgrade, over, versions } = begin('upgrade beside a plan', {
+      settings: { drainMovesMax: 1 },
+    });
+    const { leader, agents, simulation } = cluster;
+    const to = world.nodes.find((node) => agents.every((agent) => cluster.hostOf(agent) !== node)) ?? '';
+    // The plan moves last the agent that the rollout takes first.
+    const moves = agents.toReversed().map((agent) => ({ agent, to }));
+    for (const node of world.nodes) world.host(node).disk.syncMsLeast = 20;
+    expect(cluster.ask(leader, { type: 'applyPlan', version: simulation.ledger.index, moves }).ok).toBe(true);
+    upgrade({});
+    expect(over().rolloutEnd).toMatchObject({ outcome: 'complete' });
+    expect(versions()).toEqual([2, 2, 2]);
+    expect(agents.map((agent) => cluster.hostOf(agent))).toEqual([to, to, to]);
+    cluster.finish();
+  });
+
   test('a rollout upgrades one agent after the other, and no task is refused', () => {
     const { cluster, world, upgrade, view, over, versions } = begin('upgrade');
     const codes = cluster.refusals();
