@@ -47,6 +47,7 @@ import { OneCluster } from './anytime/one-cluster.ts';
 import type { OneLeaderPerTerm } from './anytime/one-leader-per-term.ts';
 import { OneVersion } from './anytime/one-version.ts';
 import { AllOrNone } from './anytime/placement/all-or-none.ts';
+import { AsApplied } from './anytime/placement/as-applied.ts';
 import { AsDeclared } from './anytime/placement/as-declared.ts';
 import { CustomStrategy } from './anytime/placement/custom-strategy.ts';
 import { DeployedCode } from './anytime/placement/deployed-code.ts';
@@ -185,6 +186,7 @@ const placementCheckers = ({ world, ledger, eligibility, plan }: Judged): Checke
   ...(plan.picky || plan.extensions ? [new JustPreemption(ledger, eligibility)] : []),
   ...(plan.picky?.varying ? [asDeclared(plan.picky.varying.type, world, ledger, eligibility)] : []),
   ...(plan.inspector?.resends ? [new DrainedOnce((index) => ledger.raftIndexOf(index))] : []),
+  ...(plan.inspector?.applyChance ? [new AsApplied(() => world.nowMs, plan.settings?.drainMovesMax)] : []),
 ];
 
 const asDeclared = (group: string, world: World, ledger: Ledger, eligibility: Eligibility): Checker =>

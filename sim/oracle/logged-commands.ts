@@ -28,6 +28,16 @@ export class LoggedCommands {
     return commands.find((command): command is CommandOf<K> => command.kind === kind && command.atMs === atMs);
   }
 
+  /** The commands of a term between two of Raft's indexes, both excluded, in their order and with their indexes. */
+  between(after: number, before: number, term: number): [number, Command][] {
+    const found: [number, Command][] = [];
+    for (const [index, terms] of this.#entries) {
+      const data = index > after && index < before ? terms.get(term) : undefined;
+      if (data !== undefined) found.push([index, decodeCommand(data)]);
+    }
+    return found.sort(([a], [b]) => a - b);
+  }
+
   /** Forgets the commands up to that of this report. */
   forgetThrough(report: Report): void {
     const applied = this.#raftIndexOf(report.index);
