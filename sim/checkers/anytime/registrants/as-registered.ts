@@ -22,7 +22,22 @@ interface Details {
   decision?: Decision;
   migration?: number;
   rebalances?: true;
+  replaced?: string[];
 }
+
+/** An instance of a remote agent. */
+interface Instance {
+  node: NodeId;
+  agent: string;
+  epoch: number;
+  protocol: string;
+}
+
+/** The agents that an entry deletes, or replaces by restored ones. */
+const deletedBy = ({ kind, details }: Report): string[] => {
+  const { agent, replaced = [] } = details as unknown as Details;
+  return kind === 'agentDeleted' ? [agent] : kind === 'agentsRestoring' ? replaced : [];
+};
 
 const mayShare = (a: Claim, b: Claim): boolean =>
   a.owner === b.owner && [a, b].every(({ protocol, source }) => protocol === 'earlier' && source === 'registered');
@@ -31,7 +46,8 @@ const mayShare = (a: Claim, b: Claim): boolean =>
  * A remote agent gets a registrant that offers what it requires and has room, its preferred one if possible, and its
  * `config` there. Its tasks run under one protocol. Two active registrants share an address only if one owner has
  * registered both with the earlier protocol. The checker is for runs in which a name always registers the same offer,
- * and all affinities are required ones to a site or to a label with a value.
+ * and all affinities are required ones to a site or to a label with a value. A deleted agent frees its room, and leaves
+ * nothing to a later agent of its name.
  */
 export class AsRegistered implements Checker {
   readonly name = 'anytime-as-registered';
@@ -40,8 +56,10 @@ export class AsRegistered implements Checker {
   readonly #claims = new Map<string, Claim>();
   /** By log index. */
   readonly #entries = new Map<number, Report>();
-  /** The protocol of each instance, by agent and epoch, and that of each agent's first task, by agent. */
-  readonly #protocols = new Map<string, string>();
+  /** By agent and epoch. */
+  readonly #instances = new Map<string, Instance>();
+  /** The instances that have run a task, in the order of their first ones. */
+  readonly #used = new Set<Instance>();
 
   /** For each id that a deployment has preferred, the number of its tries that may have taken effect. */
   readonly #triesById = new Map<string, number>();
@@ -83,33 +101,56 @@ export class AsRegistered implements Checker {
 
   did(node: NodeId, effect: Effect): void {
     if (effect.type === 'startAgent' && effect.target !== undefined) {
+      const { agent, epoch } = effect;
       const { registrant, config } = effect.target;
-      this.#protocols.set(`${effect.agent} ${effect.epoch}`, registrant.protocol);
+      this.#instances.set(`${agent} ${epoch}`, { node, agent, epoch, protocol: registrant.protocol });
       if (config !== this.#wanted.config)
-        throw new Violation(this.name, `${node} starts ${effect.agent} with the config ${config}`);
+        throw new Violation(this.name, `${node} starts ${agent} with the config ${config}`);
     }
     if (effect.type !== 'runTask') return;
-    const protocol = this.#protocols.get(`${effect.agent} ${effect.epoch}`);
-    if (protocol === undefined) return;
-    const first = this.#protocols.get(effect.agent) ?? protocol;
-    this.#protocols.set(effect.agent, first);
-    if (protocol !== first)
-      throw new Violation(this.name, `${node} runs ${effect.agent} with the protocol ${protocol}, after ${first}`);
+    const instance = this.#instances.get(`${effect.agent} ${effect.epoch}`);
+    if (instance !== undefined) this.#used.add(instance);
   }
 
   /** Nodes report the entries in any order among each other, so the log is judged at the end of a run. */
   finish(): void {
+    const log = [...this.#entries.values()].sort((a, b) => a.index - b.index);
+    this.#judgeProtocols(log);
+    this.#judgePlacements(log);
+  }
+
+  /** The epoch tells which agent of a name has run a task: a host may learn of a deletion long after the others. */
+  #judgeProtocols(log: readonly Report[]): void {
+    const deletions = log.flatMap((report) => deletedBy(report).map((name) => ({ name, index: report.index })));
+    const firsts = new Map<string, string>();
+    for (const { node, agent, epoch, protocol } of this.#used) {
+      const namesakes = deletions.filter(({ name, index }) => name === agent && index < epoch).length;
+      const first = firsts.getOrInsert(`${agent} ${namesakes}`, protocol);
+      if (protocol !== first)
+        throw new Violation(
+          this.name,
+          `${node} runs ${agent} in epoch ${epoch} with the protocol ${protocol}, after ${first}`,
+        );
+    }
+  }
+
+  #judgePlacements(log: readonly Report[]): void {
     /** The nodes that reach each registrant: it is active while there are any. */
     const reached = new Map<string, NodeId[]>();
     const places = new Map<string, string>();
     /** The registrants that each agent has had, the latest first. */
     const pasts = new Map<string, string[]>();
-    for (const { index, kind, details } of [...this.#entries.values()].sort((a, b) => a.index - b.index)) {
+    for (const report of log) {
+      const { index, kind, details } = report;
       const said = details as unknown as Details;
       const { agent, container, registrant } = said;
       const fail = (what: string): never => {
         throw new Violation(this.name, `entry ${index} ${what}`);
       };
+      for (const deleted of deletedBy(report)) {
+        places.delete(deleted);
+        pasts.delete(deleted);
+      }
       for (const left of (kind.startsWith('registrant') ? said.agents : said.gaveWay) ?? []) places.delete(left);
       if (kind === 'registrantNetworks' && said.networks.length === 0)
         for (const [id, via] of reached)

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Effect } from '../../../../../node/core/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
 import type { RemoteSpec } from '../../../../../node/core/model/registrants/remote-spec.ts';
@@ -26,7 +26,14 @@ function watching(wanted: Partial<RemoteSpec>, p: object = {}, q: object = {}, o
     log('agentPlaced', { agent, container, decision: { containers: { ranked: ranked.map((node) => ({ node })) } } });
   const refuse = (): void =>
     checker.answered('n1', 'q', claim, { ok: false, error: { code: 'addressTaken' } } as Outcome);
-  return { checker, log, place, refuse };
+  /** Starts an instance of the agent `a`, and runs a task in it. */
+  const run = (epoch: number, protocol: string, config?: string): void => {
+    const target = { registrant: { protocol }, config };
+    checker.did('n1', { type: 'startAgent', agent: 'a', epoch, target } as Effect);
+    checker.did('n1', { type: 'runTask', agent: 'a', epoch } as Effect);
+    checker.finish();
+  };
+  return { checker, log, place, refuse, run };
 }
 
 const requiring = (kind: 'label' | 'site', to: string, weight: number) => ({
@@ -82,16 +89,7 @@ test('an operator may move an agent out of its preferred registrant, and a rebal
 });
 
 test('a start without the config is found, and so is a task under another protocol', () => {
-  const { checker } = watching({ config: '1' });
-  const run = (epoch: number, protocol: string, config?: string): void => {
-    checker.did('n1', {
-      type: 'startAgent',
-      agent: 'a',
-      epoch,
-      target: { registrant: { protocol }, config },
-    } as Effect);
-    checker.did('n1', { type: 'runTask', agent: 'a', epoch } as Effect);
-  };
+  const { run } = watching({ config: '1' });
   run(1, 'earlier', '1');
   expect(() => run(2, 'earlier')).toThrow('with the config undefined');
   expect(() => run(3, 'conclave', '1')).toThrow('with the protocol conclave, after earlier');
@@ -109,4 +107,34 @@ test.each([
   const [right, wrong] = what.includes('refused') ? [activate, refuse] : [refuse, activate];
   right();
   expect(wrong).toThrow(what);
+});
+
+describe.each([
+  ['deleted', 'agentDeleted', { agent: 'a' }],
+  ['replaced by a restore', 'agentsRestoring', { agents: ['a'], replaced: ['a'] }],
+])('an agent that is %s', (_how, kind, details) => {
+  test('its room in the registrant is free for one other agent', () => {
+    const { log, place } = watching({}, { resources: { agents: 1 } });
+    place('a', 'p-1');
+    log(kind, details);
+    place('b', 'p-1');
+    expect(() => place('a', 'p-1')).toThrow('places a in p-1, which lacks room for 2 agents');
+  });
+
+  test.each(['p-1', 'q-2'])('its time in %s does not let a namesake pass over the preferred registrant', (before) => {
+    const { log, place } = watching({ preferredContainer: 'q' });
+    place('a', before);
+    log(kind, details);
+    expect(() => place('a', 'p-1', 'p-1', 'q-2')).toThrow('its preferred container q-2 can take it');
+  });
+
+  test('a namesake may have another protocol, and has to keep that one', () => {
+    const { log, place, run } = watching({});
+    place('a', 'p-1');
+    log(kind, details);
+    run(3, 'conclave');
+    // The host of the first agent has not learned of its end.
+    run(1, 'earlier');
+    expect(() => run(4, 'earlier')).toThrow('in epoch 4 with the protocol earlier, after conclave');
+  });
 });
