@@ -61,6 +61,8 @@ export class CommittedByMajority implements Checker {
   /** For each leader, in the order of their indexes. */
   readonly #doubts = new Map<NodeId, Doubt[]>();
   #commitIndex = 0;
+  /** The highest index that a leader may have committed by a change of voters that was lost with its process. */
+  #orphanedIndex = 0;
 
   /** The highest index that is known to be committed. */
   get commitIndex(): number {
@@ -73,6 +75,9 @@ export class CommittedByMajority implements Checker {
   }
 
   ended(node: NodeId): void {
+    for (const doubt of this.#doubts.get(node) ?? []) {
+      if (this.#meetsEveryMajority(doubt)) this.#orphanedIndex = Math.max(this.#orphanedIndex, doubt.index);
+    }
     this.#doubts.delete(node);
   }
 
@@ -141,7 +146,7 @@ export class CommittedByMajority implements Checker {
     if (!this.#confirm(node, { index, term })) {
       // The leader may have counted by voters that are on no disk yet. Then its claim is judged by its next batches.
       const isClaimed = this.#doubts.values().some((doubts) => doubts.some((doubt) => doubt.index >= index));
-      if (!isClaimed) throw new Violation(this.name, `${name}, which is not committed`);
+      if (!isClaimed && index > this.#orphanedIndex) throw new Violation(this.name, `${name}, which is not committed`);
       disk.coveredIndex = index;
       return;
     }
@@ -188,6 +193,16 @@ export class CommittedByMajority implements Checker {
     );
   }
 
+  /** Whether no leader can be elected without one of a claim's disks. A majority after a change of one voter ensures that. */
+  #meetsEveryMajority({ index, having }: Doubt): boolean {
+    const voters = this.#votersAt(index);
+    return voters.filter((voter) => !having.includes(voter)).length < majorityOf(voters.length);
+  }
+
+  #votersAt(index: number): readonly NodeId[] {
+    return [...this.#members, ...this.#proposed].findLast((known) => known.index <= index)?.voters ?? [];
+  }
+
   /** A log on any disk that has an entry: the log is the same on all such disks up to there. */
   #diskWith(index: number, term: number): DiskLog | undefined {
     for (const disk of this.#disks.values()) if (disk.terms.get(index) === term) return disk;
@@ -203,7 +218,7 @@ export class CommittedByMajority implements Checker {
   }
 
   #refuted(node: NodeId, { index, term, having: disks }: Doubt): Violation {
-    const voters = [...this.#members, ...this.#proposed].findLast((known) => known.index <= index)?.voters ?? [];
+    const voters = this.#votersAt(index);
     const having = voters.filter((voter) => disks.includes(voter));
     const where = `${having.length} of ${voters.length} voters (${having.join(', ')})`;
     return new Violation(
