@@ -126,7 +126,7 @@ export const messageRoutes: readonly Route[] = [
     role: 'task',
     summary: 'Returns the answers to a message',
     answer: schemas.SentAnswer,
-    errors: [...containerErrors, 'messageUnknown'],
+    errors: [...containerErrors, 'messageUnknown', 'backlogFull'],
     params: schemas.MessageParams,
     querystring: schemas.AnswersQuery,
     async handle(api, request) {
@@ -142,7 +142,7 @@ export const messageRoutes: readonly Route[] = [
     summary: 'Lists the messages that wait for a container',
     description: 'A message stays until it is acknowledged or answered, or expires.',
     answer: schemas.InboxAnswer,
-    errors: containerErrors,
+    errors: [...containerErrors, 'backlogFull'],
     params: schemas.InboxParams,
     querystring: schemas.InboxQuery,
     async handle(api, request) {
