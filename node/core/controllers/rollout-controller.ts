@@ -369,7 +369,7 @@ export class RolloutController {
     const free = open.filter(({ sealedFor }) => sealedFor === undefined);
     const firstOf = (agents: readonly AgentRecord[]): AgentRecord | undefined =>
       agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
-    const next = tried ?? timedOutLast(free, firstOf);
+    const next = tried ?? timedOutLast(this.#plannedLast(free), firstOf);
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
     if (this.#isFailing(next) && this.#isConfirmedReturn(type.type, rollout)) this.#absences.grantLastTry(next);
     const lacking = this.#whatHostLacks(next, to);
@@ -387,6 +387,13 @@ export class RolloutController {
     if (this.#decisions.state.plannedMoves.has(agent.id)) return;
     const host = agent.placement?.host ?? '';
     if (!this.#members.isBeingRemoved(host)) this.#migrations.begin(agent, host, reason, { version });
+  }
+
+  /** An agent that waits for its planned move must not hold up the others. */
+  #plannedLast(agents: readonly AgentRecord[]): readonly AgentRecord[] {
+    const { plannedMoves } = this.#decisions.state;
+    if (plannedMoves.size === 0) return agents;
+    return agents.toSorted((a, b) => Number(plannedMoves.has(a.id)) - Number(plannedMoves.has(b.id)));
   }
 
   #whatHostLacks(agent: AgentRecord, version: number): string | undefined {
@@ -459,7 +466,7 @@ export class RolloutController {
     this.#direct.delete(type);
     const isDue = (agent: AgentRecord): boolean =>
       agent.upgrade !== undefined && versionOf(agent) !== agent.upgrade.from && this.#mayGoBack(agent);
-    const next = timedOutLast(open, (agents) => agents.find(isDue));
+    const next = timedOutLast(this.#plannedLast(open), (agents) => agents.find(isDue));
     const { upgrade, placement } = next ?? {};
     if (next === undefined || upgrade === undefined || placement === undefined) return;
     if (this.#whatHostLacks(next, upgrade.from) !== undefined) {

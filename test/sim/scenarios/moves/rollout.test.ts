@@ -65,6 +65,11 @@ describe('a new version of the code', () => {
     expect(over().rolloutEnd).toMatchObject({ outcome: 'complete' });
     expect(versions()).toEqual([2, 2, 2]);
     expect(agents.map((agent) => cluster.hostOf(agent))).toEqual([to, to, to]);
+    // The rollout begins with the agents that have moved.
+    const begun = world.reports.get(leader)?.filter(({ kind }) => kind === 'migrationBegun') ?? [];
+    const isMove = begun.map(({ details }) => details['reason'] === 'as planned');
+    expect(isMove.indexOf(false)).toBeLessThan(isMove.lastIndexOf(true));
+    expect(isMove.filter((one) => !one)).toHaveLength(agents.length);
     cluster.finish();
   });
 
