@@ -60,9 +60,9 @@ export class CommittedByMajority implements Checker {
   readonly #terms = new Map<number, number>();
   /** For each leader, in the order of their indexes. */
   readonly #doubts = new Map<NodeId, Doubt[]>();
+  /** The term of each entry that a leader may have committed by a change of voters that was lost with its process. */
+  readonly #orphanedTerms = new Map<number, number>();
   #commitIndex = 0;
-  /** The highest index that a leader may have committed by a change of voters that was lost with its process. */
-  #orphanedIndex = 0;
 
   /** The highest index that is known to be committed. */
   get commitIndex(): number {
@@ -76,7 +76,9 @@ export class CommittedByMajority implements Checker {
 
   ended(node: NodeId): void {
     for (const doubt of this.#doubts.get(node) ?? []) {
-      if (this.#meetsEveryMajority(doubt)) this.#orphanedIndex = Math.max(this.#orphanedIndex, doubt.index);
+      if (!this.#meetsEveryMajority(doubt)) continue;
+      for (const [index, term] of this.#diskWith(doubt.index, doubt.term)?.terms ?? [])
+        if (index > this.#commitIndex && index <= doubt.index) this.#orphanedTerms.set(index, term);
     }
     this.#doubts.delete(node);
   }
@@ -146,7 +148,8 @@ export class CommittedByMajority implements Checker {
     if (!this.#confirm(node, { index, term })) {
       // The leader may have counted by voters that are on no disk yet. Then its claim is judged by its next batches.
       const isClaimed = this.#doubts.values().some((doubts) => doubts.some((doubt) => doubt.index >= index));
-      if (!isClaimed && index > this.#orphanedIndex) throw new Violation(this.name, `${name}, which is not committed`);
+      if (!isClaimed && this.#orphanedTerms.get(index) !== term)
+        throw new Violation(this.name, `${name}, which is not committed`);
       disk.coveredIndex = index;
       return;
     }
@@ -193,7 +196,7 @@ export class CommittedByMajority implements Checker {
     );
   }
 
-  /** Whether no leader can be elected without one of a claim's disks. A majority after a change of one voter ensures that. */
+  /** Whether every majority includes a disk with the claimed entry, as it does if a change of one voter commits the entry. */
   #meetsEveryMajority({ index, having }: Doubt): boolean {
     const voters = this.#votersAt(index);
     return voters.filter((voter) => !having.includes(voter)).length < majorityOf(voters.length);

@@ -78,16 +78,17 @@ test('a follower may have a snapshot of entries that its leader commits by such 
 
 test('a claim outlives a leader that lost such a removal, if every majority has one of its disks', () => {
   const four = [...abc, 'n4'];
-  const snapshotAfterCrash = (having: string[]) => () => {
+  const snapshotAfterCrash = (having: string[], term: number) => () => {
     const checker = new CommittedByMajority();
     for (const node of four) checker.durable(node, [putTerm(1), putVoters(1, 1, four)]);
     for (const node of having) checker.durable(node, [putEntry(2, 1)]);
     checker.sent('n1', 'c', append(1, 2));
     checker.ended('n1');
-    checker.durable('n2', [putSnapshot(2, 1, four)]);
+    checker.durable('n2', [putSnapshot(2, term, four)]);
   };
-  expect(snapshotAfterCrash(['n1', 'n2'])).not.toThrow();
-  expect(snapshotAfterCrash(['n1'])).toThrow('which is not committed');
+  expect(snapshotAfterCrash(['n1', 'n2'], 1)).not.toThrow();
+  expect(snapshotAfterCrash(['n1', 'n2'], 2)).toThrow('which is not committed');
+  expect(snapshotAfterCrash(['n1'], 1)).toThrow('which is not committed');
 });
 
 test('a snapshot has the term and the members of the committed log', () => {
