@@ -61,12 +61,13 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
     const changes = found.length === 0 ? [] : await roll.check(found, goal);
     const noted = back ? journal : withTarget(journal, build, changes);
     const from = (name: string) => roll.setups.find((setup) => setup.name === name)?.build ?? null;
+    const notes = baseNotes(roll.setups, goal);
     let names = changes.map(({ before }) => before.name);
     if (!dryRun && changes.length > 0) {
       await accessHome(home.directory, () => kept.keep(program.directory));
       const excused = !back && roll.excused && roll.excused.size <= excusedMax ? [...roll.excused] : undefined;
       await noteInJournal(home, { ...noted, excused });
-      names = await roll.run(changes, goal);
+      names = await roll.run(changes, { ...goal, advice: [...notes, goal.advice].join(' ') });
     }
     if (!dryRun && (changes.length > 0 || goesOn)) await noteInJournal(home, { excused: undefined });
     const version = versionText({ version: program.version, build });
@@ -75,7 +76,7 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
       build,
       nodes: names.map((name) => ({ name, from: from(name) })),
       previous: noted.previous ?? null,
-      notes: baseNotes(roll.setups, goal, fleet.name),
+      notes,
     };
   } finally {
     await release();

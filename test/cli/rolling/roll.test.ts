@@ -58,12 +58,19 @@ describe('an upgrade of the nodes', () => {
       setup.container = { base: undefined, ...bases[setup.number - 1], secrets: {}, expect: 3, portFirst: 8000 };
     const notes = [
       `node-1: the base image changes to ${publicBase}.`,
-      expect.stringMatching(/^node-2: the base image own:1 stays\. It has Node 24, .*--base <image> --name c"\.$/),
+      expect.stringMatching(/^node-2: the base image own:1 stays\. It has Node 24, .*--base <image>"\.$/),
     ];
     expect((await upgrade({ dryRun: true })).notes).toEqual(notes);
     expect((await upgrade()).notes).toEqual(notes);
     expect(cluster.builds).toBe('bbb');
     expect((await upgrade()).notes).toContainEqual(expect.stringContaining('own:1 stays'));
+  });
+
+  test('names an old Node also when a node does not start', async () => {
+    for (const setup of cluster.setups.values())
+      setup.container = { base: 'own:1', nodeMajor: 24, secrets: {}, expect: 3, portFirst: 8000 };
+    cluster.onReplace = ({ build }) => build === 'a'.repeat(12);
+    await expect(upgrade()).rejects.toThrow(/was put back.*own:1 stays\. It has Node 24/s);
   });
 
   test('goes back to the former program on the present base, unless a base is given', async () => {

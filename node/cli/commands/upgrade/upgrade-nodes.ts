@@ -44,7 +44,7 @@ export function registerUpgradeNodes(program: Command, session: Session): void {
     .addOption(allowPauseOption())
     .option(
       '--base <image>',
-      'in Docker: another base image (default: the one that each node has, but Node 26 in place of the former default)',
+      'in Docker: another base image (default: the one that each node has, but node:26-bookworm-slim for node:24-bookworm-slim)',
     )
     .addOption(pullOption())
     .addHelpText('after', help)
