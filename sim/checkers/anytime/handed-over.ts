@@ -4,6 +4,7 @@ import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { HostedEpochs } from '../../oracle/hosted-epochs.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
+import { memberChanges } from '../../oracle/report-kinds.ts';
 
 interface Stop {
   /** Time of the first request, by the clock of the node that has to stop. */
@@ -61,7 +62,7 @@ export class HandedOver implements Checker {
   reported(node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
     this.#applied.set(node, Math.max(index, this.#applied.get(node) ?? 0));
     const member = String(details['node']);
-    if (aboutMembers.has(kind)) this.#decisions.set(member, Math.max(index, this.#decisions.get(member) ?? 0));
+    if (memberChanges.has(kind)) this.#decisions.set(member, Math.max(index, this.#decisions.get(member) ?? 0));
   }
 
   did(node: NodeId, effect: Effect): void {
@@ -98,12 +99,3 @@ export class HandedOver implements Checker {
     return (this.#decisions.get(member) ?? 0) <= (this.#applied.get(node) ?? 0);
   }
 }
-
-const aboutMembers: ReadonlySet<string> = new Set([
-  'memberJoined',
-  'memberDead',
-  'memberLeft',
-  'memberRemoved',
-  'drainBegun',
-  'drainUndone',
-]);

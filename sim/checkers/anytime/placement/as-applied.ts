@@ -7,15 +7,11 @@ import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { Ledger, type LoggedDetails } from '../../../oracle/ledger.ts';
 import { LoggedCommands } from '../../../oracle/logged-commands.ts';
+import { deletedBy, memberChanges } from '../../../oracle/report-kinds.ts';
 
 /** The events that change what a plan is based on: the nodes, the agents, and where the agents are or will be. */
 const outdating: ReadonlySet<string> = new Set([
-  'memberJoined',
-  'memberDead',
-  'memberLeft',
-  'memberRemoved',
-  'drainBegun',
-  'drainUndone',
+  ...memberChanges,
   'agentsCreated',
   'agentsRestoring',
   'agentPlaced',
@@ -176,8 +172,13 @@ export class AsApplied implements Checker {
   }
 
   /** Follows the moves under way to their ends. */
-  #follow({ kind, details }: Report): void {
-    const { agent, host, replaced = [] } = details as unknown as LoggedDetails;
+  #follow(report: Report): void {
+    for (const gone of deletedBy(report)) {
+      this.#owed.delete(gone);
+      this.#end(gone);
+    }
+    const { kind, details } = report;
+    const { agent, host } = details as unknown as LoggedDetails;
     const move = this.#underWay.get(agent);
     if (kind === 'leaderElected') this.#restartWaits();
     else if (kind === 'agentActive') {
@@ -186,11 +187,6 @@ export class AsApplied implements Checker {
     } else if (kind === 'migrationFailed' || kind === 'migrationCancelled') {
       this.#failed.add(agent);
       this.#end(agent);
-    } else if (kind === 'agentDeleted' || kind === 'agentsRestoring') {
-      for (const gone of kind === 'agentDeleted' ? [agent] : replaced) {
-        this.#owed.delete(gone);
-        this.#end(gone);
-      }
     } else if (kind === 'agentPlaced' && move !== undefined) {
       const isSwitch = details['migration'] !== undefined;
       move.isPlanned = false;

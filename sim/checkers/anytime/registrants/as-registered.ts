@@ -5,6 +5,7 @@ import type { RemoteSpec } from '../../../../node/core/model/registrants/remote-
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import type { Decision } from '../../../../strategies/strategy.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
+import { deletedBy } from '../../../oracle/report-kinds.ts';
 
 type Claim = Registration & { owner: string };
 
@@ -22,7 +23,6 @@ interface Details {
   decision?: Decision;
   migration?: number;
   rebalances?: true;
-  replaced?: string[];
 }
 
 /** An instance of a remote agent. */
@@ -32,12 +32,6 @@ interface Instance {
   epoch: number;
   protocol: string;
 }
-
-/** The agents that an entry deletes, or replaces by restored ones. */
-const deletedBy = ({ kind, details }: Report): string[] => {
-  const { agent, replaced = [] } = details as unknown as Details;
-  return kind === 'agentDeleted' ? [agent] : kind === 'agentsRestoring' ? replaced : [];
-};
 
 const mayShare = (a: Claim, b: Claim): boolean =>
   a.owner === b.owner && [a, b].every(({ protocol, source }) => protocol === 'earlier' && source === 'registered');
