@@ -9,8 +9,8 @@ interface Reads<Value> {
 }
 
 /**
- * Lets many callers share a read of one key. A caller needs a read that began after its call, so those that arrive during
- * one wait together for the next. Only keys with a read under way take memory.
+ * Lets many callers share a read of one key. To stay linearizable, callers that arrive during a read wait together for
+ * the next one. Only keys with a read under way take memory.
  */
 export class SharedReads<Value> {
   readonly #byKey = new Map<string, Reads<Value>>();

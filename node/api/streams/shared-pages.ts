@@ -22,7 +22,7 @@ export class SharedPages {
       };
       this.#underWay.set(key, { number, page });
       const { events, isOver } = await page;
-      // Events never change, but a query from before the follower connected may miss a retry that the follower knows of.
+      // An ended run can be retried, so only a query that began after the follower connected may end its stream.
       return { events, isOver: isOver && number > earlierCount };
     };
   }

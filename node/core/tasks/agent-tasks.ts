@@ -302,7 +302,7 @@ export class AgentTasks {
       this.onStopped();
       if (typeof why === 'string') return;
       this.#turnAway(id, why);
-      // A message keeps its room until its reply has run. Each task before the reply would run only to be refused, too.
+      // A message stays in the mailbox until its reply has run, so clients' tasks ahead of the reply would be refused too.
       this.#queue.expedite(({ task }) => isReplyTask(task));
     });
   }

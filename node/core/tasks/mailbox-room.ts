@@ -20,7 +20,7 @@ export class NoRoom {
   }
 }
 
-/** The limit that a refused task has reached, if the reason of its `taskFailed` is that of a `NoRoom`. */
+/** Parses `NoRoom.why`, which is all that a stored result keeps of the refusal. Undefined for any other reason. */
 export function limitReachedIn(reason: string): { what: string; max: number; retryAfterMs: number } | undefined {
   if (!reason.startsWith(reasonPrefix)) return undefined;
   const [what = '', max] = reason.slice(reasonPrefix.length).split(', at most ');

@@ -60,7 +60,7 @@ export class CommittedByMajority implements Checker {
   readonly #terms = new Map<number, number>();
   /** For each leader, in the order of their indexes. */
   readonly #doubts = new Map<NodeId, Doubt[]>();
-  /** The term of each entry that a leader may have committed by a change of voters that was lost with its process. */
+  /** The terms, by index, of entries that a crashed leader may have committed under a configuration that it never wrote. */
   readonly #orphanedTerms = new Map<number, number>();
   #commitIndex = 0;
 

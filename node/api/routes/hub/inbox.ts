@@ -30,7 +30,7 @@ export const notOwner = ({ name }: Caller, { id }: RegistrantView) => errors.own
 export const readInbox = (api: Api, agent: string) =>
   api.hub.inboxReads.read(agent, () => readInboxWithin(api, agent, inboxTtlMs));
 
-/** The same for a caller that has too little time to wait for the read of another one. */
+/** Reads an inbox without sharing the read, for a caller whose deadline is too short to wait for another read. */
 export async function readInboxWithin(api: Api, agent: string, ttlMs: number) {
   const { state, sequence } = await perform(api, { type: 'state', agent, ttlMs });
   return { state: JSON.parse(fromBytes(state)) as InboxState, sequence };
@@ -48,7 +48,7 @@ export async function command(
     const { value } = await perform(api, { type: 'task', ...task, priority: taskPriorities[priority] });
     return JSON.parse(fromBytes(value)) as InboxStatus;
   } catch (error) {
-    // A task that was sent twice is refused for good. The client's next request is a new task, and may find room.
+    // If a task was sent twice, the host stores a lack of room as its result. The client's retry is a new task and may succeed.
     const isRefused = error instanceof ConclaveError && error.code === 'taskFailed';
     const limit = isRefused ? limitReachedIn(String(error.details['reason'])) : undefined;
     throw limit === undefined ? error : errors.backlogFull(limit);
