@@ -35,6 +35,8 @@ export class Leadership {
   readonly relays: Relays;
   readonly #state: State;
   readonly #firstIndex: number;
+  /** The time from the vote requests to the majority of votes: a measured round trip to a majority, with its disks. */
+  readonly #electionMs: number;
   /** Last index of the leader's own log that is on its disk. */
   #durableIndex: number;
   #heartbeatAtMs: number;
@@ -63,6 +65,7 @@ export class Leadership {
     this.#durableIndex = state.log.lastIndex;
     this.#heartbeatAtMs = state.nowMs + state.options.heartbeatIntervalMs;
     this.#measuredMs = sinceMs;
+    this.#electionMs = state.nowMs - sinceMs;
     this.#firstIndex = state.log.lastIndex + 1;
     for (let index = state.commitIndex + 1; index < this.#firstIndex; index += 1) {
       this.#backlogBytes += state.log.entry(index)?.data.byteLength ?? 0;
@@ -100,6 +103,15 @@ export class Leadership {
       this.#quorumAck = { acks, voters, atMs: this.#majorityAckMs(voters) };
     }
     return Math.min(nowMs, this.#quorumAck.atMs);
+  }
+
+  /**
+   * The time from which check-quorum counts. `quorumAckMs` is a time of sending, so it is one round trip old even when
+   * a majority has just answered. Without `#electionMs`, a leader that could be elected over slow links would step down
+   * before their next answers arrive.
+   */
+  quorumHeardMs(nowMs = this.#state.nowMs): number {
+    return this.quorumAckMs(nowMs) + this.#electionMs;
   }
 
   #majorityAckMs(voters: readonly string[]): number {
@@ -300,6 +312,6 @@ export class Leadership {
   #lapsesAtMs(): number {
     const { configuration, id, electionTimeoutMsMax } = this.#state;
     const alone = configuration.voters.length === 1 && configuration.voters[0] === id;
-    return alone ? Number.POSITIVE_INFINITY : this.quorumAckMs() + electionTimeoutMsMax;
+    return alone ? Number.POSITIVE_INFINITY : this.quorumHeardMs() + electionTimeoutMsMax;
   }
 }

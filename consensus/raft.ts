@@ -430,7 +430,7 @@ export class Raft {
   hearsQuorum(nowMs: number): boolean {
     checkMoment(nowMs);
     // A single voter has no deadlines, so the time of its last event may be long past.
-    const heardMs = this.#leadership?.quorumAckMs(nowMs) ?? this.#state.heardLeaderMs;
+    const heardMs = this.#leadership?.quorumHeardMs(nowMs) ?? this.#state.heardLeaderMs;
     return nowMs - heardMs < this.#state.options.electionTimeoutMsMax;
   }
 

@@ -149,3 +149,15 @@ it('entries are sent again after a follower refused them because of reordered me
   for (const body of [taken, refused]) raft.receive('b', { type: 'appendReply', body } satisfies RaftMessage, 0);
   expect(saidTo(settle(raft), 'b', 'appendRequest').at(-1)?.entries).toEqual(second?.entries);
 });
+
+it.each([310, 450, 580])('one leader stays and commits when every message takes %i ms', (delayMs) => {
+  for (let seed = 1; seed <= 5; seed += 1) {
+    const cluster = new Cluster(seed, ['a', 'b', 'c']);
+    cluster.faults = { loss: 0, duplication: 0, delayMsMin: delayMs, delayMsMax: delayMs, diskMsMax: 1 };
+    const leader = cluster.leader(600_000);
+    const { term } = cluster.node(leader);
+    expect(cluster.until(() => !cluster.node(leader).hearsQuorum(cluster.nowMs), 60_000)).toBe(false);
+    cluster.commit('slow', leader, cluster.ids);
+    expect(cluster.ids.map((id) => cluster.node(id).term)).toEqual([term, term, term]);
+  }
+});
