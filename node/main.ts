@@ -520,7 +520,10 @@ function createFlows(
 ) {
   return new FlowsOnDemand({
     load: () => loader.importModule('./flows.mjs'),
-    executorProgram: fileURLToPath(new URL('./executor.mjs', import.meta.url)),
+    executorPrograms: {
+      node: fileURLToPath(new URL('./executor.mjs', import.meta.url)),
+      python3: fileURLToPath(new URL('./executor.py', import.meta.url)),
+    },
     directory: join(dataDirectory, 'flows'),
     interpreters,
     variables: parts.agentVariables,

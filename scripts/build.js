@@ -283,12 +283,22 @@ function readNativeLevels() {
   throw new Error(`classic-level has no binary for ${own}. Nothing was built. Use a platform it has.`);
 }
 
-/** The Python package, which the command line packs with flows and pip installs: path in its folder → bytes. */
+/** The Python package, which pip installs: path in its folder → bytes. */
 function readPythonPackage() {
   const folder = join(root, 'sdk', 'python');
   const isSource = (path) => /^(conclave[\\/].*|[^\\/]*)\.(py|typed|toml)$/.test(path);
   const paths = readdirSync(folder, { recursive: true }).filter(isSource);
   return paths.map((path) => [path, readFileSync(join(folder, path))]);
+}
+
+/** The executor of Python flows as one program. A JSON object of strings is valid Python. */
+function pythonExecutorOf(pythonPackage) {
+  const modules = pythonPackage
+    .map(([path, bytes]) => [path.replaceAll('\\', '/'), String(bytes)])
+    .filter(([path]) => /^conclave\/.*\.py$/.test(path))
+    .sort(([a], [b]) => (a < b ? -1 : 1));
+  const files = Object.fromEntries(modules);
+  return Buffer.from(`_files = ${JSON.stringify(files)}\n${files['conclave/executor/loader.py']}`);
 }
 
 /** Files that only the command line needs: no part of an image. */
@@ -354,11 +364,13 @@ export async function buildAll() {
   }
   for (const name of ['web/index.html', 'web/icon.svg']) files.set(name, readFileSync(join(root, name)));
   for (const [name, bytes] of readNativeLevels()) files.set(name, bytes);
+  const pythonPackage = readPythonPackage();
+  files.set('executor.py', pythonExecutorOf(pythonPackage));
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   // After the files of the hash, because no node runs them.
   const hash = hashOf(files, version);
   for (const [path, text] of types) files.set(join('types', path), Buffer.from(text));
-  for (const [path, bytes] of readPythonPackage()) files.set(join('python', path), bytes);
+  for (const [path, bytes] of pythonPackage) files.set(join('python', path), bytes);
   files.set('build.json', Buffer.from(`${JSON.stringify({ version, hash, formats: await readFormats() })}\n`));
   writeDist(files);
 }

@@ -14,7 +14,7 @@ async function stage(put: Blobs['put'] = undefined as never) {
   const report = vi.fn<(report: object) => void>();
   const executor = new ProcessExecutor({
     prepare: async () => ({ file: 'code', variables: {} }),
-    start(_file, events) {
+    start(events) {
       process = events;
       return {
         send: (lines) => void sent.push(...lines.split('\n').map((line) => JSON.parse(line).type)),

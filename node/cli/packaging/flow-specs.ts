@@ -25,9 +25,11 @@ export async function readFlowSpecs(flows: FlowFolder, code: string, withinMs = 
   try {
     const file = join(directory, flows.runtime === 'node' ? 'flows.mjs' : 'flows.py');
     await writeFile(file, code);
-    const executor = join(packageDirectory(), 'dist', 'executor.mjs');
+    const dist = join(packageDirectory(), 'dist');
     const command =
-      flows.runtime === 'node' ? ([process.execPath, executor] as const) : ([flows.python ?? 'python3', file] as const);
+      flows.runtime === 'node'
+        ? ([process.execPath, join(dist, 'executor.mjs')] as const)
+        : ([flows.python ?? 'python3', join(dist, 'executor.py')] as const);
     const answer = await load(command, directory, file, withinMs);
     if (typeof answer !== 'string') return answer;
     const advice = await adviceFor(flows, answer);

@@ -5,7 +5,7 @@ import type { FlowSpec, RunSettings } from './manifest.ts';
  * output. What users' code prints goes to the error stream. `V` is the form of users' JSON: text on the way,
  * and a `Value` in the node.
  *
- * Deployed Python code carries its own side of this protocol, so later versions have to keep it.
+ * Both sides belong to the node's release, so the protocol may change with it. Deployed code has no part in it.
  */
 
 export interface Failure {
@@ -43,7 +43,7 @@ export interface EndCause {
 
 /** `execution` numbers one call of a run's function. */
 export type ToExecutor<V> =
-  /** Comes first. The executor sets the variables, and then loads the code: `file` in Node, its own program in Python. */
+  /** Comes first. The executor sets the variables, and then loads the code in `file`. */
   | { type: 'load'; protocol: 1; file: string; variables: Record<string, string> }
   | {
       type: 'begin';
@@ -93,6 +93,6 @@ export type FromExecutor<V> =
 
 /**
  * An executor adds this header to the requests that a step sends to the model gateway. Its value is
- * `<execution>/<key>/<try>`. Python code that an older program has packed leaves out the try.
+ * `<execution>/<key>/<try>`.
  */
 export type StepHeader = 'x-conclave-step';

@@ -37,7 +37,7 @@ export interface FlowSpec extends RunSettings {
 }
 
 export interface Code {
-  /** One ES module, or one Python program. */
+  /** One ES module, or the packed modules of a Python folder. */
   blob: BlobRef;
   runtime: 'node' | 'python3';
 }

@@ -9,8 +9,8 @@ import { Scratch } from '../runner/scratch.ts';
 export interface ExecutorProcessesInit {
   /** A directory of the node alone. */
   directory: string;
-  /** The file of the executor for JavaScript. */
-  executorProgram: string;
+  /** The files of the node's executors. The order `load` tells an executor the deployed code. */
+  executorPrograms: Record<Code['runtime'], string>;
   interpreters: ReadonlyMap<string, string>;
   variables: Readonly<Record<string, string>> | undefined;
   warn(text: string): void;
@@ -80,8 +80,11 @@ export class ExecutorProcesses {
   }
 
   /** Throws if the process cannot be started. */
-  start(runtime: Code['runtime'], file: string, events: ProcessEvents): ExecutorProcess {
-    const watched = runtime === 'node' ? this.#takeNode() : this.#spawn(this.#interpreter(runtime), file, sameHashes);
+  start(runtime: Code['runtime'], events: ProcessEvents): ExecutorProcess {
+    const watched =
+      runtime === 'node'
+        ? this.#takeNode()
+        : this.#spawn(this.#interpreter(runtime), this.#init.executorPrograms[runtime], sameHashes);
     watched.events = events;
     this.#working.add(watched);
     this.#watch ??= setInterval(() => void this.#look(), roundMs).unref();
@@ -109,8 +112,8 @@ export class ExecutorProcesses {
   }
 
   #spawnNode(): Watched {
-    const { executorProgram, directory } = this.#init;
-    return this.#spawn(process.execPath, executorProgram, { NODE_COMPILE_CACHE: join(directory, 'compiled') });
+    const { executorPrograms, directory } = this.#init;
+    return this.#spawn(process.execPath, executorPrograms.node, { NODE_COMPILE_CACHE: join(directory, 'compiled') });
   }
 
   #spawn(interpreter: string, file: string, variables?: Record<string, string>): Watched {

@@ -123,7 +123,7 @@ export class NodeFlows {
             const [code, variables] = await Promise.all([blobs.get(blob), gatewayVariables(agent, type)]);
             return { file: this.#files[runtime].fileOf(fromBytes(code)), variables };
           },
-          start: (file, processEvents) => this.#processes.start(runtime, file, processEvents),
+          start: (processEvents) => this.#processes.start(runtime, processEvents),
           blobs,
           events,
           print,

@@ -11,7 +11,7 @@ import { readReport } from './reports.ts';
 export interface ProcessExecutorInit {
   /** Fetches the code, and returns the file that has it and the variables of the agent. May be called again. */
   prepare(): Promise<{ file: string; variables: Record<string, string> }>;
-  start(file: string, events: ProcessEvents): ExecutorProcess;
+  start(events: ProcessEvents): ExecutorProcess;
   blobs: Blobs;
   events: ExecutorEvents;
   print(line: string): void;
@@ -122,7 +122,7 @@ export class ProcessExecutor implements Executor {
   async #start(): Promise<void> {
     const prepared = await this.#persist('The code', this.#init.prepare);
     if (prepared === undefined || this.#isOver) return;
-    this.#process = this.#init.start(prepared.file, {
+    this.#process = this.#init.start({
       line: (line) => this.#onLine(line),
       printed: this.#init.print,
       broken: (reason) => this.#break(reason),

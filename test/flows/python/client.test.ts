@@ -15,7 +15,7 @@ import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { writeCertificate } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { fingerprintOf } from '../../../node/cli/local-cluster/trust.ts';
 import { packPythonFlows } from '../../../node/cli/packaging/python-flows.ts';
-import { python, sdk, withPackage } from './python-cluster.ts';
+import { python, withPackage } from './python-cluster.ts';
 
 interface Asked {
   node: number;
@@ -264,7 +264,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
       cluster.run("a", "r").send("a/b", 1, id="e")
       cluster.run("a", "r").retry()`;
     expect(await run(program, await twoNodes())).toEqual(["['r2', 'r1'] 3"]);
-    expect(asked[0]?.body === (await packPythonFlows(folder, sdk))).toBe(true);
+    expect(asked[0]?.body === (await packPythonFlows(folder))).toBe(true);
     expect(asked.slice(1).map(({ line, body }) => `${line} ${body}`.trim())).toEqual([
       'PUT /flows/team {"replicas":5,"code":{"blob":"b","runtime":"python3"},"flows":[{"name":"a","a2a":true}]}',
       'GET /runs?flow=a&status=failed%2Cqueued',

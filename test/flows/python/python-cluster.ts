@@ -14,6 +14,7 @@ import { SmallCluster } from '../small-cluster.ts';
 const patienceMs = 30_000;
 
 export const sdk = join(import.meta.dirname, '..', '..', '..', 'sdk', 'python');
+const executorProgram = join(import.meta.dirname, '..', '..', '..', 'dist', 'executor.py');
 
 /** The program behind `python3`, which may be a slow shim; undefined if there is none. */
 export const python = ((): string | undefined => {
@@ -28,7 +29,7 @@ export const python = ((): string | undefined => {
 export const withPackage = { PATH: process.env['PATH'], PYTHONPATH: sdk, PYTHONDONTWRITEBYTECODE: '1' };
 
 export const specsOf = async (folder: string): Promise<FlowSpec[]> =>
-  readFlowSpecs({ folder, entry: 'agent.py', runtime: 'python3' }, await packPythonFlows(folder, sdk));
+  readFlowSpecs({ folder, entry: 'agent.py', runtime: 'python3' }, await packPythonFlows(folder));
 
 /** Flow agents whose executors are real processes of Python. The clock cannot know when those rest, so it never jumps. */
 export class PythonCluster extends SmallCluster {
@@ -37,17 +38,21 @@ export class PythonCluster extends SmallCluster {
   grace: Promise<void> = Promise.resolve();
   readonly #timers = new Set<{ atMs: number; run: () => void }>();
 
-  /** Deploys the folder as the type `python`, and returns its flows. `directory` takes the packed program. */
+  /** Deploys the folder as the type `python`, and returns its flows. `directory` takes the packed code. */
   async deployFolder(folder: string, directory: string, variables: Record<string, string>): Promise<FlowSpec[]> {
-    const file = join(directory, 'program.py');
-    await writeFile(file, await packPythonFlows(folder, sdk));
-    const specs = await specsOf(folder);
+    return this.deployCode(await packPythonFlows(folder), directory, variables);
+  }
+
+  async deployCode(code: string, directory: string, variables: Record<string, string>): Promise<FlowSpec[]> {
+    const file = join(directory, 'flows.py');
+    await writeFile(file, code);
+    const specs = await readFlowSpecs({ folder: directory, entry: 'agent.py', runtime: 'python3' }, code);
     const print = (line: string): void => void this.printed.push(line);
     this.openExecutor = (_code, events) =>
       new ProcessExecutor({
         prepare: async () => ({ file, variables }),
-        start: (_file, { line, broken }) => {
-          const child = spawn(python as string, [file], { env: { PATH: withPackage.PATH } });
+        start: ({ line, broken }) => {
+          const child = spawn(python as string, [executorProgram], { env: { PATH: withPackage.PATH } });
           this.processes.add(child);
           createInterface(child.stdout).on('line', line);
           createInterface(child.stderr).on('line', print);

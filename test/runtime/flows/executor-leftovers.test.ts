@@ -32,13 +32,14 @@ test.runIf(process.platform === 'linux')(
     const directory = mkdtempSync(join(tmpdir(), 'conclave-executor-'));
     onTestFinished(() => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
     const interpreters = new Map([['python3', '/bin/sh']]);
-    const init = { directory, executorProgram: '', interpreters, variables: undefined, warn() {} };
     const file = join(directory, 'limit.sh');
+    const executorPrograms = { node: '', python3: file };
+    const init = { directory, executorPrograms, interpreters, variables: undefined, warn() {} };
     writeFileSync(file, 'ulimit -Hn');
     const limit = Promise.withResolvers<string>();
     const ended = Promise.withResolvers<string>();
     const events = { line: limit.resolve, printed() {}, broken: ended.resolve };
-    const executor = new ExecutorProcesses(init).start('python3', file, events);
+    const executor = new ExecutorProcesses(init).start('python3', events);
     await ended.promise;
     executor.end();
 

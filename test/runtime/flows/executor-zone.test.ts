@@ -18,16 +18,16 @@ test.each([
   const file = join(directory, 'flow.mjs');
   writeFileSync(file, code);
   vi.stubEnv('TZ', 'Asia/Tokyo');
-  const executorProgram = join(import.meta.dirname, '../../../dist/executor.mjs');
+  const executorPrograms = { node: join(import.meta.dirname, '../../../dist/executor.mjs'), python3: '' };
   const processes = new ExecutorProcesses({
     directory,
-    executorProgram,
+    executorPrograms,
     interpreters: new Map(),
     variables,
     warn() {},
   });
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const executor = processes.start('node', file, { line: resolve, printed() {}, broken: reject });
+  const executor = processes.start('node', { line: resolve, printed() {}, broken: reject });
   onTestFinished(() => {
     vi.unstubAllEnvs();
     executor.end();

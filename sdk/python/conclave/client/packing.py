@@ -1,4 +1,4 @@
-"""Packs a folder of flows into the program that node/cli/packaging/python-flows.ts makes, and reads its flows."""
+"""Packs a folder of flows as node/cli/packaging/python-flows.ts does, and reads its flows."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from typing import Any
 from ..errors import ConclaveError
 
 _PACKAGE = Path(__file__).parent.parent
-_LOADER = "conclave/executor/loader.py"
+_EXECUTOR = "import sys; sys.path.append(sys.argv[1]); from conclave.executor.program import main; main()"
 _MODULES_MAX = 64
 _LOADED_WITHIN_S = 30
 _NOWHERE = "http://127.0.0.1:0/v1"
@@ -43,22 +43,19 @@ def pack(folder: Path) -> str:
     names = sorted(name for name in os.listdir(folder) if re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*\.py", name))
     if len(names) > _MODULES_MAX:
         raise _invalid(f"{folder} has more than {_MODULES_MAX} Python files. Join some of them.")
-    own = sorted(file.relative_to(_PACKAGE.parent).as_posix() for file in _PACKAGE.rglob("*.py"))
-    if not own:
-        raise _invalid("A deployed flow has no files of the package conclave, so it cannot deploy others.")
-    files = {path: _text_of(_PACKAGE.parent / path) for path in own}
-    files.update({name: _text_of(folder / name) for name in names})
-    loader = files.pop(_LOADER)
-    return f"_files = {json.dumps(files, ensure_ascii=False, separators=(',', ':'))}\n{loader}"
+    files = {name: _text_of(folder / name) for name in names}
+    return f"_files = {json.dumps(files, ensure_ascii=False, separators=(',', ':'))}\n"
 
 
 def read_flows(folder: Path, program: str) -> list[dict[str, Any]]:
-    """Loads the program in a process of its own, as a node would. What the code prints goes to the error stream."""
+    """Loads packed code in a process of its own, as a node would. What the code prints goes to the error stream."""
+    if not _PACKAGE.is_absolute():
+        raise _invalid("A deployed flow has no files of the package conclave, so it cannot deploy others.")
     variables = {name: value for name, value in os.environ.items() if not name.startswith(("OPENAI_", "CONCLAVE_"))}
-    order = json.dumps({"type": "load", "protocol": 1, "file": "", "variables": _PLACEHOLDERS})
+    order = json.dumps({"type": "load", "protocol": 1, "file": "flows.py", "variables": _PLACEHOLDERS})
     with tempfile.TemporaryDirectory(prefix="conclave-flows-") as directory:
         Path(directory, "flows.py").write_bytes(program.encode())
-        command, pipe = [sys.executable, "flows.py"], subprocess.PIPE
+        command, pipe = [sys.executable, "-c", _EXECUTOR, str(_PACKAGE.parent)], subprocess.PIPE
         with subprocess.Popen(command, cwd=directory, env=variables, stdin=pipe, stdout=pipe, bufsize=0) as process:
             assert process.stdin is not None and process.stdout is not None
             limit = threading.Timer(_LOADED_WITHIN_S, process.kill)

@@ -1,10 +1,13 @@
-# The end of a packed program. `_files` comes before it, and has the text of each file by its path.
+"""Imports modules from their texts. The build puts `_files`, this package, before this file: that is dist/executor.py."""
+
 import importlib.util
+import json
+import os
 import sys
 
 
 class _Files:
-    """Makes the packed files importable, ahead of all others."""
+    """Makes files importable, ahead of all others. `files` has the text of each file by its path."""
 
     def __init__(self, files):
         self._files = files
@@ -28,6 +31,18 @@ class _Files:
         return self._files[self._path_of(name)]
 
 
+def add_deployed_code(file: str) -> None:
+    """Makes the modules of deployed code importable. Its first line is `_files = <JSON>`, and is read, not executed.
+
+    Code that an earlier release packed also has that release's package `conclave` and its loader. Both are ignored.
+    """
+    with open(file, "rb") as code:
+        files = json.loads(code.readline().removeprefix(b"_files = "))
+    sys.meta_path.insert(0, _Files({path: text for path, text in files.items() if not path.startswith("conclave/")}))
+
+
 if __name__ == "__main__":
+    # The folder of this program has the node's other files, which are no modules of a flow.
+    sys.path[:] = [folder for folder in sys.path if folder != os.path.dirname(os.path.realpath(__file__))]
     sys.meta_path.insert(0, _Files(globals()["_files"]))
     importlib.import_module("conclave.executor.program").main()

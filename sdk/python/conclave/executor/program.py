@@ -17,6 +17,7 @@ from ..flows import Flow
 from ..run import Run
 from ..values import from_json
 from .failures import failure_of
+from .loader import add_deployed_code
 from .marking import mark_requests
 from .replay import Message, Replay
 from .surroundings import Surroundings, positional_parameters, show_error, start_thread
@@ -39,8 +40,9 @@ def _is_async(body: Callable[..., Any]) -> bool:
     return inspect.iscoroutinefunction(body) or inspect.iscoroutinefunction(inspect.unwrap(body))
 
 
-def _load(variables: dict[str, str]) -> list[Flow[Any, Any]]:
+def _load(file: str, variables: dict[str, str]) -> list[Flow[Any, Any]]:
     """Imports agent.py, and returns its flows with the main one first."""
+    add_deployed_code(file)
     os.environ.update(variables)
     if variables.get("OPENAI_BASE_URL"):
         mark_requests(variables["OPENAI_BASE_URL"])
@@ -173,9 +175,9 @@ def main() -> NoReturn:
     there = Surroundings(reports)
     executor = _Executor(there)
     start_thread(lambda: executor.read(orders))
-    variables = executor.loads.get()["variables"]
+    order = executor.loads.get()
     try:
-        found = _load(variables)
+        found = _load(order["file"], order["variables"])
         executor.flows = {each.name: each for each in found}
         there.send({"type": "loaded", "flows": [each.spec for each in found]})
     except BaseException as error:
