@@ -1,11 +1,25 @@
 import { promisify } from 'node:util';
 import { deflateRaw, inflateRaw } from 'node:zlib';
 import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
-import { countIn, fieldsIn, type ModelRequest, tokensIn } from './model-request.ts';
+import { countIn, fieldsIn, type ModelRequest } from './model-request.ts';
+import { tokensIn } from './token-estimate.ts';
 
+/** What a provider charges for. */
 export interface Tokens {
   input: number;
   output: number;
+  /** Parts of `input`. */
+  cached?: number | undefined;
+  cacheWrite?: number | undefined;
+  inputAudio?: number | undefined;
+  /** Parts of `output`. */
+  outputAudio?: number | undefined;
+  reasoning?: number | undefined;
+  /** Calls of the provider's own tools. */
+  webSearches?: number | undefined;
+  fileSearches?: number | undefined;
+  /** The tier that served the request, which may differ from the one that was asked for. */
+  serviceTier?: string | undefined;
 }
 
 /** A whole answer, as its client gets it. */

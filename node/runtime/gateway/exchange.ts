@@ -1,7 +1,7 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { interrupted } from '../../core/interface/span.ts';
-import { type Provider, usdOf } from '../../core/model/gateway/provider.ts';
+import type { Provider } from '../../core/model/gateway/provider.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';
 import type { Usage } from '../../flows/model/usage.ts';
@@ -10,6 +10,7 @@ import type { ModelOutcome } from '../tracing/model-span.ts';
 import { type Answer, encodeAnswer, StreamReader, type Tokens, tokensOfBody } from './answers.ts';
 import type { Settle } from './limiter.ts';
 import type { ModelRequest } from './model-request.ts';
+import { tariffOf, usageOf } from './prices.ts';
 import { forStep, Refusal, type Reply, reasonOf, replyTo } from './refusal.ts';
 import { readPieces, readText, type Upstream } from './upstream.ts';
 
@@ -167,12 +168,12 @@ export class Exchange {
 
   #count(tokens: Tokens): Usage {
     const { provider, request, count } = this.#init;
-    const usd = usdOf(provider, request.model, tokens);
-    count(tokens, usd);
+    const usage = usageOf(tariffOf(provider, request), tokens);
+    count(tokens, usage.usd);
     this.#outcome.tokens = tokens;
     this.#settle?.(tokens.input + tokens.output);
     this.#settle = undefined;
-    return { tokens: tokens.input + tokens.output, usd };
+    return usage;
   }
 
   /** Counts a finished answer, and resolves when its step has it durably. Throws `Refusal`. */

@@ -1,5 +1,6 @@
 import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
 import { Refusal } from './refusal.ts';
+import { estimateInput, type InputEstimate } from './token-estimate.ts';
 
 export const modelPaths = ['/chat/completions', '/responses', '/embeddings'] as const;
 export type ModelPath = (typeof modelPaths)[number];
@@ -11,18 +12,17 @@ export interface ModelRequest {
   /** The body that also asks for the usage of a stream, if the client has not. */
   bodyWithUsage: string | undefined;
   choices: number;
-  /** Estimates. */
+  input: InputEstimate;
+  /** Estimates for rate limits; `inputTokens` is `input.likely`. */
   inputTokens: number;
   outputTokens: number;
+  /** These two change the price. */
+  serviceTier: string | undefined;
+  wantsAudio: boolean;
 }
 
-const charactersOfToken = 4;
 /** For a request that sets no limit to its answer. */
 const outputTokensDefault = 500;
-/** An image or a file costs about as much as this many characters, however long its encoding is. */
-const attachmentLength = 4_000;
-
-export const tokensIn = (characters: number): number => Math.ceil(characters / charactersOfToken);
 
 export function fieldsIn(json: string): Fields | undefined {
   try {
@@ -35,11 +35,6 @@ export function fieldsIn(json: string): Fields | undefined {
 
 export const countIn = (value: unknown): number | undefined =>
   Number.isInteger(value) && Number(value) >= 0 && Number(value) < 2 ** 32 ? Number(value) : undefined;
-
-function lengthOf(body: string): number {
-  const [first = '', ...others] = body.split(';base64,');
-  return others.reduce((sum, part) => sum + attachmentLength + part.length - part.indexOf('"'), first.length);
-}
 
 function withUsage(body: string, fields: Fields): string | undefined {
   const { stream, stream_options: options } = fields;
@@ -55,13 +50,17 @@ export function readRequest(path: ModelPath, body: string): ModelRequest {
   if (typeof fields?.model !== 'string' || fields.model.length > 256)
     throw new Refusal(400, 'invalid_body', 'The body is no JSON object with a "model". No provider was asked.');
   const outputMax = countIn(fields.max_completion_tokens ?? fields.max_output_tokens ?? fields.max_tokens);
+  const input = estimateInput(fields, body.length);
   return {
     path,
     model: fields.model,
     body,
     bodyWithUsage: path === '/chat/completions' ? withUsage(body, fields) : undefined,
     choices: countIn(fields.n) ?? 1,
-    inputTokens: tokensIn(lengthOf(body)),
+    input,
+    inputTokens: input.likely,
     outputTokens: path === '/embeddings' ? 0 : (outputMax ?? outputTokensDefault),
+    serviceTier: typeof fields.service_tier === 'string' ? fields.service_tier : undefined,
+    wantsAudio: Array.isArray(fields.modalities) && fields.modalities.includes('audio'),
   };
 }

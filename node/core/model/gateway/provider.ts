@@ -2,6 +2,11 @@
 export interface Price {
   input: number;
   output: number;
+  /** Tokens of these kinds cost as much as other input or output, unless they have a price. */
+  cached?: number | undefined;
+  cacheWrite?: number | undefined;
+  audioInput?: number | undefined;
+  audioOutput?: number | undefined;
 }
 
 /** A service that speaks OpenAI's interface. */
@@ -17,6 +22,8 @@ export interface Provider {
   tokensPerMinute?: number | undefined;
   /** By patterns as in `models`. */
   prices?: Record<string, Price> | undefined;
+  /** The provider in the table of prices whose prices apply, as for a proxy. By default, the one with this `url`. */
+  pricesOf?: string | undefined;
 }
 
 export const providersMax = 32;
@@ -52,8 +59,12 @@ export const withDefault = (providers: readonly Provider[]): readonly Provider[]
 export const providerOf = (providers: readonly Provider[], model: string): Provider | undefined =>
   closest(withDefault(providers), ({ models = ['*'] }) => models, model);
 
-/** 0 for a model without a price. */
-export function usdOf({ prices = {} }: Provider, model: string, tokens: { input: number; output: number }): number {
-  const [, price] = closest(Object.entries(prices), ([pattern]) => [pattern], model) ?? [];
-  return price === undefined ? 0 : (tokens.input * price.input + tokens.output * price.output) / 1_000_000;
+/** The name of a model without the date of its snapshot: `gpt-5` for `gpt-5-2025-08-07`. */
+export const undated = (model: string): string => model.replace(/[-@]20\d\d-?\d\d-?\d\d$/, '');
+
+/** The price that the operator has set for a model. A price for a name also holds for its dated snapshots. */
+export function ownPriceOf({ prices = {} }: Provider, model: string): Price | undefined {
+  const patternsOf = ([pattern]: [string, Price]): string[] =>
+    pattern !== model && pattern === undated(model) ? [`${model.slice(0, pattern.length + 1)}*`] : [pattern];
+  return closest(Object.entries(prices), patternsOf, model)?.[1];
 }
