@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (266350de2bfab25f).
+# Rendered from the chart by scripts/manifests.ts (79625e8df1d89492).
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.

@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (f419ae0ff3030891).
+# Rendered from the chart by scripts/manifests.ts (d800bdcfa6905eff).
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.
@@ -132,6 +132,7 @@ spec:
             - { name: CONCLAVE_TLS_CERT_FILE, value: /tls/tls.crt }
             - { name: CONCLAVE_TLS_KEY_FILE, value: /tls/tls.key }
             - { name: "CONCLAVE_AGENTS_MAX", value: "200" }
+            - { name: "CONCLAVE_BACKUP_SECRETS_FILE", value: "/files/backup.env" }
             - { name: "CONCLAVE_SITE", value: "eu-west" }
           # A node verifies its whole store before it listens.
           startupProbe:
@@ -170,6 +171,9 @@ spec:
             - { name: tmp, mountPath: /tmp }
             - { name: keys, mountPath: /keys, readOnly: true }
             - { name: tls, mountPath: /tls, readOnly: true }
+            - mountPath: /files
+              name: files
+              readOnly: true
       volumes:
         - { name: tmp, emptyDir: { sizeLimit: 64Mi } }
         - name: keys
@@ -181,6 +185,10 @@ spec:
               - { key: network.key, path: network.key }
               - { key: token-public.pem, path: token-public.pem }
         - { name: tls, secret: { secretName: "certificate", defaultMode: 288 } }
+        - name: files
+          secret:
+            defaultMode: 288
+            secretName: conclave-files
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -13,4 +13,6 @@ podAnnotations: { team: trading }
 storage: { size: 1Gi, className: fast }
 serviceType: NodePort
 clusterDomain: example.internal
-settings: { CONCLAVE_AGENTS_MAX: 200, CONCLAVE_SITE: eu-west }
+settings: { CONCLAVE_AGENTS_MAX: 200, CONCLAVE_SITE: eu-west, CONCLAVE_BACKUP_SECRETS_FILE: /files/backup.env }
+extraVolumes: [{ name: files, secret: { secretName: conclave-files, defaultMode: 288 } }]
+extraVolumeMounts: [{ name: files, mountPath: /files, readOnly: true }]

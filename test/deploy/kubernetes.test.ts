@@ -66,6 +66,13 @@ describe('the files for Kubernetes', () => {
     });
   });
 
+  it('a pod has the volume with the file that a setting names', () => {
+    const { volumes, containers } = statefulSetIn(allOptions.file).spec.template.spec;
+    expect(readEnvironment(variablesOf(allOptions.file, 'conclave-0')).backupSecretsFile).toBe('/files/backup.env');
+    expect(containers[0].volumeMounts).toContainEqual({ name: 'files', mountPath: '/files', readOnly: true });
+    expect(volumes).toContainEqual({ name: 'files', secret: { secretName: 'conclave-files', defaultMode: 288 } });
+  });
+
   it.each(renderings)('the probes need no token, and a node has ended before it is killed (%#)', ({ file }) => {
     const { containers, terminationGracePeriodSeconds } = statefulSetIn(file).spec.template.spec;
     const { startupProbe, livenessProbe, readinessProbe, lifecycle } = containers[0];

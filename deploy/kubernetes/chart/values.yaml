@@ -38,3 +38,8 @@ clusterDomain: cluster.local
 
 # Further settings of the nodes, such as CONCLAVE_AGENTS_MAX: 200.
 settings: {}
+
+# Volumes of each pod, and their mounts in the node's container: for the files that settings name, such as the secrets of
+# backups and webhooks or a CA, and for a folder of backups.
+extraVolumes: []
+extraVolumeMounts: []

@@ -125,6 +125,9 @@ spec:
             {{- if .Values.tlsSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - { name: tmp, emptyDir: { sizeLimit: 64Mi } }
         - name: keys
@@ -137,6 +140,9 @@ spec:
               - { key: token-public.pem, path: token-public.pem }
         {{- with .Values.tlsSecret }}
         - { name: tls, secret: { secretName: {{ quote . }}, defaultMode: 288 } }
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
