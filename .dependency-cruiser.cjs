@@ -146,6 +146,7 @@ module.exports = {
         path: ours,
         pathNot: [
           '^($1|node/core|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
+          '^node/outgoing/',
           recoveryDecisions,
         ],
       },
@@ -168,7 +169,19 @@ module.exports = {
       comment: 'The format of backups and their stores: the node and the command line use the same code.',
       severity: 'error',
       from: { path: '^node/backup/' },
-      to: { path: ours, pathNot: '^node/(backup|core)/' },
+      to: { path: ours, pathNot: '^node/(backup|core|outgoing)/' },
+    },
+    {
+      name: 'outgoing-knows-primitives-only',
+      severity: 'error',
+      from: { path: '^node/outgoing/' },
+      to: { path: ours, pathNot: '^node/(outgoing|core/primitives)/' },
+    },
+    {
+      name: 'outgoing-on-live-nodes-only',
+      severity: 'error',
+      from: { path: '^(node/api|sim)/' },
+      to: { path: '^node/outgoing/' },
     },
     {
       name: 'flows-know-core-only',
@@ -225,7 +238,7 @@ module.exports = {
       from: { path: '^node/main\\.ts$' },
       to: {
         path: ours,
-        pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|start)/|consensus/|strategies/)',
+        pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|outgoing|start)/|consensus/|strategies/)',
       },
     },
     {

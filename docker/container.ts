@@ -5,7 +5,13 @@ import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } f
 import type { Share } from './engines/layout.ts';
 import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
 import { announcedOf, peerPortOf, withInvitation } from './join-address.ts';
-import { agentVariablesName, backupSecretsName, growthVariables, webhookSecretName } from './node-settings.ts';
+import {
+  agentVariablesName,
+  backupSecretsName,
+  extraCaName,
+  growthVariables,
+  webhookSecretName,
+} from './node-settings.ts';
 import { siteBinding, sitePortOf, siteVariables } from './site-port.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
@@ -42,6 +48,7 @@ const otlpHeadersFile = 'otlp-headers';
 const backupSecretsFile = 'backup.env';
 const webhookSecretFile = 'webhook.secret';
 const siteProxyFile = 'site-proxy.env';
+const extraCaFile = 'extra-ca.pem';
 const invitationFile = 'invitation';
 /** Id of the user and of the group that a node runs as. */
 export const nodeUser = 1000;
@@ -69,13 +76,8 @@ export interface NodePlan {
   programs: AgentPrograms;
   /** Further settings of the node, as environment variables. */
   settings: Readonly<Record<string, string>>;
-  /** Whether the node's secrets include variables for agents. */
-  hasAgentVariables: boolean;
-  /** Whether they include headers for the collector of traces. */
-  hasOtlpHeaders?: boolean;
-  hasWebhookSecret: boolean;
-  hasBackupSecrets?: boolean;
-  hasCertificate?: boolean;
+  /** The files of `secretsArchive`. The container's variables name those that are there, and have none of their content. */
+  secrets: NodeSecrets;
   /** Access to the engine, only where nodes may run agents in containers. */
   engine: NodeEngine | undefined;
 }
@@ -129,18 +131,19 @@ function portBindings({ number, portFirst, address, hostSettings: { joinAddress 
 }
 
 /** The variables that name the files of `secretsArchive`. */
-function secretVariables(plan: NodePlan) {
+function secretVariables(secrets: NodeSecrets) {
   return {
-    ...(plan.hasCertificate && {
+    ...(secrets.apiCertificate && {
       CONCLAVE_TLS_CERT_FILE: `/data/${secretsDirectory}/${certificateFile}`,
       CONCLAVE_TLS_KEY_FILE: `/data/${secretsDirectory}/${certificateKeyFile}`,
     }),
     CONCLAVE_NETWORK_KEY_FILE: `/data/${secretsDirectory}/network.key`,
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
-    ...(plan.hasAgentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
-    ...(plan.hasOtlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
-    ...(plan.hasBackupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
-    ...(plan.hasWebhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
+    ...(secrets.agentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
+    ...(secrets.otlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
+    ...(secrets.backupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
+    ...(secrets.webhookSecret && { [webhookSecretName]: `/data/${secretsDirectory}/${webhookSecretFile}` }),
+    ...(secrets.extraCa && { [extraCaName]: `/data/${secretsDirectory}/${extraCaFile}` }),
     CONCLAVE_SITE_PROXY_FILE: `/data/${secretsDirectory}/${siteProxyFile}`,
   };
 }
@@ -165,9 +168,9 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_EXPECT: String(plan.isFormerFounder ? 0 : expect),
     ...growthVariables(expect, plan.growsTo),
     CONCLAVE_ON_FAILURE: 'hold',
-    CONCLAVE_ADMIN_URL: `${plan.hasCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
+    CONCLAVE_ADMIN_URL: `${plan.secrets.apiCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
     CONCLAVE_ADMIN_PUBLISHED_ON: address.bind,
-    ...secretVariables(plan),
+    ...secretVariables(plan.secrets),
     ...programVariables(programs),
     ...siteVariables(sitePort, 'container'),
     ...(plan.engine !== undefined && { CONCLAVE_CONTAINER_OWNER: ownerOf(cluster, number) }),
@@ -183,7 +186,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
       [labels.expect]: String(expect),
       [labels.portFirst]: String(portFirst),
       [labels.adminHost]: address.host,
-      ...(plan.hasCertificate && { [labels.adminScheme]: 'https' }),
+      ...(plan.secrets.apiCertificate && { [labels.adminScheme]: 'https' }),
       [labels.agentCapable]: 'true',
       ...(hostSettings.joinAddress && { [labels.hostSettings]: JSON.stringify(hostSettings) }),
     },
@@ -231,6 +234,7 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
     [backupSecretsFile]: secrets.backupSecrets,
     [webhookSecretFile]: secrets.webhookSecret,
     [siteProxyFile]: secrets.siteProxy,
+    [extraCaFile]: secrets.extraCa,
   };
   for (const [name, bytes] of Object.entries(files))
     if (bytes !== undefined)

@@ -47,6 +47,7 @@ import { findNodeEngine } from './node-engine.ts';
 import {
   agentVariablesName,
   backupSecretsName,
+  extraCaName,
   given,
   givenOtlpHeaders,
   givenProxy,
@@ -62,6 +63,7 @@ import { checkSitePorts } from './site-port.ts';
 import { leaderOfMassJoin, type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf } from './upgrade/given-settings.ts';
+import type { UserSecret } from './upgrade/node-setup.ts';
 
 /** The host name at which agent containers of the earlier system look for their manager. */
 const earlierManagerName = 'app';
@@ -420,19 +422,12 @@ class ContainerFleet implements DockerFleet {
     const { programs } = plan;
     const own = { cluster: this.name, number, join, home: this.#options.home.directory, share: this.#options.share };
     const founds = { expect: number <= expect ? expect : 0, isFormerFounder: hasGrown && expect === 1 && number === 1 };
-    const hasAgentVariables = secrets.agentVariables !== undefined;
-    const hasOtlpHeaders = secrets.otlpHeaders !== undefined;
-    const hasWebhookSecret = secrets.webhookSecret !== undefined;
     const options = containerOptions({
       ...made,
       ...(programs.expose && { address: { ...made.address, bind: allAddresses } }),
       ...own,
       ...founds,
-      hasAgentVariables,
-      hasOtlpHeaders,
-      hasWebhookSecret,
-      hasBackupSecrets: secrets.backupSecrets !== undefined,
-      hasCertificate: secrets.apiCertificate !== undefined,
+      secrets,
     });
     const { container, warnings } = await this.#makeContainer(options);
     for (const warning of warnings) notices.add(`The Docker engine warns: ${warning}`);
@@ -691,12 +686,11 @@ function isReached(url: string): Promise<boolean> {
 }
 
 /** The secrets that the environment of `up` names. Throws `FleetError`. */
-async function givenSecrets(): Promise<
-  Pick<NodeSecrets, 'agentVariables' | 'backupSecrets' | 'otlpHeaders' | 'siteProxy' | 'webhookSecret'>
-> {
+async function givenSecrets(): Promise<Pick<NodeSecrets, UserSecret>> {
   return {
     agentVariables: await readFileNamedBy(agentVariablesName, 'lines NAME=value'),
     backupSecrets: await readFileNamedBy(backupSecretsName, 'lines NAME=value'),
+    extraCa: await readFileNamedBy(extraCaName, 'certificates in PEM'),
     otlpHeaders: givenOtlpHeaders(),
     siteProxy: givenProxy(),
     webhookSecret: await readFileNamedBy(webhookSecretName, 'the secret of the webhook'),

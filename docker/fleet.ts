@@ -150,12 +150,14 @@ export interface NodeSecrets {
   agentVariables?: Uint8Array | undefined;
   /** Headers for the collector of traces. */
   otlpHeaders?: string | undefined;
-  /** The variables of the proxy for links, one `NAME=value` per line. */
+  /** The variables of the proxies, one `NAME=value` per line. */
   siteProxy?: Uint8Array | undefined;
   /** Content of the file with the secret of the webhook. */
   webhookSecret?: Uint8Array | undefined;
   /** Content of the file with the secrets for scheduled backups. */
   backupSecrets?: Uint8Array | undefined;
+  /** Further CAs that the nodes trust (PEM). */
+  extraCa?: Uint8Array | undefined;
 }
 
 export type NodeKeys = Required<Pick<NodeSecrets, 'networkKey' | 'tokenPublicKey'>> &

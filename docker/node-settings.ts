@@ -27,6 +27,8 @@ export const settingNames = [
   ...otlpNames(['ENDPOINT', 'PROTOCOL', 'TIMEOUT', 'COMPRESSION']),
   'CONCLAVE_WEBHOOK_URL',
   'CONCLAVE_WEBHOOK_LEVEL',
+  'AWS_REGION',
+  'AWS_DEFAULT_REGION',
 ];
 
 /** Variables with headers for the collector of traces. They hold secrets, so a container gets them in a file. */
@@ -43,8 +45,14 @@ function otlpNames(options: readonly string[]): string[] {
   return options.flatMap((option) => [`OTEL_EXPORTER_OTLP_${option}`, `OTEL_EXPORTER_OTLP_TRACES_${option}`]);
 }
 
-/** Variables that name the proxy for links. Its URL may have a password, so a container gets them in a file. */
-export const proxyNames = ['CONCLAVE_SITE_PROXY', 'HTTPS_PROXY', 'https_proxy', 'NO_PROXY', 'no_proxy'];
+/** Variables that name proxies. A URL may have a password, so a container gets them in a file. */
+export const proxyNames = [
+  'CONCLAVE_SITE_PROXY',
+  ...['HTTPS_PROXY', 'HTTP_PROXY', 'NO_PROXY'].flatMap((name) => [name, name.toLowerCase()]),
+];
+
+/** Node's variable that names a file with further CAs, such as that of a proxy which inspects TLS. */
+export const extraCaName = 'NODE_EXTRA_CA_CERTS';
 
 /** Variable that names the file with environment variables for agents. */
 export const agentVariablesName = 'CONCLAVE_AGENT_ENV_FILE';

@@ -26,6 +26,7 @@ import { readSiteLinks, type SiteLinkSettings } from './site-settings.ts';
 import { stopTimeoutSDefault } from './stop-settings.ts';
 import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
+const outgoingName = /^(CONCLAVE_(SITE_PROXY(_FILE)?|IN_CONTAINER)|(HTTPS?|NO)_PROXY|AWS_(DEFAULT_)?REGION)$/i;
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
@@ -89,6 +90,8 @@ export interface Environment extends AdminSettings {
   /** The file with the credentials and the passphrase for scheduled backups. */
   backupSecretsFile: string | undefined;
   siteLinks: SiteLinkSettings;
+  /** The variables for connections to outside services, unchecked: the proxies, and the region of S3. */
+  outgoingVariables: Variables;
   /** The networks in which this node may call registered containers. */
   registrantNetworks: string[];
   onDamage: OnDamage;
@@ -314,6 +317,7 @@ export function readEnvironment(given: Variables): Environment {
     webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
     stopTimeoutS: whole('CONCLAVE_STOP_TIMEOUT', stopTimeoutSDefault, stopTimeoutSDefault, 86_400),
     siteLinks: readSiteLinks(variables, list),
+    outgoingVariables: Object.fromEntries(Object.entries(variables).filter(([name]) => outgoingName.test(name))),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),
     tracingVariables: tracingVariablesIn(variables),

@@ -33,6 +33,7 @@ import { holdAfterFailure } from './failure-hold.ts';
 import type { BlobStore } from './flows/model/value.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
+import { OutgoingHttp } from './outgoing/outgoing-http.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
 import { performWithBlobs } from './runtime/blobs/blob-requests.ts';
 import { BlobRunner } from './runtime/blobs/blob-runner.ts';
@@ -76,7 +77,7 @@ import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
 import { noteRefusal, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
 import { isDiskFull, StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
-import { cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
+import { answerWithinMs, cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { sitePortRefused } from './site-settings.ts';
@@ -458,11 +459,15 @@ function createRegistrantCalls(environment: Environment, { transport }: Parts, h
   });
 }
 
-function createLinks({ siteLinks, dnsServers }: Environment, host: () => LiveHost, log: Logger): LinksOnDemand {
+function createLinks(
+  { siteLinks, dnsServers, outgoingVariables }: Environment,
+  host: () => LiveHost,
+  log: Logger,
+): LinksOnDemand {
   return new LinksOnDemand({
     load: () => loader.importModule('./links.mjs'),
     host,
-    proxyVariables: siteLinks.proxyVariables,
+    proxyVariables: outgoingVariables,
     isInContainer: siteLinks.isInContainer,
     lookup: dnsServers.length > 0 ? namesAt(dnsServers).lookup : undefined,
     log: (level, text) => log[level](text),
@@ -491,11 +496,12 @@ function createBackups(environment: Environment, { keys }: Parts, host: LiveHost
     keyFiles: () => keys.currentKeys(),
     release: ownProgram().version,
     secretsFile: environment.backupSecretsFile,
+    variables: environment.outgoingVariables,
     warn: (text) => log.warn(text),
   });
 }
 
-function createGateway({ siteLinks }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
+function createGateway({ outgoingVariables }: Environment, parts: Parts, host: () => LiveHost, log: Logger) {
   return new GatewayOnDemand({
     load: () => loader.importModule('./gateway.mjs'),
     self: parts.transport.self,
@@ -506,7 +512,7 @@ function createGateway({ siteLinks }: Environment, parts: Parts, host: () => Liv
     blobs,
     startModelSpan: tracing?.startModelSpan,
     fileVariables: parts.agentVariables,
-    proxyVariables: siteLinks.proxyVariables,
+    proxyVariables: outgoingVariables,
     warn: (text) => log.warn(text),
   });
 }
@@ -538,15 +544,17 @@ function createFlows(
 }
 
 function createWebhookSender(
+  { outgoingVariables }: Environment,
   receiver: Receiver,
   host: LiveHost,
   self: string,
   reportEvent: ReportEvent,
 ): WebhookSender {
+  const outgoing = new OutgoingHttp(outgoingVariables, answerWithinMs);
   return new WebhookSender({
     isLeader: () => host.node?.leader()?.id === self,
     ask: (operation) => host.ask(operation),
-    deliver: (cluster, event) => deliver(receiver, cloudEventOf(cluster, event, reportJson(event))),
+    deliver: (cluster, event) => deliver(outgoing, receiver, cloudEventOf(cluster, event, reportJson(event))),
     onFailing: (reason) =>
       reportEvent('webhookFailing', `the webhook fails: ${reason}. Events wait for up to a day`, { reason }),
     nowMs: Date.now,
@@ -732,7 +740,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);
   backups = createBackups(environment, parts, host, log);
-  webhookSender = parts.receiver && createWebhookSender(parts.receiver, host, transport.self, reportEvent);
+  webhookSender = parts.receiver && createWebhookSender(environment, parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);
     host.announceEnd(code, reason);

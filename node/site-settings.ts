@@ -11,8 +11,6 @@ export interface SiteLinkSettings {
   listen: { host: string | undefined; port: number } | undefined;
   /** Where sites reach this node, as WebSocket origins. */
   announce: string[];
-  /** The variables that may name a proxy, unchecked. */
-  proxyVariables: Variables;
   /** The image says so. A process in a development container shares its loopback with its neighbours. */
   isInContainer: boolean;
 }
@@ -47,9 +45,8 @@ export function readSiteLinks(variables: Variables, list: (name: string) => stri
     const problem = `has ${quoted(text)}, neither host:port nor a wss URL without a path`;
     throw new EnvironmentError('CONCLAVE_SITE_ANNOUNCE', problem, 'host-1.example:7100');
   });
-  const proxies = Object.entries(variables).filter(([name]) => /^(CONCLAVE_SITE_PROXY|(HTTPS|NO)_PROXY$)/i.test(name));
   const isInContainer = variables['CONCLAVE_IN_CONTAINER'] === 'on';
-  return { listen, announce, isInContainer, proxyVariables: Object.fromEntries(proxies) };
+  return { listen, announce, isInContainer };
 }
 
 /** The error for a port of sites that cannot be had. */

@@ -19,6 +19,7 @@ import { ensureImage, type ImageSource } from '../image.ts';
 import {
   agentVariablesName,
   backupSecretsName,
+  extraCaName,
   given,
   otlpHeadersNames,
   settingNames,
@@ -40,6 +41,7 @@ const secretVariables: Record<UserSecret, { inNode: string; ofUser: string }> = 
   webhookSecret: { inNode: webhookSecretName, ofUser: webhookSecretName },
   backupSecrets: { inNode: backupSecretsName, ofUser: backupSecretsName },
   siteProxy: { inNode: 'CONCLAVE_SITE_PROXY_FILE', ofUser: 'HTTPS_PROXY' },
+  extraCa: { inNode: extraCaName, ofUser: extraCaName },
 };
 const userSecrets = Object.keys(secretVariables) as UserSecret[];
 
@@ -218,10 +220,10 @@ export class ContainerReplacer implements Replacer {
 }
 
 function secretsOf({ secrets }: ContainerSetup): UserSecrets {
-  const [agentVariables, otlpHeaders, webhookSecret, backupSecrets, siteProxy] = userSecrets.map((key) =>
-    bytesOf(secrets[key]),
+  const files: Partial<Record<UserSecret, Buffer>> = Object.fromEntries(
+    userSecrets.map((key) => [key, bytesOf(secrets[key])]),
   );
-  return { agentVariables, otlpHeaders: otlpHeaders?.toString('utf8'), webhookSecret, backupSecrets, siteProxy };
+  return { ...files, otlpHeaders: files.otlpHeaders?.toString('utf8') };
 }
 
 const base64Of = (content: string | Uint8Array): string => Buffer.from(content).toString('base64');

@@ -26,7 +26,7 @@ export interface ContainerSetup {
   portFirst: number;
 }
 
-export type UserSecret = 'agentVariables' | 'otlpHeaders' | 'webhookSecret' | 'backupSecrets' | 'siteProxy';
+export type UserSecret = 'agentVariables' | 'otlpHeaders' | 'webhookSecret' | 'backupSecrets' | 'siteProxy' | 'extraCa';
 
 /** The settings that the options and the environment of this command name. */
 export interface GivenSettings extends Pick<NodeSetup, 'programs' | 'settings'> {

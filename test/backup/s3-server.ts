@@ -27,9 +27,15 @@ function isSigned({ method, headers }: IncomingMessage, url: URL, body: Buffer):
   );
 }
 
-/** The part of S3 that backups use, with the bucket `bucket`. A list has one file on each page. */
+/** A bucket with Object Lock refuses an upload without a checksum; `x-amz-content-sha256` does not count as one. */
+const lacksChecksum = ({ method, headers }: IncomingMessage, body: Buffer): boolean =>
+  method === 'PUT' && headers['content-md5'] !== createHash('md5').update(body).digest('base64');
+
+/** The part of S3 that backups use, with the bucket `bucket`, which has Object Lock. A list has one file on each page. */
 export class S3Server {
   readonly objects = new Map<string, Buffer>();
+  /** The regions for which requests were signed. */
+  readonly regions = new Set<string | undefined>();
   /** The parts of the one upload that is under way. */
   parts: Buffer[] | undefined;
   /** Answers in place of the next ones, by a text in the method and URL of the request. */
@@ -37,6 +43,8 @@ export class S3Server {
   readonly #server = createServer(async (request, response) => {
     const url = new URL(request.url ?? '', 'http://s3');
     const body = await bufferOf(request);
+    this.regions.add(request.headers.authorization?.split('/')[2]);
+    if (lacksChecksum(request, body)) return void response.writeHead(400).end('<Code>InvalidRequest</Code>');
     const at = this.troubles.findIndex(([text]) => `${request.method} ${request.url}`.includes(text));
     const [, status, answer] = !isSigned(request, url, body)
       ? ['', 403, `<Error><Code>SignatureDoesNotMatch</Code><Key>${request.headers.authorization}</Key></Error>`]

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { listBackups, openStore, readStored } from '../../node/backup/stores/location.ts';
 import { backupName, outdated } from '../../node/backup/stores/names.ts';
+import { startForwardProxy } from '../forward-proxy.ts';
 import { credentials, S3Server } from './s3-server.ts';
 import { bufferOf } from './sample.ts';
 
@@ -79,6 +80,24 @@ describe('an S3 store', () => {
     );
     s3.troubles.push(['GET', 301, '<Code>PermanentRedirect</Code>']);
     await expect(open().list()).rejects.toThrow('301 PermanentRedirect');
+  });
+
+  it.each([
+    ['&region=test-1', { AWS_REGION: 'eu-west-1' }, 'test-1'],
+    ['', { AWS_REGION: 'eu-west-1', AWS_DEFAULT_REGION: 'eu-north-1' }, 'eu-west-1'],
+    ['', { AWS_REGION: '', AWS_DEFAULT_REGION: 'eu-north-1' }, 'eu-north-1'],
+    ['', {}, 'us-east-1'],
+  ])('with "%s" in its location and %j is in the region %s', async (query, variables, region) => {
+    await openStore(locations['an S3 store'].replace('&region=test-1', query), { ...credentials, ...variables }).list();
+    expect([...s3.regions]).toEqual([region]);
+  });
+
+  it('is reached through a proxy', async () => {
+    const proxy = await startForwardProxy();
+    const location = locations['an S3 store'].replace('127.0.0.1', 's3.test');
+    await openStore(location, { ...credentials, HTTP_PROXY: proxy.url }).write('file', [Buffer.from('whole')]);
+    expect(String(s3.objects.get('my backups/file'))).toBe('whole');
+    expect(proxy.asked).toEqual(['PUT s3.test']);
   });
 
   it.each([

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Webhook } from 'standardwebhooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { startForwardProxy } from '../forward-proxy.ts';
 import { newSecret, WebhookReceiver } from '../webhook-receiver.ts';
 import { leaderOf, Testbed } from './harness/testbed.ts';
 
@@ -14,12 +15,13 @@ interface EventJson {
 
 const source = 'export default { init: () => ({}), handle: (state) => ({ state, result: 1 }) };';
 
-/** Gives the nodes that `up` creates a webhook. */
+/** Gives the nodes that `up` creates a webhook, which only a proxy reaches. */
 async function openReceiver(secret: string): Promise<WebhookReceiver> {
   const receiver = new WebhookReceiver();
   const directory = await mkdtemp(join(tmpdir(), 'conclave-webhook-'));
   await writeFile(join(directory, 'secret'), `${secret}\n`);
-  vi.stubEnv('CONCLAVE_WEBHOOK_URL', await receiver.listen());
+  vi.stubEnv('CONCLAVE_WEBHOOK_URL', (await receiver.listen()).replace('127.0.0.1', 'hooks.test'));
+  vi.stubEnv('HTTP_PROXY', (await startForwardProxy()).url);
   vi.stubEnv('CONCLAVE_WEBHOOK_SECRET_FILE', join(directory, 'secret'));
   onTestFinished(async () => {
     vi.unstubAllEnvs();

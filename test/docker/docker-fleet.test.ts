@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { labels, networkOf } from '../../docker/container.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
 import type { FleetNode } from '../../docker/fleet.ts';
+import { makeSelfSigned } from '../../node/api/self-signed.ts';
 import { askAny, bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type DockerFleet, type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
 import type { Home } from '../../node/cli/local-cluster/home.ts';
@@ -125,6 +126,10 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     vi.stubEnv('CONCLAVE_WEBHOOK_SECRET_FILE', `${file}.webhook`);
     await writeFile(`${file}.backup`, 'AWS_SECRET_ACCESS_KEY=very-secret-key\n');
     vi.stubEnv('CONCLAVE_BACKUP_SECRETS_FILE', `${file}.backup`);
+    const { cert } = await makeSelfSigned(['inspector.test']);
+    await writeFile(`${file}.pem`, cert);
+    vi.stubEnv('NODE_EXTRA_CA_CERTS', `${file}.pem`);
+    vi.stubEnv('AWS_REGION', 'eu-west-1');
     vi.stubEnv('CONCLAVE_CAPABILITIES', 'gpu');
     vi.stubEnv('OTEL_SERVICE_NAME', 'shop');
     vi.stubEnv('OTEL_EXPORTER_OTLP_HEADERS', 'key=very-secret-too');
@@ -148,6 +153,10 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
       expect(await text(await container.getArchive({ path: '/data/secrets/webhook.secret' }))).toContain(secret);
       expect(seen.Config.Env).toContain('CONCLAVE_BACKUP_SECRETS_FILE=/data/secrets/backup.env');
       expect(await text(await container.getArchive({ path: '/data/secrets/backup.env' }))).toContain('very-secret-key');
+      expect(seen.Config.Env).toEqual(
+        expect.arrayContaining(['NODE_EXTRA_CA_CERTS=/data/secrets/extra-ca.pem', 'AWS_REGION=eu-west-1']),
+      );
+      expect(await text(await container.getArchive({ path: '/data/secrets/extra-ca.pem' }))).toContain(cert);
     } finally {
       vi.unstubAllEnvs();
       await told.fleet.down();

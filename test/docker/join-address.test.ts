@@ -8,7 +8,7 @@ const joinAddress = { host: 'host-1.example', port: 7_100 };
 
 function optionsOf(number: number, hostSettings: HostSettings) {
   const place = { cluster: 'c', number, home: '/home', portFirst: 8_000, address: ownAddress, peerBind: '0.0.0.0' };
-  const extras = { programs: {}, settings: {}, hasAgentVariables: false, hasWebhookSecret: false, engine: undefined };
+  const extras = { programs: {}, settings: {}, secrets: {}, engine: undefined };
   const { Env = [], HostConfig } = containerOptions({
     ...place,
     ...extras,

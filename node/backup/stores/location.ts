@@ -7,12 +7,13 @@ import type { BackupSecrets, Store } from './store.ts';
 export const isS3 = (location: string): boolean => location.startsWith('s3://');
 
 /** The errors do not repeat the URL: a user may have put a secret there. */
-function s3PlaceOf(location: string): S3Place {
+function s3PlaceOf(location: string, { AWS_REGION, AWS_DEFAULT_REGION }: BackupSecrets): S3Place {
   const url = URL.parse(location);
   if (url === null || !/^[a-z0-9][a-z0-9.-]*$/.test(url.host)) throw new Error('the S3 URL names no bucket');
-  const { endpoint, region = 'us-east-1', ...others } = Object.fromEntries(url.searchParams);
+  const usualRegion = AWS_REGION || AWS_DEFAULT_REGION || 'us-east-1';
+  const { endpoint, region = usualRegion, ...others } = Object.fromEntries(url.searchParams);
   const server = URL.parse(endpoint ?? `https://s3.${region}.amazonaws.com`);
-  if (!/^[\w-]+$/.test(region)) throw new Error('the region of the S3 URL is no name');
+  if (!/^[\w-]+$/.test(region)) throw new Error('the region of the S3 URL, or AWS_REGION, is no name');
   if (server === null || !/^https?:$/.test(server.protocol)) throw new Error('the endpoint is no http or https URL');
   if (
     Object.keys(others).length > 0 ||
@@ -29,7 +30,7 @@ function s3PlaceOf(location: string): S3Place {
 
 /** Throws if the location is malformed, or its credentials are missing. */
 export function openStore(location: string, secrets: BackupSecrets): Store {
-  if (isS3(location)) return new S3Store(s3PlaceOf(location), secrets);
+  if (isS3(location)) return new S3Store(s3PlaceOf(location, secrets), secrets);
   if (isAbsolute(location)) return folderStore(location);
   throw new Error('a store is an absolute path or an s3:// URL');
 }

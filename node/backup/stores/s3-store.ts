@@ -1,8 +1,8 @@
-import { createHash } from 'node:crypto';
-import { type IncomingMessage, request as requestHttp } from 'node:http';
-import { request as requestHttps } from 'node:https';
+import { hash } from 'node:crypto';
+import type { IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
+import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import { ByteSource, type Bytes } from '../byte-source.ts';
 import type { BackupSecrets, Store, StoredFile } from './store.ts';
 
@@ -53,6 +53,7 @@ interface Call {
 /** A prefix in a bucket. Files are written in parts, so that one part is in memory at a time. */
 export class S3Store implements Store {
   readonly #place: S3Place;
+  readonly #outgoing: OutgoingHttp;
   readonly #signing: Omit<ConstructorParameters<typeof AwsV4Signer>[0], 'url'>;
 
   constructor(place: S3Place, secrets: BackupSecrets) {
@@ -66,6 +67,7 @@ export class S3Store implements Store {
     // The error about a header that cannot be sent would quote it.
     if (/[^!-~]/.test(accessKeyId + (token ?? ''))) throw new Error('the credentials have characters that no key has');
     this.#place = place;
+    this.#outgoing = new OutgoingHttp(secrets, silenceMsMax);
     const session = token ? { sessionToken: token } : {};
     this.#signing = { accessKeyId, secretAccessKey, ...session, service: 's3', region: place.region };
   }
@@ -146,18 +148,15 @@ export class S3Store implements Store {
     const path = name === undefined ? '' : (prefix + name).split('/').map(encodeURIComponent).join('/');
     const search = Object.entries(query).map(([key, value]) => `${key}=${encodeURIComponent(value)}`);
     const url = bucketUrl + path + (search.length > 0 ? `?${search.join('&')}` : '');
-    // With the hash in the signature, the store refuses a part that changed on its way.
-    const hash = createHash('sha256').update(body ?? '');
-    const own = { 'x-amz-content-sha256': hash.digest('hex') };
+    const own = {
+      // With the hash in the signature, the store refuses a part that changed on its way.
+      'x-amz-content-sha256': hash('sha256', body ?? ''),
+      // A bucket with Object Lock requires a checksum of each upload. This is the one that all S3 services know.
+      ...(method === 'PUT' && { 'content-md5': hash('md5', body ?? '', 'base64') }),
+    };
     const signed = await new AwsV4Signer({ ...this.#signing, method, url, headers: own }).sign();
-    const options = { method, headers: Object.fromEntries(signed.headers), agent: false, timeout: silenceMsMax };
-    return new Promise((resolve, reject) => {
-      const request = (url.startsWith('https:') ? requestHttps : requestHttp)(url, options, resolve);
-      request.on('timeout', () => request.destroy(Object.assign(new Error('timeout'), { code: 'ETIMEDOUT' })));
-      request.on('error', ({ code }: NodeJS.ErrnoException) =>
-        reject(new Error(`the S3 store does not answer (${code})`)),
-      );
-      request.end(body);
-    });
+    return this.#outgoing
+      .send({ url, method, headers: Object.fromEntries(signed.headers), body })
+      .catch(({ code }: NodeJS.ErrnoException) => Promise.reject(new Error(`the S3 store does not answer (${code})`)));
   }
 }

@@ -14,7 +14,7 @@ export interface Store {
   remove(name: string): Promise<void>;
 }
 
-/** Variables with the credentials for S3, named as the tools of AWS name them, and with the passphrase. */
+/** Variables with the credentials and the region for S3, named as the tools of AWS name them, the proxy, and the passphrase. */
 export type BackupSecrets = Readonly<Record<string, string | undefined>>;
 
 export const passphraseName = 'CONCLAVE_BACKUP_PASSPHRASE';

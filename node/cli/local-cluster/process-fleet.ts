@@ -38,6 +38,7 @@ import { describeKept, describeOtherBuilds } from '../../../docker/kept-settings
 import {
   agentVariablesName,
   backupSecretsName,
+  extraCaName,
   given,
   growthVariables,
   otlpFileNames,
@@ -76,7 +77,7 @@ const logTailBytesMax = 4 * 1024 * 1024;
 
 /** Variables that name something on this machine, which a node in a container does not see. */
 const localSettingNames = ['CONCLAVE_INTERPRETERS', 'CONCLAVE_CONTAINERS', 'CONCLAVE_CONTAINER_IMAGES'];
-const readAtStartNames = [agentVariablesName, webhookSecretName, ...otlpFileNames];
+const readAtStartNames = [agentVariablesName, webhookSecretName, extraCaName, ...otlpFileNames];
 
 /**
  * Returns the settings for nodes from the environment of `up`. Paths become absolute, because a node has a working

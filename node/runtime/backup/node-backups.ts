@@ -20,6 +20,8 @@ export interface NodeBackupsInit {
   release: string;
   /** Has lines `NAME=value`. */
   secretsFile: string | undefined;
+  /** The node's own variables for proxy and region. Those of the file come first. */
+  variables?: BackupSecrets;
   warn(text: string): void;
 }
 
@@ -65,7 +67,8 @@ async function check(host: ScheduleHost, schedule: BackupSchedule): Promise<void
   await store.remove(probe).catch((error: Error) => host.warn(`old backups cannot be removed: ${error.message}`));
 }
 
-export function createNodeBackups({ ask, keyFiles, release, secretsFile, warn }: NodeBackupsInit): NodeBackups {
+export function createNodeBackups(init: NodeBackupsInit): NodeBackups {
+  const { ask, keyFiles, release, secretsFile, variables, warn } = init;
   const host: ScheduleHost = {
     ask,
     release,
@@ -74,7 +77,7 @@ export function createNodeBackups({ ask, keyFiles, release, secretsFile, warn }:
       const { networkKey, tokenPublicKeysPem } = keyFiles();
       return { networkKey: networkKey ? Buffer.from(networkKey).toString('base64') : null, tokenPublicKeysPem };
     },
-    secrets: () => readSecrets(secretsFile),
+    secrets: async () => ({ ...variables, ...(await readSecrets(secretsFile)) }),
     nowMs: Date.now,
     pause: (ms, signal) => delay(ms, undefined, { signal, ref: false }).catch(() => undefined),
   };

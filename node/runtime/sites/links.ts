@@ -5,6 +5,8 @@ import { WebSocketServer } from 'ws';
 import type { EffectOf } from '../../core/interface/effect.ts';
 import type { JoinFailure, Redeemed } from '../../core/interface/site-transport.ts';
 import { readRelay, type SiteInvitation } from '../../core/primitives/site-invitation-text.ts';
+import { findMachineHosts } from '../../outgoing/machine-hosts.ts';
+import { readProxy } from '../../outgoing/proxy.ts';
 import { Answerer } from './answerer.ts';
 import { byteStreamOf } from './byte-stream.ts';
 import { addressesIn, callHome } from './caller.ts';
@@ -13,10 +15,9 @@ import { addressesToKeep, addressKeeper, readCredentials } from './home-record.t
 import type { LinkEffect, LinkNode } from './link-node.ts';
 import { type LinkPort, openLinkPort, refuseUpgrade } from './link-port.ts';
 import { readPath, socketOptions } from './protocol.ts';
-import { readProxy } from './proxy.ts';
 import { redeem } from './redemption.ts';
 import { openWait, waitAtRelay } from './relay-wait.ts';
-import { findMachineHosts, type Network, waysTo, wayText } from './ways.ts';
+import { type Network, waysTo, wayText } from './ways.ts';
 
 const connectionsMax = 2_048;
 /** A site needs one link. A few more belong to its former leaders, until the core notices their silence. */

@@ -1,8 +1,8 @@
 import { createHmac } from 'node:crypto';
-import { request as httpRequest, type RequestOptions } from 'node:http';
-import { request as httpsRequest } from 'node:https';
+import type { IncomingMessage } from 'node:http';
 import type { Report } from '../../core/interface/effect.ts';
 import { levelOf } from '../../core/model/event-codes.ts';
+import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 
 export interface Receiver {
   url: string;
@@ -10,7 +10,7 @@ export interface Receiver {
   keys: readonly Uint8Array[];
 }
 
-const answerWithinMs = 15_000;
+export const answerWithinMs = 15_000;
 
 /** An event in the JSON format of CloudEvents 1.0. Its id is the same from every node and in every attempt. */
 export function cloudEventOf(cluster: string, { index, atMs, kind, details }: Report, data: unknown) {
@@ -42,6 +42,7 @@ function signed(keys: Receiver['keys'], name: string, body: string): Record<stri
 
 /** Sends an event once. Resolves with the reason if the receiver did not accept it, and never rejects. */
 export async function deliver(
+  outgoing: OutgoingHttp,
   { url, keys }: Receiver,
   event: ReturnType<typeof cloudEventOf>,
   withinMs = answerWithinMs,
@@ -54,7 +55,7 @@ export async function deliver(
   };
   const signal = AbortSignal.timeout(withinMs);
   try {
-    const status = await post(new URL(url), { headers, signal }, body);
+    const status = statusOf(await outgoing.send({ url, headers, body, signal }));
     if (status >= 200 && status < 300) return undefined;
     // A redirect would send the events to a place that the operator did not choose.
     const isRedirect = status >= 300 && status < 400;
@@ -67,16 +68,10 @@ export async function deliver(
   }
 }
 
-/** Resolves with the status of the answer. */
-function post(url: URL, options: RequestOptions, body: string): Promise<number> {
-  const request = url.protocol === 'https:' ? httpsRequest : httpRequest;
-  return new Promise((resolve, reject) => {
-    const sent = request(url, { ...options, method: 'POST' }, (answer) => {
-      resolve(answer.statusCode ?? 0);
-      answer.on('error', () => {}).resume();
-      // The connection is used again only if the body came with the status: another body may never end.
-      setImmediate(() => answer.complete || answer.destroy());
-    });
-    sent.on('error', reject).end(body);
-  });
+/** Returns the status of an answer, and discards its body. */
+function statusOf(answer: IncomingMessage): number {
+  answer.on('error', () => {}).resume();
+  // The connection is used again only if the body came with the status: another body may never end.
+  setImmediate(() => answer.complete || answer.destroy());
+  return answer.statusCode ?? 0;
 }

@@ -1,12 +1,15 @@
 import { Webhook } from 'standardwebhooks';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { OutgoingHttp } from '../../../node/outgoing/outgoing-http.ts';
 import { cloudEventOf, deliver } from '../../../node/runtime/webhook/delivery.ts';
+import { startForwardProxy } from '../../forward-proxy.ts';
 import { newSecret, type Received, WebhookReceiver } from '../../webhook-receiver.ts';
 
 const secrets = [newSecret(), newSecret()];
 const keys = secrets.map((secret) => Buffer.from(secret.slice('whsec_'.length), 'base64'));
 const report = { index: 17, atMs: 1_000, kind: 'agentFailed', text: 'größe failed', details: { agent: 'desk' } };
 const event = cloudEventOf('0a.n1', report, { text: report.text });
+const direct = new OutgoingHttp({}, 60_000);
 
 let receiver: WebhookReceiver;
 let url: string;
@@ -17,7 +20,7 @@ beforeEach(async () => {
 afterEach(() => receiver.close());
 
 test('a request is a CloudEvent that the library of Standard Webhooks verifies with either secret', async () => {
-  expect(await deliver({ url, keys }, event)).toBeUndefined();
+  expect(await deliver(direct, { url, keys }, event)).toBeUndefined();
   const { body, headers } = receiver.requests[0] as Received;
   expect(headers).toMatchObject({
     'content-type': 'application/cloudevents+json; charset=utf-8',
@@ -41,21 +44,28 @@ test('a request is a CloudEvent that the library of Standard Webhooks verifies w
 
 test('a redirect is a failure, and is not followed', async () => {
   receiver.answerWith(307, { location: '/elsewhere' });
-  expect(await deliver({ url, keys }, event)).toMatch(/status 307, and redirects are not followed/);
+  expect(await deliver(direct, { url, keys }, event)).toMatch(/status 307, and redirects are not followed/);
   expect(receiver.requests.map(({ path }) => path)).toEqual(['/hook']);
 });
 
 test('a receiver that never answers is a failure', async () => {
   receiver.answer = () => {};
-  expect(await deliver({ url, keys }, event, 20)).toBe('the receiver did not answer within 20 ms');
+  expect(await deliver(direct, { url, keys }, event, 20)).toBe('the receiver did not answer within 20 ms');
 });
 
 test('an answer whose body never ends counts by its status', async () => {
   receiver.answer = (response) => void response.writeHead(200).write('more follows');
-  expect(await deliver({ url, keys }, event)).toBeUndefined();
+  expect(await deliver(direct, { url, keys }, event)).toBeUndefined();
 });
 
 test('the reason of a failed connection does not repeat the URL', async () => {
   receiver.answer = (response) => void response.destroy();
-  expect(await deliver({ url, keys }, event)).toMatch(/^the receiver cannot be reached \([A-Z_]+\)$/);
+  expect(await deliver(direct, { url, keys }, event)).toMatch(/^the receiver cannot be reached \([A-Z_]+\)$/);
+});
+
+test('an event goes through the proxy', async () => {
+  const proxy = await startForwardProxy();
+  const proxied = new OutgoingHttp({ HTTP_PROXY: proxy.url }, 60_000);
+  expect(await deliver(proxied, { url: url.replace('127.0.0.1', 'hooks.test'), keys }, event)).toBeUndefined();
+  expect([proxy.asked, receiver.requests.length]).toEqual([['POST hooks.test'], 1]);
 });

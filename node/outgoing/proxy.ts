@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { BlockList, isIP } from 'node:net';
 
-/** The HTTP proxy through which this node makes the connections of links. */
+/** An HTTP proxy, and the hosts for which it is not used. */
 export interface ProxySettings {
   /** May have a user and a password. */
   url: string;
@@ -9,19 +9,21 @@ export interface ProxySettings {
   exceptions: readonly string[];
 }
 
-type Variables = Readonly<Record<string, string | undefined>>;
+export type Variables = Readonly<Record<string, string | undefined>>;
 
+const linkProxyNames = ['CONCLAVE_SITE_PROXY', 'HTTPS_PROXY', 'https_proxy'];
 const loopback = ['localhost', '127.0.0.0/8', '::1'];
 
 /**
- * Reads the proxy from variables, and from the lines `NAME=value` of the file that one of them names, if it exists. Throws an error
- * without the value, which may have a password.
+ * Reads the proxy from the first of `names` that is set; by default the proxy for the links of sites. The lines `NAME=value`
+ * of the file that `CONCLAVE_SITE_PROXY_FILE` names count as variables. Throws an error without the value, which may have a
+ * password.
  */
-export function readProxy(given: Variables): ProxySettings | undefined {
+export function readProxy(given: Variables, names: readonly string[] = linkProxyNames): ProxySettings | undefined {
   const file = given['CONCLAVE_SITE_PROXY_FILE'];
   const lines = file && existsSync(file) ? readFileSync(file, 'utf8').split('\n') : [];
   const variables: Variables = { ...given, ...Object.fromEntries(lines.map((line) => line.trim().split(/=(.*)/s))) };
-  const name = ['CONCLAVE_SITE_PROXY', 'HTTPS_PROXY', 'https_proxy'].find((one) => variables[one]?.trim());
+  const name = names.find((one) => variables[one]?.trim());
   const value = variables[name ?? '']?.trim();
   if (value === undefined || value === 'off') return undefined;
   const url = URL.parse(value.includes('://') ? value : `http://${value}`);
