@@ -1,4 +1,4 @@
-import type { Flow } from '../flow/flow.ts';
+import type { AsInput, AsJson, Flow } from '../flow/flow.ts';
 import { type Nodes, newId } from './nodes.ts';
 import { type CallOptions, RunHandle } from './run-handle.ts';
 import type { ApprovalList, FlowInfo, RunInfo, RunList, RunStatus } from './wire.ts';
@@ -9,8 +9,8 @@ export interface AnyFlow {
   body(run: never, input: never): unknown;
 }
 
-export type InputOf<F extends AnyFlow> = AnyFlow extends F ? unknown : Parameters<F['body']>[1];
-export type OutputOf<F extends AnyFlow> = Awaited<ReturnType<F['body']>>;
+export type InputOf<F extends AnyFlow> = AnyFlow extends F ? unknown : AsInput<Parameters<F['body']>[1]>;
+export type OutputOf<F extends AnyFlow> = AsJson<Awaited<ReturnType<F['body']>>>;
 
 export interface StartOptions extends CallOptions {
   /** A second start with the same id and input returns the run that exists. */
@@ -106,10 +106,10 @@ export class Client {
   }
 
   /** Gives an ordinary agent a task, and resolves with its result. */
-  async task<Result = unknown>(agent: string, payload: unknown, options: TaskOptions = {}): Promise<Result> {
+  async task<Result = unknown>(agent: string, payload: unknown, options: TaskOptions = {}): Promise<AsJson<Result>> {
     const { id = newId(), ttlMs = 30_000, priority, key, signal } = options;
     const endMs = performance.now() + ttlMs;
-    const answer = await this.#nodes.json<{ result: Result }>({
+    const answer = await this.#nodes.json<{ result: AsJson<Result> }>({
       method: 'POST',
       path: `/cluster/agents/${encodeURIComponent(agent)}/tasks`,
       body: () => ({ payload, priority, key, ttl_ms: Math.max(1, Math.ceil(endMs - performance.now())) }),

@@ -19,15 +19,18 @@ export class ConclaveError extends Error {
   }
 }
 
-/** A run has failed or was cancelled. `run.error` has the name and the message of what its function threw. */
+/** A run has failed or was cancelled. `run.error` has the name, message and code of what its function threw. */
 export class RunFailed extends Error {
   override readonly name = 'RunFailed';
   readonly run: RunInfo;
+  /** That of `run.error`. */
+  readonly code: string | number | undefined;
 
   constructor(run: RunInfo) {
     const how = run.status === 'cancelled' ? 'was cancelled' : 'failed';
     super(`The run "${run.id}" of ${run.flow} ${how}${run.error ? `: ${run.error.name}: ${run.error.message}` : '.'}`);
     this.run = run;
+    this.code = run.error?.code;
   }
 }
 

@@ -1,3 +1,4 @@
+import { strictJson } from '../flow/json.ts';
 import { Connection, type Fetch, pause } from './connection.ts';
 import { ConclaveError, errorOfCall, refusalOf, safeToRepeat } from './errors.ts';
 
@@ -205,7 +206,7 @@ export class Nodes {
     return {
       method,
       headers: { ...headers, 'content-type': isBytes ? 'application/octet-stream' : 'application/json' },
-      body: isBytes ? (body as Uint8Array<ArrayBuffer>) : JSON.stringify(body),
+      body: isBytes ? (body as Uint8Array<ArrayBuffer>) : strictJson(body, 'The request'),
     };
   }
 

@@ -8,6 +8,8 @@ export type OperationKind = 'step' | 'stream' | 'call' | 'approval' | 'event' | 
 export interface Failure {
   name: string;
   message: string;
+  /** The `code` of the error, if it had one. */
+  code?: string | number;
 }
 
 export interface Usage {

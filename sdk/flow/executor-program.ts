@@ -1,13 +1,13 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { flushCompileCache } from 'node:module';
-import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
-import type { FromExecutor, StepHeader, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import type { FromExecutor, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import { attributeRequests } from './attribution.ts';
 import { Executor } from './executor.ts';
 import { failureOf, traceOf } from './failures.ts';
 import type { Flow } from './flow.ts';
+import { readLines } from './line-splitter.ts';
 
-const stepHeader: StepHeader = 'x-conclave-step';
 /** Node's timers take no longer time. */
 const timerMsMax = 2 ** 31 - 1;
 /** The steps have this long to see their signal when the input has ended. */
@@ -34,22 +34,10 @@ function onThrown(what: string, thrown: unknown): void {
   process.stderr.write(`${what}: ${traceOf(thrown, import.meta.url)}\n`);
 }
 
-/** Libraries read their key once and know nothing of steps, so their requests to the gateway get the header here. */
-function markRequests(gateway: string): void {
-  const original = globalThis.fetch;
-  globalThis.fetch = (input, init) => {
-    const step = steps.getStore();
-    const request = typeof input === 'object' && 'url' in input ? input : undefined;
-    if (step === undefined || !(request?.url ?? String(input)).startsWith(gateway)) return original(input, init);
-    const headers = new Headers(init?.headers ?? request?.headers);
-    headers.set(stepHeader, step);
-    return original(input, { ...init, headers });
-  };
-}
-
 async function load({ file, variables }: Extract<ToExecutor<string>, { type: 'load' }>): Promise<Executor> {
   Object.assign(process.env, variables);
-  if (variables.OPENAI_BASE_URL) markRequests(variables.OPENAI_BASE_URL);
+  const { OPENAI_BASE_URL: baseURL = '', OPENAI_API_KEY: apiKey = '' } = variables;
+  if (baseURL) attributeRequests(baseURL, steps);
   const flows: Flow[] = [];
   Object.assign(globalThis, { [Symbol.for('conclave.flows')]: flows });
   const { default: main } = (await import(pathToFileURL(file).href)) as { default?: Flow };
@@ -68,6 +56,7 @@ async function load({ file, variables }: Extract<ToExecutor<string>, { type: 'lo
     inStep: (step, work) => steps.run(step, work),
     currentStep: () => steps.getStore(),
     onThrown,
+    gateway: { baseURL, apiKey },
   });
   send({ type: 'loaded', flows: executor.specs() });
   // Node itself stores the cache only when a process ends in order. The first steps come before it.
@@ -91,6 +80,5 @@ function take(order: ToExecutor<string>): void {
 // One promise that a library forgets must not end the runs of all others.
 process.on('unhandledRejection', (reason) => onThrown('a promise was rejected and never awaited', reason));
 process.on('SIGTERM', () => {});
-createInterface({ input: process.stdin })
-  .on('line', (line) => take(JSON.parse(line) as ToExecutor<string>))
-  .on('close', () => setTimeout(() => process.exit(0), lastMs));
+readLines(process.stdin, (line) => take(JSON.parse(line) as ToExecutor<string>));
+process.stdin.on('end', () => setTimeout(() => process.exit(0), lastMs));

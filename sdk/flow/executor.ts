@@ -35,6 +35,9 @@ function checkOptions(options: unknown, known: readonly string[], owner: string)
 
 /** What the function gets as `run`. Its methods need no `this`. */
 function runOf(replay: Replay): Run {
+  // An earlier release may have accepted a value that is refused today, and its run has to replay.
+  const valueOf = (kind: string, name: string, value: unknown, what: string): string =>
+    replay.isRecorded(kind, name) ? '' : jsonOf(value, what);
   const stepOf =
     (kind: 'step' | 'stream') =>
     (name: string, work: (context: StepContext) => unknown, options: StepOptions = {}) => {
@@ -53,12 +56,15 @@ function runOf(replay: Replay): Run {
     stream: stepOf('stream'),
     call(flow: Flow | string, given?: unknown) {
       const name = checkedName(typeof flow === 'string' ? flow : flow?.name, 'call');
-      const input = jsonOf(given, `The input of "${name}"`);
+      const input = valueOf('call', name, given, `The input of "${name}"`);
       const own = typeof flow !== 'string' && { settings: settingsOf(flow.options) };
       return replay.ask({ kind: 'call', name, input, ...own }) as Promise<never>;
     },
     approval(question, { timeout, ...shown } = {}) {
-      const asked = { name: checkedName(question, 'approval'), details: jsonOf(shown, 'The details of the approval') };
+      const asked = {
+        name: checkedName(question, 'approval'),
+        details: valueOf('approval', question, shown, 'The details of the approval'),
+      };
       return replay.ask({ kind: 'approval', ...asked, ...timeoutOf(timeout) }) as Promise<Approval>;
     },
     event(name, options = {}) {

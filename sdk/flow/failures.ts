@@ -12,12 +12,17 @@ type Fields = Record<string, unknown>;
 /** Code may throw anything. */
 export function failureOf(thrown: unknown): Failure {
   try {
-    const { name, message, cause } = Object(thrown) as Fields;
-    if (typeof message !== 'string') return { name: 'Error', message: String(thrown) };
+    const { name, message, cause, code } = Object(thrown) as Fields;
+    const coded = (typeof code === 'string' || Number.isSafeInteger(code)) && { code: code as string | number };
+    if (typeof message !== 'string') return { name: 'Error', message: String(thrown), ...coded };
     // `fetch` says only "fetch failed".
     const { message: why } = Object(cause) as Fields;
     const isHidden = typeof why === 'string' && !message.includes(why);
-    return { name: typeof name === 'string' ? name : 'Error', message: isHidden ? `${message}: ${why}` : message };
+    return {
+      name: typeof name === 'string' ? name : 'Error',
+      message: isHidden ? `${message}: ${why}` : message,
+      ...coded,
+    };
   } catch {
     return { name: 'Error', message: 'It threw something that cannot be shown as text.' };
   }

@@ -1,6 +1,27 @@
 /** Milliseconds, or a text such as `'500 ms'`, `'90s'`, `'1 hour 30 min'` or `'3 days'`. */
 export type Duration = number | string;
 
+type Primitive = string | number | boolean | null | undefined;
+type Json = Primitive | readonly Json[] | { readonly [field: string]: Json };
+type Refused = ArrayBufferView | ArrayBuffer | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | RegExp;
+
+/**
+ * The type in which a value arrives. An object with `toJSON` arrives as what that method returns, so a `Date` as a
+ * text. What JSON cannot hold is refused with an error, and has the type `never`.
+ */
+export type AsJson<T> = unknown extends T
+  ? T
+  : T extends Json | void
+    ? T
+    : T extends Refused | bigint | symbol | ((...given: never) => unknown)
+      ? never
+      : T extends { toJSON(): infer Written }
+        ? AsJson<Written>
+        : { [Field in keyof T]: AsJson<T[Field]> };
+
+/** The input of a flow, unless it would arrive in another type than the flow declares, as a `Date` would. */
+export type AsInput<T> = T & NoInfer<AsJson<T>>;
+
 export interface StepContext {
   /** Aborted when the try is over for any reason but its own end; the `reason` says which. Pass it to `fetch`. */
   readonly signal: AbortSignal;
@@ -8,6 +29,13 @@ export interface StepContext {
   readonly key: string;
   /** The number of this try, from 1. */
   readonly try: number;
+  /** The address of the model gateway. */
+  readonly baseURL: string;
+  /**
+   * This try's own key for the gateway. A request with it counts for this step wherever it is sent from: a child
+   * process, a worker, or a queue that runs share.
+   */
+  readonly apiKey: string;
 }
 
 export interface StepOptions {
@@ -30,14 +58,15 @@ export interface Approval {
 /**
  * What a flow's function does that has to last. After a crash the function is called again and finds its operations
  * kept, so everything else in it has to give the same result each time: clocks, random numbers and I/O belong into
- * steps. Values are JSON. An operation that fails throws an `Error` with the `name` and `message` of the original one.
+ * steps. Values are JSON. An operation that fails throws an `Error` with the `name`, `message` and `code` of the
+ * original one.
  */
 export interface Run {
   readonly id: string;
   /** When the run was started. It is the same in each replay. */
   readonly startedAt: Date;
   /** Does the work at least once. When its result is kept, the function goes on, and the work is never done again. */
-  step<T>(name: string, work: (context: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<T>;
+  step<T>(name: string, work: (context: StepContext) => T | PromiseLike<T>, options?: StepOptions): Promise<AsJson<T>>;
   /** A step whose pieces reach the readers of the run as they come. Resolves with the whole text. */
   stream(
     name: string,
@@ -45,12 +74,12 @@ export interface Run {
     options?: StepOptions,
   ): Promise<string>;
   /** Runs another flow once, on an agent that has room. A name means a flow that is deployed as another type. */
-  call<Input, Output>(flow: Flow<Input, Output>, input: Input): Promise<Output>;
-  call<Output = unknown>(flow: string, input?: unknown): Promise<Output>;
+  call<Input, Output>(flow: Flow<Input, Output>, input: AsInput<Input>): Promise<AsJson<Output>>;
+  call<Output = unknown>(flow: string, input?: unknown): Promise<AsJson<Output>>;
   /** Asks a person. All fields of `details` but `timeout` are shown with the question. */
   approval(question: string, details?: { timeout?: Duration; [shown: string]: unknown }): Promise<Approval>;
   /** Waits for an event that a client sends to the run, or takes one that came earlier. The timeout throws. */
-  event<T = unknown>(name: string, options?: { timeout?: Duration }): Promise<T>;
+  event<T = unknown>(name: string, options?: { timeout?: Duration }): Promise<AsJson<T>>;
   sleep(time: Duration | Date): Promise<void>;
 }
 

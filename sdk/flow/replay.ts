@@ -74,6 +74,12 @@ export class Replay {
     this.#planTurn();
   }
 
+  /** True if the journal has this as the next operation, so the node needs none of its values again. */
+  isRecorded(kind: string, name: string): boolean {
+    const known = this.#known.get(String(this.#opened + 1));
+    return known?.kind === kind && known.name === name;
+  }
+
   /** Opens the next operation, or finds it in the journal. */
   ask(operation: OperationSpec<string>, work?: StepWork): Promise<unknown> {
     if (this.#there.currentStep() !== undefined) {
@@ -169,8 +175,8 @@ export class Replay {
     return `waited for ${known === undefined ? 'something else' : nameOf(known)}`;
   }
 
-  #errorOf(key: string, { name, message }: Failure): Error {
-    const error = Object.assign(new Error(message), { name });
+  #errorOf(key: string, { message, ...fields }: Failure): Error {
+    const error = Object.assign(new Error(message), fields);
     this.#causes.set(error, key);
     this.#failures.onFailed(key);
     return error;

@@ -56,7 +56,7 @@ export class StepTry {
       this.#onEnd(false);
     };
     const header = `${execution}/${key}/${this.#counts.tries}`;
-    this.#there.inStep(header, () => this.#work()).then(succeed, (error) => this.#fail(error));
+    this.#there.inStep(header, () => this.#work(header)).then(succeed, (error) => this.#fail(error));
   }
 
   abort(reason: Error): void {
@@ -64,12 +64,15 @@ export class StepTry {
     this.#abortion().abort(reason);
   }
 
-  async #work(): Promise<string> {
+  async #work(header: string): Promise<string> {
     const { kind, name, work, idempotencyKey: key } = this.#step;
     const abortion = (): AbortController => this.#abortion();
+    const { baseURL = '', apiKey = '' } = this.#there.gateway ?? {};
     const result = await work({
       key,
       try: this.#counts.tries,
+      baseURL,
+      apiKey: `${apiKey}.${header}`,
       get signal() {
         return abortion().signal;
       },

@@ -13,4 +13,6 @@ export interface Surroundings {
   currentStep(): string | undefined;
   /** Shows the author where the code has thrown. */
   onThrown(what: string, thrown: unknown): void;
+  /** The address of the model gateway and the agent's key. The simulator has none. */
+  gateway?: { baseURL: string; apiKey: string };
 }

@@ -22,9 +22,18 @@ const timeJson = (atMs: number): string => new Date(Math.max(0, Math.min(atMs, t
 const timeOrNull = (atMs: number | undefined): string | null => (atMs === undefined ? null : timeJson(atMs));
 
 const Kind = Type.Enum(['step', 'stream', 'call', 'approval', 'event', 'sleep']);
-const RunFailure = Type.Object({ name: text(), message: text() }, { title: 'RunFailure' });
+const RunFailure = Type.Object(
+  {
+    name: text(),
+    message: text(),
+    code: Type.Optional(
+      Type.Union([text(), Type.Integer()], { description: 'the `code` of the error, if it had one' }),
+    ),
+  },
+  { title: 'RunFailure' },
+);
 const RunUsage = Type.Object({ tokens: number(), usd: number() }, { title: 'RunUsage' });
-const failureJson = (error: Failure | undefined) => (error ? { name: error.name, message: error.message } : null);
+const failureJson = (error: Failure | undefined) => error ?? null;
 
 const BudgetAnswer = Type.Object(
   { tokens: orNull(number()), usd: orNull(number()), on_limit: Type.Enum(['fail', 'ask']) },

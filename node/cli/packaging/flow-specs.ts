@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
+import { readLines } from '../../../sdk/flow/line-splitter.ts';
 import type { FromExecutor, ToExecutor } from '../../flows/model/executor-protocol.ts';
 import type { FlowSpec } from '../../flows/model/manifest.ts';
 import { packageDirectory } from '../local-cluster/package-directory.ts';
@@ -65,7 +65,7 @@ function load([program, script]: readonly [string, string], cwd: string, file: s
     end(`it was not ready after ${withinMs / 1_000} s. Work that waits belongs into a step.`);
   }, withinMs);
   child.stderr.setEncoding('utf8').on('data', (text: string) => (printed = (printed + text).slice(-printedLengthMax)));
-  createInterface({ input: child.stdout }).on('line', (line) => {
+  readLines(child.stdout, (line) => {
     const report = reportIn(line);
     if (report?.type === 'loaded') end(report.flows);
     else if (report?.type === 'unloadable') end(report.reason);

@@ -5,6 +5,10 @@ const chunkBytes = 8_192;
 export const toBytes = (text: string): Uint8Array => encoder.encode(text);
 export const fromBytes = (bytes: Uint8Array): string => decoder.decode(bytes);
 
+/** The first `lengthMax` UTF-16 code units of a text, or one less where the cut would split a character. */
+export const cutText = (text: string, lengthMax: number): string =>
+  text.slice(0, (text.codePointAt(lengthMax - 1) ?? 0) > 0xffff ? lengthMax - 1 : lengthMax);
+
 /**
  * Encodes why a task was refused, in the form of a task result. `late`: its time was over and the agent was asked to
  * stop.

@@ -11,6 +11,8 @@ import type { FlowSpec, RunSettings } from './manifest.ts';
 export interface Failure {
   name: string;
   message: string;
+  /** The `code` of the error, if it was a text or a whole number. */
+  code?: string | number;
 }
 
 /** Something that a run asks for. The executor gives it a key, which has to be the same in each replay. */
@@ -93,6 +95,6 @@ export type FromExecutor<V> =
 
 /**
  * An executor adds this header to the requests that a step sends to the model gateway. Its value is
- * `<execution>/<key>/<try>`.
+ * `<execution>/<key>/<try>`. A step's own key is the agent's key, a dot, and the same value.
  */
 export type StepHeader = 'x-conclave-step';

@@ -1,4 +1,5 @@
 import { isObject, isWhole } from '../../core/primitives/plain-json.ts';
+import { cutText } from '../../core/primitives/text.ts';
 import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/executor-protocol.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import { settingsOf, whatIsWrongWithSettings } from '../../flows/model/manifest.ts';
@@ -32,10 +33,13 @@ function keysOf(value: unknown): string[] {
 
 function failureOf(value: unknown): Failure {
   need(isObject(value), 'error');
+  const { code } = value;
   // The journal keeps the failure, and a slice would keep the whole text in memory.
   return structuredClone({
-    name: text(value.name, 'error').slice(0, nameLengthMax),
-    message: text(value.message, 'error').slice(0, textLengthMax),
+    name: cutText(text(value.name, 'error'), nameLengthMax),
+    message: cutText(text(value.message, 'error'), textLengthMax),
+    ...(typeof code === 'string' && { code: cutText(code, nameLengthMax) }),
+    ...(Number.isSafeInteger(code) && { code: code as number }),
   });
 }
 

@@ -1,7 +1,7 @@
+import { LineSplitter } from '../../../sdk/flow/line-splitter.ts';
 import type { LineChannel } from '../json-rpc/line-channel.ts';
 import { isNotification, readMessage } from '../json-rpc/process-protocol.ts';
 import type { GuardedClient } from '../registrants/guarded-client.ts';
-import { LineSplitter } from '../runner/line-splitter.ts';
 import type { Session } from './session.ts';
 
 /** Limits of the calls whose answer nobody waits for. */

@@ -1,5 +1,5 @@
 import { StringDecoder } from 'node:string_decoder';
-import { LineSplitter } from './line-splitter.ts';
+import { LineSplitter } from '../../../sdk/flow/line-splitter.ts';
 import { PrintedLines, type PrintedLinesInit } from './printed-lines.ts';
 
 export interface AgentOutputInit {

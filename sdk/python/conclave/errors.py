@@ -12,10 +12,11 @@ class FinalError(Exception):
 
 
 class OperationError(Exception):
-    """An operation of a run has failed. A replay has only the `name` and the `message` of the original error."""
+    """An operation of a run has failed. A replay has only the `name`, `message` and `code` of the original error."""
 
-    def __init__(self, name: str, message: str, key: str | None = None) -> None:
-        super().__init__(name, message, key)
+    def __init__(self, name: str, message: str, key: str | None = None, code: str | int | None = None) -> None:
+        super().__init__(name, message, key, code)
+        self.code = code
         self.name = name
         self.message = message
         self.key = key
@@ -39,7 +40,7 @@ class ClusterUnreachable(ConclaveError):
 
 
 class RunFailed(Exception):
-    """A run has failed or was cancelled. `run` is its description, `name` and `message` are those of its error."""
+    """A run has failed or was cancelled. `run` is its description, `name`, `message` and `code` are its error's."""
 
     def __init__(self, run: dict[str, Any]) -> None:
         super().__init__(run)
@@ -47,6 +48,7 @@ class RunFailed(Exception):
         self.run = run
         self.name: str = error.get("name", "Error")
         self.message: str = error.get("message", "")
+        self.code: str | int | None = error.get("code")
 
     def __str__(self) -> str:
         ended = "was cancelled" if self.run["status"] == "cancelled" else "has failed"

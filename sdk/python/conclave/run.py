@@ -46,6 +46,10 @@ class StepContext(NamedTuple):
     """The number of this try, from 1."""
     signal: Signal
     """Python cannot stop a thread, so long work should watch this. A coroutine is also cancelled."""
+    base_url: str
+    """The address of the model gateway."""
+    api_key: str
+    """This try's own key for the gateway. A request with it counts for this step, from any thread or child process."""
 
 
 class Approval(NamedTuple):

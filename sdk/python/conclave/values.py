@@ -59,6 +59,8 @@ def _write(value: object) -> str:
         raise ValueError(f"it has the number {value}")
     if isinstance(value, dict):
         return "{" + ",".join([f"{_key(key)}:{_write(part)}" for key, part in value.items()]) + "}"
+    if isinstance(value, tuple) and hasattr(value, "_asdict"):
+        raise ValueError(f"it has a named tuple of the type {type(value).__name__}, which ._asdict() turns into a dict")
     if isinstance(value, (list, tuple)):
         return "[" + ",".join([_write(part) for part in value]) + "]"
     hint = ', which .model_dump(mode="json") turns into a dict' if hasattr(value, "model_dump") else ""

@@ -18,6 +18,7 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     const status = Number(url.slice('/v1/'.length).split(',')[(asked.get(url) ?? 0) - 1]);
     response.writeHead(status, { 'retry-after': status === 429 ? '7200' : '0' }).end('answer');
   });
+  const other = createServer(({ headers }, response) => response.end(headers['x-conclave-step'] ?? 'none'));
   let directory: string;
   let specs: FlowSpec[];
   let count = 0;
@@ -31,12 +32,15 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     directory = await mkdtemp(join(tmpdir(), 'python-flows-'));
     await once(gateway.listen(0, '127.0.0.1'), 'listening');
     const OPENAI_BASE_URL = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}/v1`;
-    specs = await cluster.deployFolder(join(import.meta.dirname, 'cases'), directory, { OPENAI_BASE_URL });
+    await once(other.listen(0, '127.0.0.1'), 'listening');
+    const OTHER_URL = `http://127.0.0.1:${(other.address() as AddressInfo).port}/v1`;
+    specs = await cluster.deployFolder(join(import.meta.dirname, 'cases'), directory, { OPENAI_BASE_URL, OTHER_URL });
   });
 
   afterAll(async () => {
     for (const child of cluster.processes) child.kill('SIGKILL');
     gateway.close();
+    other.close();
     await rm(directory, { recursive: true, force: true });
   });
 

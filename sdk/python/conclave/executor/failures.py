@@ -16,7 +16,13 @@ _MESSAGE_LENGTH_MAX = 2_000
 _NUMBER = re.compile(r"[0-9]+(\.[0-9]+)?")
 
 
-def failure_of(error: BaseException) -> dict[str, str]:
+def failure_of(error: BaseException) -> dict[str, Any]:
+    code = _field(error, "code")
+    has_code = isinstance(code, (str, int)) and not isinstance(code, bool)
+    return {**_name_and_message(error), **({"code": code} if has_code else {})}
+
+
+def _name_and_message(error: BaseException) -> dict[str, str]:
     if isinstance(error, OperationError):
         return {"name": str(error.name), "message": str(error.message)}
     name = type(error).__name__

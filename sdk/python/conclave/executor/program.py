@@ -16,9 +16,9 @@ from .. import flows
 from ..flows import Flow
 from ..run import Run
 from ..values import from_json
+from .attribution import attribute_requests
 from .failures import failure_of
 from .loader import add_deployed_code
-from .marking import mark_requests
 from .replay import Message, Replay
 from .surroundings import Surroundings, positional_parameters, show_error, start_thread
 from .threaded_function import ThreadedFunction
@@ -45,7 +45,7 @@ def _load(file: str, variables: dict[str, str]) -> list[Flow[Any, Any]]:
     add_deployed_code(file)
     os.environ.update(variables)
     if variables.get("OPENAI_BASE_URL"):
-        mark_requests(variables["OPENAI_BASE_URL"])
+        attribute_requests(variables["OPENAI_BASE_URL"])
     found: list[Flow[Any, Any]] = []
     flows.defined = found
     named = getattr(importlib.import_module("agent"), "main", None)
@@ -176,6 +176,7 @@ def main() -> NoReturn:
     executor = _Executor(there)
     start_thread(lambda: executor.read(orders))
     order = executor.loads.get()
+    there.gateway = (order["variables"].get("OPENAI_BASE_URL", ""), order["variables"].get("OPENAI_API_KEY", ""))
     try:
         found = _load(order["file"], order["variables"])
         executor.flows = {each.name: each for each in found}

@@ -37,7 +37,8 @@ def _name_of(operation: Message) -> str:
 def value_of(outcome: Message) -> Any:
     """Returns the value of an outcome, or raises its error."""
     if "error" in outcome:
-        raise OperationError(outcome["error"]["name"], outcome["error"]["message"], outcome["key"])
+        error = outcome["error"]
+        raise OperationError(error["name"], error["message"], outcome["key"], error.get("code"))
     return from_json(outcome["value"])
 
 

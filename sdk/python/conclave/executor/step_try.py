@@ -69,11 +69,14 @@ class StepTry:
 
     def _work(self) -> None:
         step, work = self._step, self._step.given.work
-        current_step.set(f"{step.execution}/{step.key}/{self._tries}")
+        header = f"{step.execution}/{step.key}/{self._tries}"
+        current_step.set(header)
+        base_url, agent_key = self._there.gateway
+        context = StepContext(step.idempotency_key, self._tries, self._signal, base_url, f"{agent_key}.{header}")
         try:
             # A parameter with a default, as in `lambda topic=topic: …`, does not ask for the context.
             needs_context = positional_parameters(work)[0] > 0
-            result = work(StepContext(step.idempotency_key, self._tries, self._signal)) if needs_context else work()
+            result = work(context) if needs_context else work()
             if isinstance(result, Awaitable) or (step.kind == "stream" and isinstance(result, AsyncIterable)):
                 self._hand_to_loop(result)
             else:

@@ -14,7 +14,7 @@ from types import FunctionType
 from typing import Any, BinaryIO, Callable, NoReturn
 
 current_step: ContextVar[str | None] = ContextVar("conclave_step", default=None)
-"""`<execution>/<key>` within the work of a step."""
+"""`<execution>/<key>/<try>` within the work of a step."""
 
 _FRAMES_MAX = 6
 
@@ -57,6 +57,8 @@ class Surroundings:
     """Any thread may call `send` and `later`."""
 
     def __init__(self, output: BinaryIO) -> None:
+        self.gateway = ("", "")
+        """The address of the model gateway and the agent's key."""
         self._output = output
         self._writing = threading.Lock()
         self._timers: dict[object, tuple[float, Callable[[], None]]] = {}

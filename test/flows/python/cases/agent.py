@@ -139,7 +139,7 @@ def marked(run):
         in_pool,
         in_task,
         lambda: run.all(get, [f"{GATEWAY}/header"])[0],
-        lambda: get(GATEWAY.replace("/v1", "/elsewhere/header")),
+        lambda: get(os.environ["OTHER_URL"] + "/header"),
     ]
     return run.all(lambda work: run.step("get", work), works)
 

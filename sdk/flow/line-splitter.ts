@@ -7,7 +7,10 @@ export interface LineSplitterEvents {
 const mb = 1024 * 1024;
 const newline = 0x0a;
 
-/** Splits a stream of bytes into the lines of the JSON-RPC protocol, and keeps no more than one of them. */
+/**
+ * Splits a stream of UTF-8 at line feeds, and keeps no more than one line. A chunk may end within a character. Use this
+ * instead of `node:readline`, which also ends a line at U+2028 and U+2029, and JSON has those unescaped.
+ */
 export class LineSplitter {
   readonly #bytesMax: number;
   readonly #events: LineSplitterEvents;
@@ -55,4 +58,10 @@ export class LineSplitter {
     this.#events.tooLong(`it wrote a line of more than ${Math.round(this.#bytesMax / mb)} MB`);
     this.close();
   }
+}
+
+/** Passes on the lines of a stream whose writer is trusted to keep them short enough. */
+export function readLines(input: NodeJS.ReadableStream, line: (line: string) => void): void {
+  const lines = new LineSplitter(Number.POSITIVE_INFINITY, { line, tooLong() {} });
+  input.on('data', (chunk: Buffer) => lines.take(chunk)).on('end', () => lines.end());
 }
