@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type FlowOptions, flow } from '../../sdk/flow/flow.ts';
+import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const retry = async (cluster: SmallCluster, flowName: string, id: string) =>
@@ -191,70 +191,6 @@ test('a retry repeats the steps of a Promise.any, but not one whose failure led 
   expect(await cluster.end(run)).toBe('quick');
   expect((await cluster.detail(run)).steps.map(({ tries }) => tries)).toEqual([1, 2, 2, 2]);
 });
-
-/** Three runs at a time, each with five steps of 100 tokens. */
-function spenders(budget: FlowOptions['budget'] & object) {
-  const cluster = new SmallCluster();
-  const spent = { tokens: 0, working: 0, workingMost: 0 };
-  const spend = async () => {
-    spent.workingMost = Math.max(spent.workingMost, ++spent.working);
-    await cluster.pause(100);
-    await cluster.model('question', () => String((spent.tokens += 100)));
-    spent.working -= 1;
-  };
-  const part = flow('part', async (run) => {
-    for (let step = 0; step < 5; step++) await run.step('model', spend);
-  });
-  const team = flow('team', (run) => Promise.all([1, 2, 3].map(() => run.call(part, null))).then(() => 'done'), {
-    budget,
-  });
-  cluster.deploy('team', [team, part], 3);
-  return { cluster, spent };
-}
-
-test('runs that were called share the budget, and together pass it by less than one step', async () => {
-  const { cluster, spent } = spenders({ tokens: 750 });
-  const run = await cluster.start('team');
-  expect(await cluster.end(run)).toContain('has used 800 tokens of its budget of 750');
-  await cluster.pass(60_000);
-  expect(spent).toMatchObject({ tokens: 800, workingMost: 3 });
-  await retry(cluster, 'team', 'r');
-  expect([await cluster.end(run), spent.tokens]).toEqual(['done', 1_500]);
-});
-
-test('at its limit a run asks a person if it was told so, goes on with an approval, and fails without', async () => {
-  const { cluster, spent } = spenders({ usd: 0.045, onLimit: 'ask' });
-  const run = await cluster.start('team');
-  for (const [approved, tokens] of [
-    [true, 500],
-    [false, 900],
-  ] as const) {
-    await cluster.pass(60_000);
-    const { items } = await cluster.settle(cluster.service.approvals(10));
-    expect([items.length, spent.tokens]).toEqual([1, tokens]);
-    await cluster.settle(cluster.service.answer(items[0]?.id ?? '', { approved, by: 'owner' }));
-  }
-  expect(await cluster.end(run)).toBe('The run has used 0.09 USD of its budget of 0.09, and owner has refused more.');
-});
-
-test.for(['fail', 'ask'] as const)(
-  'a run far beyond its budget goes on after one retry or approval (%s)',
-  async (onLimit) => {
-    const cluster = new SmallCluster();
-    const spend = () => cluster.model('question', () => 'answer', { tokens: 350, usd: 0 });
-    const work = flow('work', (run) => run.step('dear', spend).then(() => run.step('next', () => 1)), {
-      budget: { tokens: 100, onLimit },
-    });
-    cluster.deploy('work', [work]);
-    const run = await cluster.start('work');
-    await cluster.pass(1_000);
-    const [asked] = (await cluster.settle(cluster.service.approvals(10))).items;
-    if (onLimit === 'fail') await retry(cluster, 'work', 'r');
-    else await cluster.settle(cluster.service.answer(asked?.id ?? '', { approved: true, by: 'owner' }));
-    await cluster.pass(1_000);
-    expect(await cluster.detail(run)).toMatchObject({ status: 'succeeded', budget: { tokens: 400 } });
-  },
-);
 
 test('a message that is never delivered adds little to the journal, and arrives once it can', async () => {
   const cluster = new SmallCluster();

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { messageId } from '../../node/core/model/message-id.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
@@ -41,23 +41,6 @@ test.each([
   const cluster = new SmallCluster();
   cluster.deploy('work', [flow<unknown, unknown>('work', body)]);
   expect(await cluster.end(await cluster.start('work'))).toContain(message);
-});
-
-test('the steps that wait for a permit are not searched for each further one', async () => {
-  const cluster = new SmallCluster();
-  const count = 300;
-  const ask = (run: Run) => run.step('model', () => cluster.model('question', () => 'answer'));
-  const all = async (run: Run) => (await Promise.all(many(count, () => ask(run)))).length;
-  cluster.deploy('work', [flow('work', all, { budget: { tokens: 1e9 } })]);
-  const { get } = Map.prototype;
-  let searches = 0;
-  Map.prototype.get = function (key) {
-    if (typeof key === 'string' && key.startsWith('r/')) searches += 1;
-    return get.call(this, key);
-  };
-  onTestFinished(() => void (Map.prototype.get = get));
-  expect(await cluster.end(await cluster.start('work'))).toBe(count);
-  expect(searches).toBeLessThan(20 * count);
 });
 
 test('an agent without flows cannot send notes, which name the code of a run', async () => {

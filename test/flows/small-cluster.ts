@@ -9,9 +9,11 @@ import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { Sending } from '../../node/core/tasks/agent-outputs.ts';
 import { FlowAgent, type FlowAgentInit } from '../../node/flows/hosting/flow-agent.ts';
 import type { ExecutorEvents, FlowPorts } from '../../node/flows/hosting/ports.ts';
+import { costOf } from '../../node/flows/model/demand.ts';
 import { Directory } from '../../node/flows/model/directory.ts';
 import type { ToExecutor } from '../../node/flows/model/executor-protocol.ts';
 import { type Manifest, sourceOf } from '../../node/flows/model/manifest.ts';
+import type { Verdict } from '../../node/flows/model/model-call.ts';
 import type { NodeAgentStep } from '../../node/flows/model/node-agent.ts';
 import type { Usage } from '../../node/flows/model/usage.ts';
 import type { RunDetail, RunEvent } from '../../node/flows/model/views.ts';
@@ -119,15 +121,43 @@ export class SmallCluster {
     this.agents.delete(id);
   }
 
-  /** A step's request to a model. `ask` is called unless an earlier try has paid for the answer. */
-  async model(request: string, ask: () => string, usage: Usage = { tokens: 100, usd: 0.01 }): Promise<string> {
+  /**
+   * A step's request to a model, as the gateway handles it. `ask` is called unless an earlier try has paid for the
+   * answer, or a budget has no room. The whole answer costs `usage`, all of which is output.
+   */
+  async model(
+    request: string,
+    ask: () => string | Promise<string>,
+    usage: Usage = { tokens: 100, usd: 0.01 },
+    { outputMax }: { outputMax?: number } = { outputMax: usage.tokens },
+  ): Promise<string> {
     const { agent = '', header } = this.#steps.getStore() ?? {};
-    const call = this.agents.get(agent)?.code.beginModelCall(header, request);
+    const { code } = this.agents.get(agent) ?? {};
+    await new Promise<void>((known) => (code ? code.whenStepKnown(header, known) : known()));
+    const call = code?.beginModelCall(header, request);
     if (typeof call !== 'object') throw new Error(`the gateway says: ${call}`);
     if (call.kept !== undefined) return call.kept as string;
-    const answer = ask();
-    await new Promise((resolve) => call.keep(answer, usage, resolve));
-    return answer;
+    const perToken = { tokens: 1, usd: usage.usd / usage.tokens };
+    const demand = { input: { ...usage, tokens: 0, usd: 0 }, perToken, outputMin: 1, outputMax };
+    const { promise: verdict, resolve } = Promise.withResolvers<Verdict>();
+    const release = call.budget?.reserve(demand, resolve);
+    try {
+      const { refusal, outputMax: cap = Infinity } = release ? await verdict : {};
+      if (refusal !== undefined) throw new Error(`the gateway says: ${refusal}`);
+      const answer = await ask();
+      if (cap < usage.tokens) {
+        call.budget?.cut(demand, cap, costOf(demand, cap));
+        throw new Error('the gateway says: cut');
+      }
+      const kept = new Promise((done) => call.keep(answer, usage, done));
+      release?.();
+      await kept;
+      return answer;
+    } catch (error) {
+      call.abandon();
+      release?.();
+      throw error;
+    }
   }
 
   later(afterMs: number, run: () => void): () => void {

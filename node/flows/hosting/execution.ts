@@ -8,7 +8,6 @@ import {
   endIfTooLarge,
   endRun,
   openOperation,
-  requestStep,
 } from '../journal/lifecycle.ts';
 import { isStep, type Operation, type Run } from '../journal/run.ts';
 import type { Callees } from './callees.ts';
@@ -48,6 +47,8 @@ export class Execution {
   readonly #requested = new Set<Operation>();
   /** Those of them that `advance` has not looked at. The others can begin only after a waking. */
   #newlyRequested: Operation[] = [];
+  /** The steps whose try was discarded, until the next one begins. */
+  readonly #discarded = new Set<Operation>();
   /** By key: the callbacks that wait for the report of a new operation. */
   readonly #awaitingOpen = new Map<string, (() => void)[]>();
   #wakings = 0;
@@ -69,7 +70,7 @@ export class Execution {
     const operations = [...run.operations.values()]
       .filter(({ approval }) => !approval?.isForBudget)
       .map(({ key, kind, name, closed }) => ({ key, kind, name, isClosed: closed !== undefined }));
-    const about = { run: id, flow, input, startedMs, keyPrefix: keyPrefixOf(run), isBudgeted: run.isBudgeted };
+    const about = { run: id, flow, input, startedMs, keyPrefix: keyPrefixOf(run), isBudgeted: false };
     this.#sendWhenDurable({ type: 'begin', execution: number, ...about, operations });
   }
 
@@ -88,6 +89,25 @@ export class Execution {
     return this.run.end !== undefined || this.run.retries !== this.#retries;
   }
 
+  /**
+   * Whether only discarded tries are left. They may go on for long, and their steps may wait for days, so the execution
+   * is dropped, which aborts them, and the run is replayed.
+   */
+  get isStale(): boolean {
+    return this.#discarded.size > 0 && this.tries.size === 0;
+  }
+
+  /**
+   * The step's try has missed an answer for lack of budget. A framework may swallow that error, so neither the result
+   * nor the failure of the try counts, and its further requests are refused.
+   */
+  discardTry(key: string): void {
+    const { step } = this.tries.get(key) ?? {};
+    if (step === undefined) return;
+    this.tries.delete(key);
+    this.#discarded.add(step);
+  }
+
   /** Passes on new outcomes, and lets the steps begin that may. */
   advance(): void {
     const { run, number: execution } = this;
@@ -100,8 +120,9 @@ export class Execution {
     this.#wakings = run.wakings;
     this.#newlyRequested = [];
     for (const step of steps) {
-      if (step.dueMs !== undefined || !mayBegin(run, step) || !this.#requested.delete(step)) continue;
+      if (!mayBegin(run, step) || !this.#requested.delete(step)) continue;
       beginTry(this.#parts.journal, run, step);
+      this.#discarded.delete(step);
       this.#noteTry(step);
       const { key, tries, failures, earlierTries } = step;
       this.#order({ type: 'go', execution, key, try: tries, failures, ...(earlierTries && { earlierTries }) });
@@ -124,7 +145,7 @@ export class Execution {
       return endRun(journal, run, error ? { status: 'failed', error, ...why } : { status: 'succeeded', value });
     }
     const { step } = this.tries.get(report.key) ?? {};
-    if (step === undefined) return;
+    if (step === undefined) return report.type === 'piece' ? undefined : this.#onDiscardedEnded(report.key);
     if (report.type === 'piece') return addPiece(journal, run, step, report.text);
     this.tries.delete(step.key);
     if (report.type === 'done') return closeOperation(journal, run, step, { value: report.value });
@@ -132,6 +153,13 @@ export class Execution {
     if (again === undefined) return closeOperation(journal, run, step, { error });
     journal.write(run, { t: 'threw', key, error, dueMs: journal.nowMs() + again.afterMs, counts: again.counts });
     if (!endIfTooLarge(journal, run)) this.#request(step);
+  }
+
+  #onDiscardedEnded(key: string): void {
+    const step = this.run.operations.get(key);
+    if (step === undefined || !this.#discarded.has(step)) return;
+    this.#request(step);
+    this.#parts.journal.changed.add(this.run);
   }
 
   #onOpen({ key, operation: spec }: Extract<ExecutorReport, { type: 'open' }>): void {
@@ -143,7 +171,6 @@ export class Execution {
     if (step === undefined || !isStep(step) || step.closed !== undefined) return;
     if (isNew && step.isBegun) return this.#noteTry(step);
     this.#request(step);
-    requestStep(journal, run, step);
     journal.changed.add(run);
   }
 

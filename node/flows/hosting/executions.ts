@@ -84,10 +84,15 @@ export class Executions {
     return execution && (execution.isIdle ? 'waiting' : 'running');
   }
 
+  discardTry(run: Run, key: string): void {
+    this.#byRun.get(run)?.discardTry(key);
+  }
+
   /** A run has new records. */
   review(run: Run): void {
     const execution = this.#byRun.get(run);
     if (execution?.isOver) this.#drop(execution, run.end?.error?.message ?? 'The run has ended.');
+    else if (execution?.isStale) this.#drop(execution, 'The step waits for room in a budget, and is then tried again.');
     else if (execution !== undefined) {
       execution.advance();
       return this.#noteIdle(execution);

@@ -5,10 +5,12 @@ import { agentsIn, answeredLateBy, isReplyTask, readMessageId } from '../../core
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
 import { isTimerTask } from '../../core/tasks/mail.ts';
+import { recoverBudget } from '../journal/budget.ts';
 import { obey } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
-import { chargeStep, codeOf, fireDue, keepAnswer } from '../journal/lifecycle.ts';
+import { codeOf, fireDue, reviewBudget } from '../journal/lifecycle.ts';
 import {
+  awaitedAgents,
   type Envelope,
   isEnvelope,
   onReply,
@@ -25,10 +27,10 @@ import type { ModelCall } from '../model/model-call.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
 import { Callees, loadOfFullAgent } from './callees.ts';
-import { keyPrefixOf, type Try } from './execution.ts';
 import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
 import { Flushes, isFlush } from './flushes.ts';
 import { Followers } from './followers.ts';
+import { ModelCalls } from './model-calls.ts';
 import type { FlowPorts } from './ports.ts';
 import { RunTraces } from './run-traces.ts';
 import { StartFence } from './start-fence.ts';
@@ -42,8 +44,6 @@ export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
 
 const cleanPrefix = commandTaskId('clean:');
 const lookEveryMs = 5_000;
-/** After an upgrade or a restart on this node, the next try of a step takes over the calls of models that are under way. */
-const takeOverWithinMs = 10_000;
 
 /**
  * A flow agent on its host. Its state is the journal of its runs, and its tasks are commands of users, notes of other
@@ -56,6 +56,7 @@ export class FlowAgent implements NodeAgent {
   readonly #flushes: Flushes;
   readonly #callees: Callees;
   readonly #executions: Executions;
+  readonly #modelCalls: ModelCalls;
   readonly #views: Views;
   readonly #followers: Followers;
   readonly #schedules: Schedules;
@@ -65,12 +66,9 @@ export class FlowAgent implements NodeAgent {
   #timerMs: number | undefined;
   /** The ends of runs that this instance or an earlier one has seen, so that each failure is printed once. */
   readonly #seenEnds = new WeakSet<object>();
-  /** Model answers that wait to be durable. */
-  readonly #keeping = new Set<(isKept: boolean) => void>();
   #agentsSeen = '';
   #isCleaning = false;
   #isStopped = false;
-  #callsWantedUntilMs = Number.POSITIVE_INFINITY;
   #cancelLook: (() => void) | undefined;
 
   constructor({ manifest, ports, times = executionTimes, ...init }: FlowAgentInit) {
@@ -88,6 +86,13 @@ export class FlowAgent implements NodeAgent {
     this.#fence = new StartFence(init, ports);
     this.#traces = tracer && new RunTraces(init.type, tracer, flushes);
     this.#executions = new Executions({ journal, flushes, callees, ports, times, settle });
+    this.#modelCalls = new ModelCalls({
+      journal,
+      flushes,
+      executions: this.#executions,
+      ports,
+      settle: () => settle(true),
+    });
     this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
     this.#followers = new Followers(journal, this.#views, flushes, ports);
     const isOldest = () => ports.types().find(({ type }) => type === init.type)?.agents[0]?.id === init.agent;
@@ -103,6 +108,10 @@ export class FlowAgent implements NodeAgent {
     this.#journal.asked.length = 0;
     for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#seenEnds.add(end);
     for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
+    for (const run of this.#journal.runs.values()) {
+      recoverBudget(this.#journal, run);
+      reviewBudget(this.#journal, run);
+    }
     this.#review();
     // The first step sets the timer and sends the notes that wait.
     this.#flushes.request();
@@ -127,7 +136,7 @@ export class FlowAgent implements NodeAgent {
     this.#followers.answerReady();
     if (journal.log.isWritten) journal.forgetOld();
     if (journal.log.needsCleaning) this.#clean();
-    if (journal.callsAt.size > 0) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
+    if (this.#awaitsCalledRuns) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
@@ -143,12 +152,11 @@ export class FlowAgent implements NodeAgent {
 
   stop(): void {
     this.#isStopped = true;
-    this.#callsWantedUntilMs = this.#ports.nowMs() + takeOverWithinMs;
     this.#cancelLook?.();
     this.#flushes.stop();
     this.#followers.stop();
     this.#executions.stop('The agent is moved, upgraded or deleted. The step is tried again where the agent goes on.');
-    for (const done of this.#keeping) done(false);
+    this.#modelCalls.stop();
   }
 
   // ---- tasks ----
@@ -234,6 +242,7 @@ export class FlowAgent implements NodeAgent {
     do {
       for (const run of changed) {
         changed.delete(run);
+        this.#modelCalls.review(run);
         this.#executions.review(run);
         this.#followers.onChanged(run.id);
         this.#traces?.review(run);
@@ -267,16 +276,22 @@ export class FlowAgent implements NodeAgent {
     else this.#flushes.requestSoon();
   }
 
+  get #awaitsCalledRuns(): boolean {
+    return this.#journal.callsAt.size + this.#journal.reserving.size > 0;
+  }
+
   #lookForLostCalls(): void {
     const entries = this.#ports.types().flatMap((type) => type.agents);
     const agents = new Set(entries.map(({ id, created }) => `${id} ${created}`));
     // An agent that was created and deleted since the last look has left the list as it was.
     const ids = new Set(entries.map(({ id }) => id));
-    const seen = [...agents, ...this.#journal.callsAt.keys().filter((id) => !ids.has(id))].join();
+    const missing = new Set(awaitedAgents(this.#journal).filter((id) => !ids.has(id)));
+    const seen = [...agents, ...missing].join();
     if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, (agent, created) => agents.has(`${agent} ${created}`));
     this.#agentsSeen = seen;
-    const isWaiting = this.#journal.callsAt.size > 0;
-    this.#cancelLook = isWaiting ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls()) : undefined;
+    this.#cancelLook = this.#awaitsCalledRuns
+      ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls())
+      : undefined;
     this.#settle(true);
   }
 
@@ -300,52 +315,15 @@ export class FlowAgent implements NodeAgent {
         [...tries.values()].map((one) => ({ run, one })),
       );
       const [only] = working;
-      return only !== undefined && working.length === 1 ? this.#modelCall(only.run, only.one, request) : undefined;
+      return only !== undefined && working.length === 1
+        ? this.#modelCalls.begin(only.run, only.one, request)
+        : undefined;
     }
     const [number, key = '', tries] = header.split('/');
     const execution = this.#executions.get(Number(number));
     const working = execution?.tries.get(key);
     // The code of a failed try may go on. Its requests would count as further ones of the present try, and be paid again.
     const isPresent = working !== undefined && (tries === undefined || Number(tries) === working.step.tries);
-    return execution && isPresent ? this.#modelCall(execution.run, working, request) : 'over';
-  }
-
-  /** A step may ask the same twice, for two opinions. Each try gets the kept answers to equal requests in their order. */
-  #modelCall(run: Run, { step, requests }: Try, hash: string): ModelCall {
-    let occurrence = 0;
-    while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
-    const request = `${hash}.${occurrence}`;
-    requests.add(request);
-    const { failures, reopenings } = step;
-    const journal = this.#journal;
-    const { traceparent } = run.start;
-    const place = { agent: run.agent, run: run.id, round: run.retries, key: step.key };
-    return {
-      run: run.id,
-      flow: run.start.flow,
-      key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
-      kept: step.answers?.get(request),
-      traceparent: traceparent && (this.#ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
-      isWanted: () =>
-        this.#ports.nowMs() < this.#callsWantedUntilMs &&
-        run.end === undefined &&
-        step.closed === undefined &&
-        step.failures === failures &&
-        step.reopenings === reopenings,
-      abandon: () => void requests.delete(request),
-      charge: (usage) => {
-        if (this.#isStopped || journal.runs.get(run.id) !== run) return;
-        chargeStep(journal, run, step, usage);
-        this.#settle(true);
-      },
-      keep: (answer, usage, done) => {
-        if (this.#isStopped || journal.runs.get(run.id) !== run) return done(false);
-        // An answer that was too large is kept as the empty value, so each try pays for its own.
-        if (!step.answers?.get(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
-        this.#keeping.add(done);
-        this.#flushes.whenDurable(() => this.#keeping.delete(done) && done(true));
-        this.#settle(true);
-      },
-    };
+    return execution && isPresent ? this.#modelCalls.begin(execution.run, working, request) : 'over';
   }
 }

@@ -1,24 +1,27 @@
+import { costOf, type Demand } from '../model/demand.ts';
 import type { Budget } from '../model/manifest.ts';
-import { noUsage, type Usage } from '../model/usage.ts';
+import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Journal } from './journal.ts';
-import { type Note, toParent } from './records.ts';
-import type { Operation, Run } from './run.ts';
+import { type Denial, type Note, toParent } from './records.ts';
+import { isStep, type Operation, type Reservation, type Run } from './run.ts';
 
 /**
- * Under a budget, a step needs a **permit** before it begins. The request travels up through the runs that called, each
- * of which checks its own budget, and the grant travels down. Costs travel up the same links, ahead of the release of
- * their permit. So a run that grants a permit knows the whole cost of all steps but those with an open permit.
+ * Under a budget, a model call needs a **reservation** before it is sent. The request travels up through the runs that
+ * called, each of which lowers its output to what its own budget has left, and the grant travels down. The call's cost
+ * travels up the same links ahead of the release. So in each run with a budget,
+ * `usage + the reservations that it has passed on or granted <= limit`, as long as no call costs more than it reserved.
  */
 
 const amounts = ['tokens', 'usd'] as const;
-/** Each raise is a record, and a step may cost any multiple of a tiny budget. */
+/** Each raise is a record, and a provider that ignores the cap may charge any multiple of a tiny budget. */
 const raisesMax = 1_000;
-
-/** A grant from before an operator's retry must not count after it. */
-export const permitOf = (run: Run, { key }: Operation): string => `${run.id}/${key}/${run.retries}`;
-
-export const mayBegin = (run: Run, step: Operation): boolean =>
-  !run.isBudgeted || run.permits?.get(permitOf(run, step))?.state === 'granted';
+/** Sums of dollars are rounded, which must not refuse a call that fits exactly. */
+const tolerance = 1e-12;
+/**
+ * Nobody knows what a call has cost whose node died. Counting nothing would let a run spend without bound, and counting
+ * the reservation could take the whole budget. So the call counts with its input and this share of its output.
+ */
+export const lostOutputShare = 0.1;
 
 /** The budget with all that persons have added to it. */
 export function limitOf({ start: { budget }, allowance }: Run): Budget | undefined {
@@ -28,11 +31,11 @@ export function limitOf({ start: { budget }, allowance }: Run): Budget | undefin
   return limit;
 }
 
-/** Adds the budget to the limit: once, or as often as it takes for a step to begin. */
+/** Adds the budget to the limit: once, or as often as it takes to pass what the run has spent. */
 export function raiseBudget(journal: Journal, run: Run): void {
   for (let raises = 0; raises < raisesMax; raises++) {
     journal.write(run, { t: 'raised' });
-    if (hasRoom(run, 0)) return;
+    if (amounts.every((amount) => run.usage[amount] < (limitOf(run)?.[amount] ?? Infinity))) return;
   }
 }
 
@@ -40,67 +43,142 @@ export function tellParent(journal: Journal, run: Run, note: Note): void {
   if (run.start.parent !== undefined) journal.write(run, { t: 'noted', link: toParent, note });
 }
 
-/** `link`: the call through which the request came. */
-export function askPermit(journal: Journal, run: Run, permit: string, link?: string): void {
-  if (run.end !== undefined || run.permits?.has(permit)) return;
-  journal.write(run, { t: 'permit', permit, state: 'asked', ...(link !== undefined && { link }) });
+/** Counts a cost that comes without an answer to keep. `key`: the step or call that has caused it. */
+export function addUsage(journal: Journal, run: Run, key: string, usage: Usage): void {
+  journal.write(run, { t: 'used', key, usage });
+  tellParent(journal, run, { kind: 'usage', usage });
 }
 
-export function grantPermit(journal: Journal, run: Run, permit: string): void {
-  const known = run.permits?.get(permit);
-  if (known === undefined || known.state === 'granted') return;
-  const { link } = known;
-  journal.write(run, { t: 'permit', permit, state: 'granted', ...(link !== undefined && { link }) });
-  if (link !== undefined) journal.write(run, { t: 'noted', link, note: { kind: 'grant', permit } });
+/** The id that a reservation of a called run has in the caller. */
+export const idVia = (link: string, id: string): string => `${link}/${id}`;
+
+const isOwn = (run: Run, { key }: Reservation): boolean => isStep(run.operation(key));
+
+/** Tells the called run from which a reservation came. */
+function tellChild(
+  journal: Journal,
+  run: Run,
+  { key, id }: Reservation,
+  note: (id: string) => Extract<Note, { id: string }>,
+): void {
+  if (!isStep(run.operation(key))) journal.write(run, { t: 'noted', link: key, note: note(id.slice(key.length + 1)) });
 }
 
-export function releasePermit(journal: Journal, run: Run, permit: string, cost: Usage): void {
-  const known = run.permits?.get(permit);
-  if (known === undefined) return;
-  journal.write(run, { t: 'released', permit, cost });
-  if (known.state !== 'asked' && run.start.parent?.isBudgeted)
-    tellParent(journal, run, { kind: 'release', permit, cost });
+/** A step makes no attempt while one of its calls has found no room. */
+export const mayBegin = (run: Run, step: Operation): boolean =>
+  step.dueMs === undefined && !run.reservations?.values().some(({ key, isPaused }) => isPaused && key === step.key);
+
+export function grant(journal: Journal, run: Run, reservation: Reservation, outputMax: number): void {
+  // No call waits for a paused reservation of this run. The release lets its step make a new attempt.
+  if (reservation.isPaused && isOwn(run, reservation)) return release(journal, run, reservation);
+  journal.write(run, { t: 'reserved', id: reservation.id, state: 'granted', outputMax });
+  tellChild(journal, run, reservation, (id) => ({ kind: 'granted', id, outputMax }));
 }
 
-/** Releases the permits that came through a call or, without `link`, all. */
-export function releasePermits(journal: Journal, run: Run, link?: string): void {
-  for (const [permit, known] of run.permits ?? []) {
-    if (link === undefined || known.link === link) releasePermit(journal, run, permit, noUsage);
+/** The reservation waits for a person, which may take days, so its step has to wait outside of the executor. */
+export function pause(journal: Journal, run: Run, reservation: Reservation): void {
+  if (reservation.isPaused) return;
+  journal.write(run, { t: 'paused', id: reservation.id });
+  tellChild(journal, run, reservation, (id) => ({ kind: 'paused', id }));
+}
+
+export function release(journal: Journal, run: Run, { id, state }: Reservation, denial?: Denial): void {
+  if (!run.reservations?.has(id)) return;
+  journal.write(run, { t: 'unreserved', id, ...(denial && { denial }) });
+  if (state !== 'asked' && run.start.parent?.isBudgeted) tellParent(journal, run, { kind: 'unreserve', id });
+}
+
+export function deny(journal: Journal, run: Run, reservation: Reservation, denial: Denial): void {
+  release(journal, run, reservation, denial);
+  tellChild(journal, run, reservation, (id) => ({ kind: 'denied', id, denial }));
+}
+
+/** Releases a reservation whose call will never report its cost. */
+export function writeOff(journal: Journal, run: Run, reservation: Reservation): void {
+  const { key, state, demand } = reservation;
+  if (state === 'granted') addUsage(journal, run, key, costOf(demand, Math.ceil(demand.outputMax * lostOutputShare)));
+  release(journal, run, reservation);
+}
+
+/** Releases what a step or, without `key`, any step of the run has asked for. Calls under way keep their reservations. */
+export function withdraw(journal: Journal, run: Run, key?: string): void {
+  for (const reservation of run.reservations?.values() ?? []) {
+    const isWithdrawn = reservation.state !== 'granted' && reservation.key === (key ?? reservation.key);
+    if (isWithdrawn && isOwn(run, reservation)) release(journal, run, reservation);
   }
 }
 
-/** Passes on the permits for which the run's own budget has room. Returns true if one waits and the budget is spent. */
-export function passPermits(journal: Journal, run: Run): boolean {
-  let openCount = 0;
-  // Permits are passed on in their order, so the open ones come first.
-  for (const [permit, { state, link }] of run.permits ?? []) {
-    if (state === 'asked' && !hasRoom(run, openCount)) return !hasRoom(run, 0);
-    openCount += 1;
-    if (state !== 'asked') continue;
-    if (run.start.parent?.isBudgeted) {
-      journal.write(run, { t: 'permit', permit, state: 'held', ...(link !== undefined && { link }) });
-      tellParent(journal, run, { kind: 'permit', permit });
-    } else grantPermit(journal, run, permit);
+/** A new instance of the agent has none of the calls that the run's steps had under way or waiting. */
+export function recoverBudget(journal: Journal, run: Run): void {
+  for (const reservation of run.reservations?.values() ?? []) {
+    if (isOwn(run, reservation) && !reservation.isPaused) writeOff(journal, run, reservation);
   }
-  return false;
+  // In the journal of an earlier release, a run may be suspended because a step waited for a permit.
+  if (!run.isBudgeted || !run.isSuspended || run.end !== undefined) return;
+  const step = run.open().find((operation) => isStep(operation) && mayBegin(run, operation));
+  if (step !== undefined) journal.write(run, { t: 'woke', key: step.key });
 }
 
 /**
- * Whether a further step may begin beside the open ones, each of which is taken to cost as much as the most expensive
- * step so far. Until a step has cost anything, they run one at a time.
+ * Passes on the reservations for which the run's own budget has room, in their order. A call gets all the output that
+ * the budget has left, so it waits for the open ones rather than take a lower cap beside them. Returns the one for
+ * which the budget has no room although no other call is open.
  */
-function hasRoom(run: Run, openCount: number): boolean {
-  const limit = limitOf(run);
-  if (limit === undefined) return true;
-  const { usage, largestCost } = run;
-  if (openCount > 0 && amounts.every((amount) => largestCost[amount] === 0)) return false;
-  return amounts.every((amount) => usage[amount] + openCount * largestCost[amount] < (limit[amount] ?? Infinity));
+export function passReservations(journal: Journal, run: Run): Reservation | undefined {
+  const limit = limitOf(run) ?? {};
+  let [open, openCount, isPersonAsked] = [noUsage, 0, false];
+  for (const reservation of run.reservations?.values() ?? []) {
+    const { id, demand } = reservation;
+    if (reservation.state === 'asked') {
+      if (limit.usd !== undefined && demand.input.unpriced) {
+        deny(journal, run, reservation, 'unpriced');
+        continue;
+      }
+      const outputMax = outputWithin(limit, run.usage, demand);
+      const isShort = outputMax < demand.outputMin;
+      if (isShort && openCount === 0) return reservation;
+      if (isShort || outputWithin(limit, sumOf(run.usage, open), demand) < outputMax) {
+        if (isPersonAsked) pauseAsked(journal, run);
+        return undefined;
+      }
+      if (run.start.parent?.isBudgeted) {
+        journal.write(run, { t: 'reserved', id, state: 'passed', outputMax });
+        tellParent(journal, run, { kind: 'reserve', id, demand: { ...demand, outputMax } });
+      } else grant(journal, run, reservation, outputMax);
+    }
+    if (reservation.state === 'released') continue;
+    open = sumOf(open, costOf(reservation.demand, reservation.demand.outputMax));
+    openCount += 1;
+    isPersonAsked ||= reservation.state === 'passed' && reservation.isPaused;
+  }
+  return undefined;
 }
 
-/** Says what a run has spent of its budget. */
-export function spentText(run: Run): string {
+export function pauseAsked(journal: Journal, run: Run): void {
+  for (const reservation of run.reservations?.values() ?? []) {
+    if (reservation.state === 'asked') pause(journal, run, reservation);
+  }
+}
+
+/** The most output tokens of the demand that fit beside `used`. Negative if not even its input does. */
+function outputWithin(limit: Budget, used: Usage, { input, perToken, outputMax }: Demand): number {
+  let output = outputMax;
+  for (const amount of amounts) {
+    const left = (limit[amount] ?? Infinity) * (1 + tolerance) - used[amount] - input[amount];
+    if (left < 0) return -1;
+    if (perToken[amount] > 0) output = Math.min(output, Math.floor(left / perToken[amount]));
+  }
+  return output;
+}
+
+/** Says what the run has spent of its budget, and what the call that found no room needs. */
+export function shortageText(run: Run, demand: Demand): string {
   const { tokens, usd } = limitOf(run) ?? {};
-  return tokens !== undefined && run.usage.tokens >= tokens
-    ? `${run.usage.tokens} tokens of its budget of ${tokens}`
-    : `${Number(run.usage.usd.toPrecision(4))} USD of its budget of ${usd}`;
+  const need = costOf(demand, demand.outputMin);
+  const rounded = (dollars: number): number => Number(dollars.toPrecision(4));
+  const [used, needed] =
+    tokens !== undefined && run.usage.tokens + need.tokens > tokens
+      ? [`${run.usage.tokens} tokens of its budget of ${tokens}`, need.tokens]
+      : [`${rounded(run.usage.usd)} USD of its budget of ${rounded(usd ?? 0)}`, rounded(need.usd)];
+  return `The run has used ${used}, and a model call needs at least ${needed}.`;
 }

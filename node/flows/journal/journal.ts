@@ -48,6 +48,8 @@ export class Journal {
   readonly window: SendWindow;
   /** The number of calls without an answer, by the agent that works on them. */
   readonly callsAt = new Map<string, number>();
+  /** The runs that have reservations. Such a run is not forgotten, since it has to pass on their costs and releases. */
+  readonly reserving = new Set<Run>();
   /** The called runs that this instance has failed for lack of room, and whose callers may not know that yet. */
   readonly refused = new Set<Run>();
   /** The runs with new records. The agent clears this. */
@@ -178,6 +180,9 @@ export class Journal {
         for (const operation of run.open()) this.#countCall(operation, 1);
         for (const operation of run.open()) this.#plan(run, operation);
         return;
+      case 'demanded':
+      case 'unreserved':
+        return void (run.reservations?.size ? this.reserving.add(run) : this.reserving.delete(run));
       case 'sent':
         this.window.withdraw(run.link(record.link));
         return this.window.count(run.link(record.link), 1);
@@ -270,7 +275,7 @@ export class Journal {
     const keptFromMs = this.nowMs() - flowLimits.finishedKeptMs;
     for (const run of this.#finished) {
       if (this.#finishedBytes <= this.limits.finishedBytesMax && (run.end?.atMs ?? 0) > keptFromMs) return;
-      if (run.links.values().some(({ notes }) => notes.length > 0)) continue;
+      if (this.reserving.has(run) || run.links.values().some(({ notes }) => notes.length > 0)) continue;
       const serial = ++this.#serial;
       this.#obsolete.push({ serial, bytes: this.log.append(serial, { t: 'forgot', serial: run.serial }) });
       this.#forget(run);
@@ -282,6 +287,7 @@ export class Journal {
     this.#restoredForgotten.delete(run);
     this.changed.delete(run);
     this.refused.delete(run);
+    this.reserving.delete(run);
     this.#finished.delete(run);
     this.#countBytes(run, -1);
     for (const { approval } of run.operations.values()) if (approval) this.approvals.delete(approval.code);

@@ -4,16 +4,7 @@ import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { StreamEvent } from '../model/views.ts';
-import {
-  askPermit,
-  passPermits,
-  permitOf,
-  raiseBudget,
-  releasePermit,
-  releasePermits,
-  spentText,
-  tellParent,
-} from './budget.ts';
+import { deny, passReservations, pauseAsked, raiseBudget, shortageText, tellParent, withdraw } from './budget.ts';
 import type { Journal } from './journal.ts';
 import type { Child, Opening, RunEnd } from './records.ts';
 import { isStep, isTimedWait, type Operation, type Run, streamOf } from './run.ts';
@@ -24,6 +15,7 @@ import { isStep, isTimedWait, type Operation, type Run, streamOf } from './run.t
 export type Callee = Omit<Child, 'run'> & { flow: string; code: Code; settings: RunSettings };
 
 const budgetExceeded = 'BudgetExceeded';
+const askForMore = ' Allow as much again?';
 /** The most operations that one step of the agent closes because their time has come. */
 const dueMax = 1_000;
 
@@ -55,7 +47,7 @@ export function openOperation(
   if (spec.kind === 'call') openCall(journal, run, opening, spec.input, calleeOf(spec));
   else if (spec.kind === 'approval')
     write(journal, run, { ...opening, approval: { code: codeIn(run, key), details: spec.details } });
-  else write(journal, run, { ...opening, ...(isStep(spec) && !run.isBudgeted && { isBegun: true }) });
+  else write(journal, run, { ...opening, ...(isStep(spec) && { isBegun: true }) });
   if (kind === 'event') takeSignal(journal, run, name);
 }
 
@@ -95,18 +87,10 @@ export function closeOperation(
 ): void {
   if (operation.closed !== undefined) return;
   journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: operation.key, ...outcome });
-  if (isStep(operation)) releasePermit(journal, run, permitOf(run, operation), operation.usage);
-  else if (operation.child !== undefined) releasePermits(journal, run, operation.key);
+  withdraw(journal, run, operation.key);
   reviewBudget(journal, run);
   // A run may open all its operations before the first result comes.
   endIfTooLarge(journal, run);
-}
-
-/** An executor waits to begin a step. */
-export function requestStep(journal: Journal, run: Run, step: Operation): void {
-  if (!run.isBudgeted) return;
-  askPermit(journal, run, permitOf(run, step));
-  reviewBudget(journal, run);
 }
 
 export function beginTry(journal: Journal, run: Run, step: Operation): void {
@@ -135,19 +119,7 @@ export function keepAnswer(
   kept: { key: string; request: string; answer: Value; usage: Usage },
 ): void {
   journal.write(run, { t: 'answered', ...kept });
-  passOnUsage(journal, run, kept.usage);
-}
-
-/** Counts the cost of an answer that did not finish, and so is not kept. */
-export function chargeStep(journal: Journal, run: Run, step: Operation, usage: Usage): void {
-  journal.write(run, { t: 'used', key: step.key, usage });
-  passOnUsage(journal, run, usage);
-}
-
-function passOnUsage(journal: Journal, run: Run, usage: Usage): void {
-  tellParent(journal, run, { kind: 'usage', usage });
-  reviewBudget(journal, run);
-  endIfTooLarge(journal, run);
+  tellParent(journal, run, { kind: 'usage', usage: kept.usage });
 }
 
 /** The oldest operation that waits for an event of this name. */
@@ -179,19 +151,31 @@ export function answerApproval(
 ): void {
   if (approval.approval?.isForBudget && answer.approved) raiseBudget(journal, run);
   else if (approval.approval?.isForBudget) {
-    const message = `The run has used ${spentText(run)}, and ${answer.by} has refused more.`;
+    const message = `${approval.name.replace(askForMore, '')} ${answer.by} has refused more.`;
     failRun(journal, run, { name: budgetExceeded, message });
   }
   closeOperation(journal, run, approval, { value: JSON.stringify(answer), ...(request && { request }) });
 }
 
-/** Passes on permits. If a step waits and the budget is spent, the run asks a person or fails. */
+/**
+ * Passes on reservations. If the budget has no room for the next one, the run asks a person or fails. A run that has ended
+ * still serves the runs that it called, as far as its budget goes.
+ */
 export function reviewBudget(journal: Journal, run: Run): void {
-  if (run.end !== undefined || !run.permits?.size || !passPermits(journal, run)) return;
-  const used = `The run has used ${spentText(run)}.`;
-  if (run.start.budget?.onLimit !== 'ask') {
-    return failRun(journal, run, { name: budgetExceeded, message: `${used} A retry allows as much again.` });
+  if (!run.reservations?.size) return;
+  for (let short = passReservations(journal, run); short !== undefined; short = passReservations(journal, run)) {
+    if (run.end !== undefined) {
+      deny(journal, run, short, 'spent');
+      continue;
+    }
+    const shortage = shortageText(run, short.demand);
+    if (run.start.budget?.onLimit === 'ask') return askForBudget(journal, run, shortage);
+    failRun(journal, run, { name: budgetExceeded, message: `${shortage} A retry allows as much again.` });
   }
+}
+
+function askForBudget(journal: Journal, run: Run, shortage: string): void {
+  pauseAsked(journal, run);
   if (run.open().some(({ approval }) => approval?.isForBudget)) return;
   const key = `budget:${run.operations.size}`;
   const approval = {
@@ -199,7 +183,7 @@ export function reviewBudget(journal: Journal, run: Run): void {
     details: JSON.stringify({ usage: run.usage }),
     isForBudget: true,
   } as const;
-  write(journal, run, { key, kind: 'approval', name: `${used} Allow as much again?`, approval });
+  write(journal, run, { key, kind: 'approval', name: shortage + askForMore, approval });
 }
 
 /** Ends the sleeps, waits and pauses whose time has come. */
@@ -226,7 +210,8 @@ export function endRun(journal: Journal, run: Run, end: RunEnd): void {
   for (const { key, child } of run.open()) {
     if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'cancel', reason } });
   }
-  releasePermits(journal, run);
+  withdraw(journal, run);
+  reviewBudget(journal, run);
   const outcome = end.error === undefined ? { value: end.value } : { error: end.error };
   tellParent(journal, run, { kind: 'end', round: run.round, ...outcome });
 }

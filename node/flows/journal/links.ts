@@ -1,19 +1,20 @@
 import { isObject } from '../../core/primitives/plain-json.ts';
 import type { Sending } from '../../core/tasks/agent-outputs.ts';
 import { bytesOf } from '../model/value.ts';
-import { askPermit, grantPermit, releasePermit, tellParent } from './budget.ts';
+import { addUsage, deny, grant, idVia, pause as pauseReservation, release, writeOff } from './budget.ts';
 import type { Journal } from './journal.ts';
 import {
   addStreamEvent,
   cancelRun,
   closeOperation,
   endIfTooLarge,
+  endRun,
   failRun,
   retryRun,
   reviewBudget,
 } from './lifecycle.ts';
-import { type Note, toParent } from './records.ts';
-import { type Link, peerOf, type Run } from './run.ts';
+import { type Denial, type Note, toParent } from './records.ts';
+import { isStep, type Link, peerOf, type Reservation, type Run } from './run.ts';
 
 /**
  * Notes between a run and one that it called travel as messages between their agents. A message is given up after ten
@@ -79,10 +80,30 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
   journal.write(run, { t: 'delivered', link: link.name, count });
   if (count > 0) link.fruitless = 0;
   else journal.pause(link, Math.min(pause.msMax, pause.msMin * pause.growth ** link.fruitless++));
-  if (receipt !== 'gone' || run.end !== undefined) return link;
-  if (link.name === toParent) cancelRun(journal, run, 'The run that called it no longer exists.');
-  else loseCall(journal, run, link.name, `The agent ${peerOf(link)?.agent} no longer has the run that was called.`);
+  if (receipt !== 'gone') return link;
+  if (run.end === undefined) {
+    if (link.name === toParent) cancelRun(journal, run, 'The run that called it no longer exists.');
+    else loseCall(journal, run, link.name, `The agent ${peerOf(link)?.agent} no longer has the run that was called.`);
+  }
+  loseReservations(journal, run, link.name);
   return link;
+}
+
+/** No grant comes from a caller that is gone, and no release from such a called run. */
+function loseReservations(journal: Journal, run: Run, link: string): void {
+  for (const reservation of run.reservations?.values() ?? []) {
+    if (reservation.key === link) writeOff(journal, run, reservation);
+    else if (link === toParent && reservation.state === 'passed') onDenied(journal, run, reservation, 'spent');
+  }
+  reviewBudget(journal, run);
+}
+
+/** The run has been cancelled before, so this is a step that cleans up. It must not go on as if it had an answer. */
+function onDenied(journal: Journal, run: Run, reservation: Reservation, denial: Denial): void {
+  deny(journal, run, reservation, denial);
+  if (denial !== 'spent' || !isStep(run.operation(reservation.key))) return;
+  const message = 'The budget of a run that called it has no room for a model call.';
+  endRun(journal, run, { status: 'cancelled', error: { name: 'Cancelled', message } });
 }
 
 const loseCall = (journal: Journal, run: Run, key: string, message: string): void =>
@@ -131,6 +152,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
     // The called run ends at this answer, and its end would not be heard either.
     if (name !== toParent && run.end === undefined)
       loseCall(journal, run, name, 'Messages of the run that was called are missing.');
+    if (name !== toParent) loseReservations(journal, run, name);
     return 'gone';
   }
   const news = notes.slice(heard - first);
@@ -139,7 +161,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   const ends = notes.slice(0, heard - first).filter(({ kind }) => kind === 'end');
   for (const note of [...ends, ...news]) hear(journal, run, name, note);
   if (isRefused) refuse(journal, run);
-  // The costs and permits of its calls grow a run that does nothing itself.
+  // The costs and reservations of its calls grow a run that does nothing itself.
   else if (news.length > 0) endIfTooLarge(journal, run);
   reviewBudget(journal, run);
   // A run whose end is acknowledged may be forgotten, and a start that is sent again would then begin it a second time.
@@ -150,26 +172,41 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
   switch (note.kind) {
     case 'start':
     case 'ping':
+    case 'permit':
+    case 'grant':
+    case 'release':
       return;
     case 'cancel':
       return cancelRun(journal, run, note.reason);
     case 'retry':
       journal.write(run, { t: 'round', round: note.round });
       return run.end?.error === undefined ? undefined : retryRun(journal, run);
-    case 'grant':
-      return grantPermit(journal, run, note.permit);
+    case 'granted':
+    case 'paused':
+    case 'denied':
+      return onVerdict(journal, run, note);
     case 'stream':
       return addStreamEvent(journal, run, note.event);
     case 'usage':
-      journal.write(run, { t: 'used', key: link, usage: note.usage });
-      return tellParent(journal, run, note);
-    case 'permit':
-      return askPermit(journal, run, note.permit, link);
-    case 'release':
-      return releasePermit(journal, run, note.permit, note.cost);
+      return addUsage(journal, run, link, note.usage);
+    case 'reserve':
+      return journal.write(run, { t: 'demanded', id: idVia(link, note.id), key: link, demand: note.demand });
+    case 'unreserve': {
+      const reservation = run.reservations?.get(idVia(link, note.id));
+      return reservation && release(journal, run, reservation);
+    }
     case 'end':
       return onChildEnded(journal, run, link, note);
   }
+}
+
+/** The run may have released the reservation while the note was on its way. */
+function onVerdict(journal: Journal, run: Run, note: Extract<Note, { kind: 'granted' | 'paused' | 'denied' }>): void {
+  const reservation = run.reservations?.get(note.id);
+  if (reservation?.state !== 'passed') return;
+  if (note.kind === 'granted') grant(journal, run, reservation, note.outputMax);
+  else if (note.kind === 'paused') pauseReservation(journal, run, reservation);
+  else onDenied(journal, run, reservation, note.denial);
 }
 
 /** A failure does not count if this run has ended or was retried since the call: the child is then retried as well. */
@@ -182,16 +219,29 @@ function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Not
 }
 
 /**
- * Asks after the runs that were called at agents which seem to be deleted: such a run would never answer. A link with
+ * Asks after the runs that were called at agents which seem to be deleted: such a run would never answer, nor release what it has reserved. A link with
  * notes under way asks as well, since the agent may have answered those before it was deleted.
  */
 export function pingLostCalls(journal: Journal, exists: (agent: string, created: number) => boolean): void {
   for (const run of journal.runs.values()) {
-    if (run.end !== undefined) continue;
+    if (run.end !== undefined && !journal.reserving.has(run)) continue;
+    const reserving = new Set(run.reservations?.values().map(({ key }) => key));
     for (const name of run.links.keys()) {
       const { child, closed } = run.operations.get(name) ?? {};
-      if (child === undefined || closed !== undefined || exists(child.agent, child.created)) continue;
+      const isAwaited = reserving.has(name) || (closed === undefined && run.end === undefined);
+      if (child === undefined || !isAwaited || exists(child.agent, child.created)) continue;
       journal.write(run, { t: 'noted', link: name, note: { kind: 'ping' } });
+    }
+  }
+}
+
+/** The agents whose runs owe an answer to a call, or the release of a reservation. An agent may come several times. */
+export function* awaitedAgents({ callsAt, reserving }: Journal): Generator<string> {
+  yield* callsAt.keys();
+  for (const run of reserving) {
+    for (const { key } of run.reservations?.values() ?? []) {
+      const { child } = run.operation(key);
+      if (child !== undefined) yield child.agent;
     }
   }
 }

@@ -1,3 +1,4 @@
+import type { Demand } from '../model/demand.ts';
 import type { EndCause, Failure, OperationKind, Outcome } from '../model/executor-protocol.ts';
 import type { Code, RunSettings } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
@@ -29,19 +30,27 @@ export interface Child extends RunAddress {
 
 export type RunEnd = { status: EndStatus } & EndCause & Outcome<Value>;
 
+/** Why a reservation is never granted. `spent`: the run with the budget has ended, or no longer exists. */
+export type Denial = 'spent' | 'unpriced';
+
 /** What a run tells the run that called it, or one that it called. */
 export type Note =
   | { kind: 'start'; start: RunStart }
   | { kind: 'cancel'; reason: string }
   /** An operator has retried the parent. `round` tells the ends before that from the next one. */
   | { kind: 'retry'; round: number }
-  | { kind: 'grant'; permit: string }
+  /** `id`: that of the reservation in the called run, here and below. */
+  | { kind: 'granted'; id: string; outputMax: number }
+  | { kind: 'paused'; id: string }
+  | { kind: 'denied'; id: string; denial: Denial }
   /** Finds out whether the child still exists. */
   | { kind: 'ping' }
   | { kind: 'stream'; event: StreamEvent }
   | { kind: 'usage'; usage: Usage }
-  | { kind: 'permit'; permit: string }
-  | { kind: 'release'; permit: string; cost: Usage }
+  | { kind: 'reserve'; id: string; demand: Demand }
+  | { kind: 'unreserve'; id: string }
+  /** Earlier releases sent these for the permits of steps. They have no effect. */
+  | { kind: 'permit' | 'grant' | 'release' }
   | ({ kind: 'end'; round: number } & Outcome<Value>);
 
 /** The name of a run's link to its parent. A link to a child has the key of the call as its name. */
@@ -57,9 +66,6 @@ export interface Opening {
   child?: Child;
   approval?: { code: string; details: Value; isForBudget?: true };
 }
-
-/** `asked`: the permit waits for this run's budget; `held`: for that of a run above it. */
-export type PermitState = 'asked' | 'held' | 'granted';
 
 export type RunRecord =
   | ({ t: 'started'; atMs: number } & RunStart)
@@ -77,9 +83,17 @@ export type RunRecord =
   /** A run below this one has called a model, or a step has paid for an answer that did not finish. */
   | { t: 'used'; key: string; usage: Usage }
   | { t: 'signalled'; name: string; id: string; value: Value }
-  /** `link`: the call through which the permit was asked for; missing for a step of this run. */
-  | { t: 'permit'; permit: string; state: PermitState; link?: string }
-  | { t: 'released'; permit: string; cost: Usage }
+  /** A model call asks for a reservation. `key`: its step, or the call through which the request came. */
+  | { t: 'demanded'; id: string; key: string; demand: Demand }
+  /** The run's own budget has room for this output. `passed`: the reservation waits for the budgets above. */
+  | { t: 'reserved'; id: string; state: 'passed' | 'granted'; outputMax: number }
+  | { t: 'paused'; id: string }
+  | { t: 'unreserved'; id: string; denial?: Denial }
+  /** The answer to a request was longer than the cap that the budgets had set. */
+  | { t: 'cut'; key: string; request: string; outputTokens: number }
+  /** Earlier releases wrote these for the permits of steps. They have no effect. */
+  | { t: 'permit' }
+  | { t: 'released' }
   /** The run may spend its budget once more. */
   | { t: 'raised' }
   /** The function waits and no executor has it. */

@@ -1,12 +1,13 @@
+import type { Demand } from '../model/demand.ts';
 import type { Failure, Outcome } from '../model/executor-protocol.ts';
 import { approvalIdOf } from '../model/requests.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { RunEvent } from '../model/views.ts';
 import {
+  type Denial,
   type Note,
   type Opening,
-  type PermitState,
   type RunEnd,
   type RunRecord,
   type RunStart,
@@ -33,8 +34,24 @@ export interface Operation extends Omit<Opening, 'dueMs'> {
   usage: Usage;
   /** The answers of models, by request. */
   answers?: Map<string, Value> | undefined;
+  /** The caps that have cut answers short, in output tokens, by request. */
+  cuts?: Map<string, number>;
   /** `operations`: how many the run had by then. */
   closed?: ({ atMs: number; operations: number } & Outcome<Value>) | undefined;
+}
+
+/** What one model call of the run, or of a run below it, holds of the run's budget or waits for. */
+export interface Reservation {
+  id: string;
+  /** The step that makes the call, or the call through which the request came. */
+  key: string;
+  /** Once the reservation has left the state `asked`, the run holds the cost of `demand.outputMax` for it. */
+  demand: Demand;
+  /** `asked`: it waits for this run's budget; `passed`: for that of a run above. */
+  state: 'asked' | 'passed' | 'granted' | 'released';
+  /** No request waits for the grant. Instead the step does, which then makes a new attempt. */
+  isPaused: boolean;
+  denial?: Denial | undefined;
 }
 
 /** The notes between two runs, in one run. Notes are numbered from 0 in each direction, so each takes effect once. */
@@ -79,14 +96,14 @@ export class Run {
   readonly links = new Map<string, Link>();
   /** Events that were sent to the run, by id; `undefined` once an operation has taken one. */
   signals: Map<string, { name: string; value: Value } | undefined> | undefined;
-  permits: Map<string, { state: PermitState; link: string | undefined }> | undefined;
+  /** By id, in the order of their requests. Released ones are removed. */
+  reservations: Map<string, Reservation> | undefined;
+  reservationCount = 0;
   usage = noUsage;
-  /** The highest cost of one step so far, here or below. */
-  largestCost = noUsage;
   /** How many times the run may spend its budget. */
   allowance = 1;
   isSuspended = false;
-  /** How often a step has got its permit or ended its pause. */
+  /** How often a step has found room in a budget or ended its pause. */
   wakings = 0;
   /** Executors that crashed with this run since it last made progress. */
   crashes = 0;
@@ -136,6 +153,13 @@ export class Run {
     const operation = this.operations.get(key);
     if (operation === undefined) throw new Error(`the journal of run ${this.id} has no operation ${key}`);
     return operation;
+  }
+
+  /** Throws if the journal has no such reservation, which only damage can cause. */
+  reservation(id: string): Reservation {
+    const reservation = this.reservations?.get(id);
+    if (reservation === undefined) throw new Error(`the journal of run ${this.id} has no reservation ${id}`);
+    return reservation;
   }
 
   apply(record: RunRecord): void {
@@ -215,16 +239,27 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.signals ??= new Map();
     run.signals.set(id, { name, value });
   },
-  permit(run, { permit, state, link }) {
-    run.permits ??= new Map();
-    run.permits.set(permit, { state, link });
-    if (state === 'granted' && link === undefined) wake(run);
+  demanded(run, { id, key, demand }) {
+    run.reservations ??= new Map();
+    run.reservations.set(id, { id, key, demand, state: 'asked', isPaused: false });
+    run.reservationCount += 1;
   },
-  released(run, { permit, cost }) {
-    run.permits?.delete(permit);
-    const { tokens, usd } = run.largestCost;
-    run.largestCost = { tokens: Math.max(tokens, cost.tokens), usd: Math.max(usd, cost.usd) };
+  reserved(run, { id, state, outputMax }) {
+    const reservation = run.reservation(id);
+    reservation.state = state;
+    reservation.demand = { ...reservation.demand, outputMax };
   },
+  paused: (run, { id }) => void (run.reservation(id).isPaused = true),
+  unreserved(run, { id, denial }) {
+    const reservation = run.reservation(id);
+    run.reservations?.delete(id);
+    reservation.state = 'released';
+    reservation.denial = denial;
+    if (reservation.isPaused && isStep(run.operation(reservation.key))) wake(run);
+  },
+  cut: (run, { key, request, outputTokens }) => void (run.operation(key).cuts ??= new Map()).set(request, outputTokens),
+  permit: () => {},
+  released: () => {},
   raised: (run) => void (run.allowance += 1),
   suspended: (run) => void (run.isSuspended = true),
   crashed: (run) => void (run.crashes += 1),

@@ -1,0 +1,164 @@
+import { addUsage, pause, release } from '../journal/budget.ts';
+import type { Journal } from '../journal/journal.ts';
+import { endIfTooLarge, keepAnswer, reviewBudget } from '../journal/lifecycle.ts';
+import type { Operation, Reservation, Run } from '../journal/run.ts';
+import type { Demand } from '../model/demand.ts';
+import type { CallBudget, CallDemand, ModelCall, Verdict } from '../model/model-call.ts';
+import { keyPrefixOf, type Try } from './execution.ts';
+import type { Executions } from './executions.ts';
+import type { Flushes } from './flushes.ts';
+import type { FlowPorts } from './ports.ts';
+
+interface ModelCallsInit {
+  journal: Journal;
+  flushes: Flushes;
+  executions: Executions;
+  ports: FlowPorts;
+  /** The journal has new records. */
+  settle(): void;
+}
+
+/** After an upgrade or a restart on this node, the next try of a step takes over the calls of models that are under way. */
+const takeOverWithinMs = 10_000;
+/**
+ * What a request without a limit of its own reserves, so that several fit into a large budget. Few models can write
+ * more. A step whose answer was cut reserves all that is left.
+ */
+const outputTokensMax = { usual: 128_000, afterCut: 2 ** 31 - 1 };
+
+/** The calls that the steps of one flow agent make through the model gateway: their kept answers and reservations. */
+export class ModelCalls {
+  readonly #init: ModelCallsInit;
+  /** The callbacks of the answers that wait to be durable. */
+  readonly #keeping = new Set<(isKept: boolean) => void>();
+  /** The callbacks of the calls that wait for a grant, by run. */
+  readonly #waiting = new Map<Run, Map<Reservation, (verdict: Verdict) => void>>();
+  /** The callbacks of the calls whose grant waits to be durable. */
+  readonly #granting = new Set<(verdict: Verdict) => void>();
+  #isStopped = false;
+  #wantedUntilMs = Number.POSITIVE_INFINITY;
+
+  constructor(init: ModelCallsInit) {
+    this.#init = init;
+  }
+
+  /** A step may ask the same twice, for two opinions. Each try gets the kept answers to equal requests in their order. */
+  begin(run: Run, { step, requests }: Try, hash: string): ModelCall {
+    const { journal, flushes, ports } = this.#init;
+    let occurrence = 0;
+    while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
+    const request = `${hash}.${occurrence}`;
+    requests.add(request);
+    const { failures, reopenings } = step;
+    const { traceparent } = run.start;
+    const place = { agent: run.agent, run: run.id, round: run.retries, key: step.key };
+    return {
+      run: run.id,
+      flow: run.start.flow,
+      key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
+      kept: step.answers?.get(request),
+      traceparent: traceparent && (ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
+      budget: run.isBudgeted ? this.#budgetOf(run, step, request) : undefined,
+      isWanted: () =>
+        ports.nowMs() < this.#wantedUntilMs &&
+        run.end === undefined &&
+        step.closed === undefined &&
+        step.failures === failures &&
+        step.reopenings === reopenings,
+      abandon: () => void requests.delete(request),
+      charge: (usage) => void this.#change(run, () => addUsage(journal, run, step.key, usage)),
+      keep: (answer, usage, done) => {
+        const isWritten = this.#change(run, () => {
+          // An answer that was too large is kept as the empty value, so each try pays for its own.
+          if (!step.answers?.get(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
+          this.#keeping.add(done);
+          flushes.whenDurable(() => this.#keeping.delete(done) && done(true));
+        });
+        if (!isWritten) done(false);
+      },
+    };
+  }
+
+  /** Answers the calls of a run whose reservations were decided. */
+  review(run: Run): void {
+    const waiting = this.#waiting.get(run);
+    for (const [reservation, done] of waiting ?? []) {
+      const { key, state, isPaused, denial, demand } = reservation;
+      if (state !== 'granted' && state !== 'released' && !isPaused) continue;
+      waiting?.delete(reservation);
+      if (state === 'granted') {
+        // A host that sent the call before this is durable could die, and its successor would not count the call.
+        this.#granting.add(done);
+        this.#init.flushes.whenDurable(() => this.#granting.delete(done) && done({ outputMax: demand.outputMax }));
+        continue;
+      }
+      if (isPaused) this.#init.executions.discardTry(run, key);
+      done({ refusal: denial ?? 'spent' });
+    }
+    if (waiting?.size === 0) this.#waiting.delete(run);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#wantedUntilMs = this.#init.ports.nowMs() + takeOverWithinMs;
+    for (const done of this.#keeping) done(false);
+    const waiting = this.#waiting.values().flatMap((ofRun) => ofRun.values());
+    for (const done of [...waiting, ...this.#granting]) done({ refusal: 'stopped' });
+    this.#waiting.clear();
+    this.#granting.clear();
+  }
+
+  #budgetOf(run: Run, step: Operation, request: string): CallBudget {
+    const { journal, executions } = this.#init;
+    const isOpen = (): boolean => run.end === undefined && step.closed === undefined;
+    const ask = (demand: CallDemand): Reservation => {
+      const id = String(run.reservationCount);
+      journal.write(run, { t: 'demanded', id, key: step.key, demand: demandOf(demand, step, request) });
+      return run.reservation(id);
+    };
+    return {
+      reserve: (demand, done) => {
+        let reservation: Reservation | undefined;
+        const isAsked =
+          isOpen() &&
+          this.#change(run, () => {
+            reservation = ask(demand);
+            this.#waiting.set(run, (this.#waiting.get(run) ?? new Map()).set(reservation, done));
+          });
+        if (!isAsked) done({ refusal: 'stopped' });
+        return () => {
+          const held = reservation;
+          // A paused reservation no longer belongs to its call: it keeps the step from its next attempt.
+          if (held === undefined || held.isPaused || held.state === 'released') return;
+          this.#change(run, () => release(journal, run, held));
+        };
+      },
+      cut: (demand, outputTokens, usage) =>
+        void this.#change(run, () => {
+          addUsage(journal, run, step.key, usage);
+          journal.write(run, { t: 'cut', key: step.key, request, outputTokens });
+          if (!isOpen()) return;
+          pause(journal, run, ask(demand));
+          executions.discardTry(run, step.key);
+        }),
+    };
+  }
+
+  /** Writes records of the run, and draws the consequences. Returns false if this instance no longer has the run. */
+  #change(run: Run, write: () => void): boolean {
+    const { journal, settle } = this.#init;
+    if (this.#isStopped || journal.runs.get(run.id) !== run) return false;
+    write();
+    reviewBudget(journal, run);
+    endIfTooLarge(journal, run);
+    settle();
+    return true;
+  }
+}
+
+/** A request that was cut is not sent again with a cap that has proved too low. */
+function demandOf({ input, perToken, outputMin, outputMax }: CallDemand, { cuts }: Operation, request: string): Demand {
+  const most = outputMax ?? outputTokensMax[cuts === undefined ? 'usual' : 'afterCut'];
+  const least = Math.max(outputMin, (cuts?.get(request) ?? 0) + 1);
+  return { input, perToken, outputMin: Math.min(least, most), outputMax: most };
+}

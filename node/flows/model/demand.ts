@@ -1,0 +1,20 @@
+import type { Usage } from './usage.ts';
+
+/** The cost of a model call as a function of its output. `unpriced` in `input` means that the dollars are unknown. */
+export interface CallCost {
+  /** The estimated cost of the request without any output. */
+  input: Usage;
+  /** The cost of one more output token in each choice of the answer. */
+  perToken: Usage;
+}
+
+/** What a model call asks of the budgets above its step: between `outputMin` and `outputMax` output tokens. */
+export interface Demand extends CallCost {
+  outputMin: number;
+  outputMax: number;
+}
+
+export const costOf = ({ input, perToken }: CallCost, outputTokens: number): Usage => ({
+  tokens: input.tokens + outputTokens * perToken.tokens,
+  usd: input.usd + outputTokens * perToken.usd,
+});
