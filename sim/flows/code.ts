@@ -6,6 +6,7 @@ import {
   type Action,
   brokenName,
   exhaustedOptions,
+  refusedName,
   type Script,
   type SingleAction,
   type StepAction,
@@ -117,9 +118,17 @@ class ScriptedCode {
     }
   }
 
-  async #step({ id: step, requests }: StepAction, { key, signal }: StepContext, header: string): Promise<string> {
+  async #step(action: StepAction, { key, signal }: StepContext, header: string): Promise<string> {
+    const { id: step, requests, isConcurrent } = action;
     await this.#work({ type: 'begin', step, key });
-    for (const index of requests.keys()) await this.#work({ type: 'model', step, index, header });
+    const ask = (index: number): Promise<string> => this.#work({ type: 'model', step, index, header });
+    try {
+      if (isConcurrent) await Promise.all(requests.keys().map(ask));
+      else for (const index of requests.keys()) await ask(index);
+    } catch (error) {
+      if ((error as Error).name === refusedName) return 'a result without the answers';
+      throw error;
+    }
     if (signal.aborted) throw new Error('aborted');
     return this.#work({ type: 'finish', step });
   }

@@ -31,8 +31,15 @@ export type Fact =
   | { type: 'tried'; at: Place; step: string; key: string }
   /** A step may return this value. */
   | { type: 'produced'; step: string; value: string }
-  /** `request` is the same in each try of a step, until one has failed for good. */
-  | { type: 'paid'; at: Place; step: string; request: string; tokens: number }
+  /**
+   * `request` is the same in each try of a step, until one has failed for good. `answer`: the mark of this call.
+   * `lostTokens`: what a budget has to count for the call if its host dies.
+   */
+  | { type: 'paid'; at: Place; step: string; request: string; answer: string; tokens: number; lostTokens: number }
+  /** From now on, a journal counts at most this much for the reservation of a call if its host dies. */
+  | { type: 'atRisk'; step: string; answer: string; lostTokens: number }
+  /** The cost of an answer that a budget has cut short is durable. */
+  | { type: 'cutCounted'; step: string; answer: string; tokens: number }
   /** The journal has confirmed to the gateway that the answer is kept. */
   | { type: 'answerKept'; at: Place; step: string; request: string; tokens: number; answer: string }
   /** The gateway gives a step an answer from the journal. */

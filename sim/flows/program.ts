@@ -15,8 +15,9 @@ import type { FlowSettings } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { type ExecutorRealm, SimExecutor } from './executor.ts';
 import type { Fact, Place } from './facts.ts';
+import type { Caller } from './gateway.ts';
 import { periodOf, scheduledFlow, scriptedFlows } from './script.ts';
-import type { Caller, Services } from './services.ts';
+import type { Services } from './services.ts';
 
 export interface FlowProgramParts {
   world: World;

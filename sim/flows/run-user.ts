@@ -5,7 +5,7 @@ import type { FlowSettings } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { eventValueOf, type Fact } from './facts.ts';
 import type { FlowRequests } from './requests.ts';
-import { brokenName, budgetTokens, type Script, undoneName } from './script.ts';
+import { brokenName, callTokensMax, type Script, undoneName } from './script.ts';
 import { actionsIn } from './scripts.ts';
 import type { Services } from './services.ts';
 
@@ -161,7 +161,7 @@ export class RunUser {
     this.lastError = `${name}: ${message}`;
     // `ExplainedEnds` judges cancellations and crashes.
     if (status === 'cancelled' || [brokenName, 'Crashed'].includes(name)) return true;
-    if (name === 'BudgetExceeded' && usage.tokens >= Math.max(budgetTokens, budget?.tokens ?? Infinity)) return true;
+    if (name === 'BudgetExceeded' && usage.tokens + callTokensMax > (budget?.tokens ?? Infinity)) return true;
     // One retry shows that the step which was undone is not repeated.
     if (name === undoneName) return ++this.#undoneFailures === 1;
     if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)

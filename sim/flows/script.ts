@@ -15,6 +15,10 @@ export interface StepAction {
   /** Its requests to a model, which may be equal, and the tokens that each costs. */
   requests: string[];
   tokens: number;
+  /** The limit that each request sets to its output. */
+  outputMax?: number;
+  /** The step sends all its requests at once. */
+  isConcurrent?: true;
   /** `untilRetry`: the step fails until an operator has seen that. `caught`: it always fails, and the function goes on. */
   fails?: 'untilRetry' | 'caught';
   /** How it fails, if not by a final error: each of its tries throws, or hangs until its timeout. */
@@ -46,6 +50,10 @@ export type Action =
   | { kind: 'late'; id: string; early: SingleAction[]; meanwhile: Action[] };
 
 export const budgetTokens = 100;
+export const callTokensMax = 50;
+
+/** The name of the gateway's error for a call without room in a budget. Steps swallow it, as some frameworks do. */
+export const refusedName = 'Refused';
 
 /** The flows that take a script. They differ in their options only. */
 export const scriptedFlows = {

@@ -1,14 +1,19 @@
 import type { Random } from '../engine/random.ts';
 import type { FlowSettings } from '../faults/plan.ts';
-import { type Action, type Script, type SingleAction, type StepAction, scriptedFlows } from './script.ts';
+import {
+  type Action,
+  callTokensMax,
+  type Script,
+  type SingleAction,
+  type StepAction,
+  scriptedFlows,
+} from './script.ts';
 
 /** Where an action stands. */
 export interface Listed {
   action: Action;
   /** The run that a user started. */
   root: string;
-  /** The action itself if the root run takes it, and otherwise the call of the root run that leads to it. */
-  outermost: string;
   /** The ids of the scripts with a budget that it is part of. */
   budgets: readonly string[];
 }
@@ -16,16 +21,10 @@ export interface Listed {
 interface Frame {
   depth: number;
   isRoot: boolean;
-  /**
-   * A budget is exact while no step costs more than the most expensive one before it, or while steps take turns. So the
-   * steps under a budget all cost the same (`even`), or none runs beside another (`serial`).
-   */
-  style: 'free' | 'even' | 'serial';
 }
 
 const kinds = ['step', 'step', 'step', 'stream', 'call', 'call', 'all', 'all', 'approval', 'event', 'sleep'] as const;
 const depthMax = 2;
-const evenTokens = 30;
 
 /** A chance that is missing draws nothing, so a stored plan keeps its scripts. */
 type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance' | 'abandonChance' | 'catchChance'>;
@@ -62,22 +61,20 @@ export class Scripts {
     return listed;
   }
 
-  add(script: Script, root = script.id, above: readonly string[] = [], call?: string): Script {
+  add(script: Script, root = script.id, above: readonly string[] = []): Script {
     const budgets = 'budget' in scriptedFlows[script.flow] ? [...above, script.id] : above;
     this.scripts.set(script.id, script);
     this.bytesMax = Math.max(this.bytesMax, JSON.stringify(JSON.stringify(script)).length);
     for (const action of actionsIn(script.actions)) {
-      const outermost = call ?? action.id;
-      this.#actions.set(action.id, { action, root, outermost, budgets });
-      if (action.kind === 'call') this.add(action.script, root, budgets, outermost);
+      this.#actions.set(action.id, { action, root, budgets });
+      if (action.kind === 'call') this.add(action.script, root, budgets);
     }
     return script;
   }
 
   draw(random: Random): Script {
     const flow = random.pick(['plain', 'plain', 'narrow', 'thrifty', 'asking'] as const);
-    const style = flow === 'thrifty' || flow === 'asking' ? random.pick(['even', 'even', 'serial'] as const) : 'free';
-    const actions = this.#drawActions(random, 2 + random.below(3), { depth: 0, isRoot: true, style });
+    const actions = this.#drawActions(random, 2 + random.below(3), { depth: 0, isRoot: true });
     const id = `run-${++this.#count}`;
     if (happens(random, this.#chances.catchChance))
       return this.add({ id, flow, actions: [...actions, this.#undo(id)] });
@@ -126,8 +123,8 @@ export class Scripts {
   }
 
   #drawAction(random: Random, frame: Frame): Action {
-    const { depth, isRoot, style } = frame;
-    if (style === 'free' && depth < depthMax && happens(random, this.#chances.overlapChance))
+    const { depth, isRoot } = frame;
+    if (depth < depthMax && happens(random, this.#chances.overlapChance))
       return random.chance(0.6) ? this.#drawLate(random, frame) : this.#drawRace(random);
     if (happens(random, this.#chances.catchChance)) return this.#drawCatch(random, frame);
     const kind = random.pick(kinds);
@@ -137,22 +134,20 @@ export class Scripts {
     if (kind === 'approval') return { kind, id, ...(random.chance(0.4) && { timeoutMs: random.pick([100, 600]) }) };
     // A user knows the address of a root run only.
     if (kind === 'event' && isRoot) return { kind, id };
-    if (kind === 'all' && style === 'free' && happens(random, this.#chances.raceChance))
-      return this.#overtakenFailure(id);
-    if (kind === 'all' && depth < depthMax && style !== 'serial') {
+    if (kind === 'all' && happens(random, this.#chances.raceChance)) return this.#overtakenFailure(id);
+    if (kind === 'all' && depth < depthMax) {
       const branch = (): Action[] => this.#drawActions(random, 1 + random.below(2), { ...frame, depth: depth + 1 });
       return { kind, id, branches: Array.from({ length: 2 + random.below(2) }, branch) };
     }
-    if (kind !== 'call' || depth >= depthMax) return this.#drawStep(random, style);
+    if (kind !== 'call' || depth >= depthMax) return this.#drawStep(random);
     const flow = random.pick(['plain', 'plain', 'narrow', 'asking'] as const);
-    const inner = { depth: depth + 1, isRoot: false, style: flow === 'asking' && style === 'free' ? 'even' : style };
-    const actions = this.#drawActions(random, 1 + random.below(3), inner as Frame);
+    const actions = this.#drawActions(random, 1 + random.below(3), { depth: depth + 1, isRoot: false });
     return { kind, id, script: { id: `run-of-${id}`, flow, actions } };
   }
 
   /** A call that fails, or two waits for events of one name. Nobody sends events to a called run, so there both time out. */
-  #drawCatch(random: Random, { isRoot, style }: Frame): Action {
-    if (style === 'free' && random.chance(0.5)) {
+  #drawCatch(random: Random, { isRoot }: Frame): Action {
+    if (random.chance(0.5)) {
       const id = `call-${++this.#count}`;
       const actions: Action[] = [{ ...this.#freeStep(), fails: 'untilRetry' }];
       return { kind: 'call', id, script: { id: `run-of-${id}`, flow: 'plain', actions }, isCaught: true };
@@ -180,7 +175,7 @@ export class Scripts {
   #drawLate(random: Random, frame: Frame): Action {
     const id = `late-${++this.#count}`;
     const early = Array.from({ length: 1 + random.below(3) }, () =>
-      random.chance(0.5) ? this.#drawStep(random, 'free') : this.#drawFree(random),
+      random.chance(0.5) ? this.#drawStep(random) : this.#drawFree(random),
     );
     const caught = random.chance(0.3) ? [{ ...this.#freeStep(), fails: 'caught' } as const] : [];
     const others = this.#drawActions(random, 1 + random.below(2), { ...frame, depth: frame.depth + 1 });
@@ -208,11 +203,19 @@ export class Scripts {
     return random.chance(0.5) ? { fails, exhausts: 'retries' } : { fails, exhausts: 'timeout', requests: [] };
   }
 
-  #drawStep(random: Random, style: Frame['style']): StepAction {
-    const step = { kind: 'step', id: `step-${++this.#count}` } as const;
-    if (style === 'even') return { ...step, requests: ['a'], tokens: evenTokens };
-    const requests = random.pick([[], ['a'], ['a', 'b'], ['a', 'a']]);
-    const fails = style === 'free' && random.chance(0.2) && random.pick(['untilRetry', 'caught'] as const);
-    return { ...step, requests, tokens: random.pick([5, 25, 50]), ...(fails && this.#drawFailure(random, fails)) };
+  #drawStep(random: Random): StepAction {
+    const id = `step-${++this.#count}`;
+    const requests = random.pick([[], ['a'], ['a', 'b'], ['a', 'a'], ['a', 'b', 'c']]);
+    const tokens = random.pick([5, 25, callTokensMax]);
+    const fails = random.chance(0.2) && random.pick(['untilRetry', 'caught'] as const);
+    return {
+      kind: 'step',
+      id,
+      requests,
+      tokens,
+      ...(random.chance(0.6) && { outputMax: tokens + random.pick([0, 20]) }),
+      ...(requests.length > 2 && { isConcurrent: true }),
+      ...(fails && this.#drawFailure(random, fails)),
+    };
   }
 }

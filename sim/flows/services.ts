@@ -1,19 +1,9 @@
-import type { ModelCall } from '../../node/flows/model/model-call.ts';
 import type { Random } from '../engine/random.ts';
 import type { Reply, Work } from './border.ts';
-import type { Fact, Place } from './facts.ts';
+import type { Fact } from './facts.ts';
+import { type Caller, Gateway } from './gateway.ts';
 import { brokenName, type StepAction } from './script.ts';
 import type { Scripts } from './scripts.ts';
-
-/** The instance of a flow agent from which a step calls. */
-export interface Caller {
-  place(): Place;
-  later(afterMs: number, run: () => void): void;
-  whenStepKnown(header: string, done: () => void): void;
-  beginModelCall(header: string, request: string): ModelCall | 'over' | undefined;
-  /** The tries that wait for the provider, by the key of the call. */
-  underWay: Map<string, ((reply: Reply) => void)[]>;
-}
 
 interface ServicesInit {
   random: Random;
@@ -26,13 +16,13 @@ interface ServicesInit {
 
 /** Fewer than the retries of a step. */
 const flakyTriesMax = 2;
-const over: Reply = { error: { name: 'AbortError', message: 'The step is over.' } };
 
 /** What steps call: a service that fails now and then, and a provider of models behind a gateway. */
 export class Services {
   /** The steps whose failure an operator has seen, and whose cause is gone. */
   readonly mended = new Set<string>();
   readonly #init: ServicesInit;
+  readonly #gateway: Gateway;
   readonly #flakyTries = new Map<string, number>();
   /** By step. A retry may follow each, and it discards the answers that led to the failure. */
   readonly #finalFailures = new Map<string, number>();
@@ -40,6 +30,7 @@ export class Services {
 
   constructor(init: ServicesInit) {
     this.#init = init;
+    this.#gateway = new Gateway({ ...init, mark: () => this.mark() });
   }
 
   /** The same services for a new cluster. No mark occurs again, and no step fails by chance more often than it may. */
@@ -88,37 +79,10 @@ export class Services {
     return { error: { name: 'Error', message: 'The connection was reset.' } };
   }
 
-  /** As the production gateway, this asks the journal first, joins a call under way, and answers after `keep`. */
-  #model(
-    caller: Caller,
-    { step, index, header }: Extract<Work, { type: 'model' }>,
-    done: (reply: Reply) => void,
-  ): void {
-    const { random, scripts, busyChance, note } = this.#init;
-    const { requests, tokens } = scripts.of(step).action as StepAction;
+  #model(caller: Caller, work: Extract<Work, { type: 'model' }>, done: (reply: Reply) => void): void {
+    const { step, index } = work;
+    const action = this.#init.scripts.of(step).action as StepAction;
     const request = `request ${index} of ${step} after ${this.#finalFailures.get(step) ?? 0} failures`;
-    const call = caller.beginModelCall(header, requests[index] ?? '');
-    const answerLater = (reply: Reply): void => caller.later(1, () => done(reply));
-    if (typeof call !== 'object') return answerLater(over);
-    if (typeof call.kept === 'string') {
-      note({ type: 'answerReused', at: caller.place(), request, answer: call.kept });
-      return answerLater({ value: call.kept });
-    }
-    if (caller.underWay.get(call.key)?.push(done)) return;
-    if (random.chance(busyChance)) {
-      call.abandon();
-      const busy = { status: 429, headers: { 'retry-after-ms': String(random.pick([20, 200, 1_200])) } };
-      return answerLater({ error: { name: 'RateLimitError', message: 'Too many requests.', ...busy } });
-    }
-    const waiting = [done];
-    const answer = this.mark();
-    caller.underWay.set(call.key, waiting);
-    note({ type: 'paid', at: caller.place(), step, request, tokens });
-    const onKept = (isKept: boolean): void => {
-      if (isKept) note({ type: 'answerKept', at: caller.place(), step, request, tokens, answer });
-      caller.underWay.delete(call.key);
-      for (const each of waiting) caller.later(1, () => each(isKept ? { value: answer } : over));
-    };
-    caller.later(random.pick([5, 50, 300]), () => call.keep(answer, { tokens, usd: 0 }, onKept));
+    this.#gateway.ask(caller, work, { action, request }, done);
   }
 }

@@ -125,7 +125,7 @@ class TimedRuns {
     return { kind: 'step', id: this.#watch.newId(), requests: ['a'], tokens: 1 };
   }
 
-  /** The called run has a budget, so its step needs a permit. */
+  /** The called run has a budget, so its model call needs a reservation. */
   #call(action: Action): Action {
     const id = this.#watch.newId();
     return { kind: 'call', id, script: { id: `run-of-${id}`, flow: 'thrifty', actions: [action] } };

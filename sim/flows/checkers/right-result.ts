@@ -11,7 +11,7 @@ const timedOut = '"TimeoutError"';
 
 /**
  * Each action gives what the outside has given, a run's result is made of exactly these values, and its tokens are those
- * of its steps and calls. An agent forgets only runs that have ended.
+ * of its steps and calls, with the share of lost reservations. An agent forgets only runs that have ended.
  */
 export class RightResult implements FlowChecker {
   readonly name = 'eventually-right-result';
@@ -31,6 +31,10 @@ export class RightResult implements FlowChecker {
   readonly #tries = new Map<string, number>();
   /** By root run. */
   readonly #tokens = new Map<string, { paid: number; kept: number }>();
+  /** By root run and mark: what the reservations count that may have been lost with their hosts. */
+  readonly #risks = new Map<string, Map<string, number>>();
+  /** The same without the settlements, which a backup may lack. */
+  readonly #everAtRisk = new Map<string, Map<string, number>>();
   /** By agent and serial number. A replaced host may have given a number to another run. */
   readonly #ids = new Map<string, string[]>();
   readonly #ended = new Set<string>();
@@ -48,6 +52,7 @@ export class RightResult implements FlowChecker {
     for (const [action, askedMs] of this.#askedMs) next.#askedMs.set(action, askedMs);
     for (const [step, tries] of this.#tries) next.#tries.set(step, tries);
     for (const [run, { paid }] of this.#tokens) next.#tokens.set(run, { paid, kept: 0 });
+    for (const [run, risks] of this.#everAtRisk) next.#risks.set(run, new Map(risks));
     return next;
   }
 
@@ -133,6 +138,12 @@ export class RightResult implements FlowChecker {
     this.#tokensOf(this.#scripts.of(step).root).kept += tokens;
   }
 
+  atRisk({ step, answer, lostTokens }: FactOf<'atRisk'>): void {
+    const { root } = this.#scripts.of(step);
+    for (const risks of lostTokens > 0 ? [this.#risks, this.#everAtRisk] : [this.#risks])
+      risks.set(root, (risks.get(root) ?? new Map<string, number>()).set(answer, lostTokens));
+  }
+
   #tokensOf(run: string): { paid: number; kept: number } {
     const tokens = this.#tokens.get(run) ?? { paid: 0, kept: 0 };
     this.#tokens.set(run, tokens);
@@ -146,7 +157,12 @@ export class RightResult implements FlowChecker {
     const expected = this.#resultOf(actions);
     if (result !== expected) throw new Violation(this.name, `${id} has the result ${result} instead of ${expected}`);
     const { paid, kept } = this.#tokensOf(id);
-    if (usage.tokens < kept || usage.tokens > paid)
+    const lost =
+      this.#risks
+        .get(id)
+        ?.values()
+        .reduce((sum, tokens) => sum + tokens, 0) ?? 0;
+    if (usage.tokens < kept || usage.tokens > paid + lost)
       throw new Violation(this.name, `${id} counts ${usage.tokens} tokens; ${paid} were paid, and ${kept} kept`);
   }
 

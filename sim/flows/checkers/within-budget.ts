@@ -1,34 +1,26 @@
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 import { budgetTokens } from '../script.ts';
-import { actionsIn, type Scripts } from '../scripts.ts';
+import type { Scripts } from '../scripts.ts';
 
 interface Account {
-  /** The tokens of the kept answers, by step. An answer that a crash has lost is in no journal, so it cannot count. */
+  /** The tokens that count for each model call, by its mark. */
   costs: Map<string, number>;
-  /** The tokens of all answers, which no journal's count exceeds. */
-  paid: number;
-  /** The occasions on which a person has allowed more, and the highest limit that they explain. */
+  /** The occasions on which a person has allowed as much again. */
   raises: Set<string>;
-  limit: number;
 }
 
-const sumOf = (amounts: Iterable<number>): number => [...amounts].reduce((sum, amount) => sum + amount, 0);
+const limitOf = ({ raises }: Account): number => budgetTokens * (1 + raises.size);
 
 /**
- * No step begins once a budget is spent, and a run with all that it calls passes its budget by less than one step. Only a
- * person raises a budget.
+ * The model calls of a run and of all runs that it calls never cost more than its budget. A call counts in full once its
+ * cost is durable. Until then its host may die, so it counts with what a lost call does. Only a person raises a budget.
  */
 export class WithinBudget implements FlowChecker {
   readonly name = 'anytime-within-budget';
   readonly #scripts: Scripts;
   readonly #accounts = new Map<string, Account>();
   readonly #scriptOfRun = new Map<string, string>();
-  readonly #begun = new Set<string>();
-  /** By action: whether a function has had its outcome. */
-  readonly #isSeen = new Map<string, boolean>();
-  /** The steps and calls that were open when their root run ended. Their cost may be counted after later steps began. */
-  readonly #interrupted = new Set<string>();
 
   constructor(scripts: Scripts) {
     this.#scripts = scripts;
@@ -39,65 +31,42 @@ export class WithinBudget implements FlowChecker {
   }
 
   raised({ run, occasion }: FactOf<'raised'>): void {
-    const account = this.#accountOf(this.#scriptOfRun.get(run) ?? run);
-    if (account.raises.has(occasion)) return;
-    account.raises.add(occasion);
-    // A budget that was passed by far may be raised until it has room.
-    account.limit = budgetTokens + Math.max(account.limit, account.paid - (account.paid % budgetTokens));
+    this.#accountOf(this.#scriptOfRun.get(run) ?? run).raises.add(occasion);
   }
 
-  asked({ action }: FactOf<'asked'>): void {
-    if (!this.#isSeen.has(action)) this.#isSeen.set(action, false);
+  paid({ step, answer, tokens, lostTokens }: FactOf<'paid'>): void {
+    this.#count(step, answer, Math.min(tokens, lostTokens));
   }
 
-  saw({ action }: FactOf<'saw'>): void {
-    this.#isSeen.set(action, true);
+  answerKept({ step, answer, tokens }: FactOf<'answerKept'>): void {
+    this.#count(step, answer, tokens);
   }
 
-  paid({ step, tokens }: FactOf<'paid'>): void {
-    for (const script of this.#scripts.of(step).budgets) this.#accountOf(script).paid += tokens;
+  cutCounted({ step, answer, tokens }: FactOf<'cutCounted'>): void {
+    this.#count(step, answer, tokens);
   }
 
   ended({ detail: { id, budget } }: FactOf<'ended'>): void {
-    const { limit } = this.#accountOf(id);
+    const limit = limitOf(this.#accountOf(id));
     if ((budget?.tokens ?? 0) > limit)
       throw new Violation(this.name, `${id} has a budget of ${budget?.tokens} tokens, and persons allowed ${limit}`);
   }
 
-  resumed({ run }: FactOf<'resumed'>): void {
-    for (const { id } of actionsIn(this.#scripts.scripts.get(run)?.actions ?? []))
-      if (this.#isSeen.get(id) === false) this.#interrupted.add(id);
-  }
-
-  tried({ at, step }: FactOf<'tried'>): void {
-    if (this.#begun.has(step)) return;
-    this.#begun.add(step);
-    for (const { script, costs, limit } of this.#budgetsOf(step)) {
-      const spent = sumOf(costs.values());
-      if (spent >= limit)
+  #count(step: string, answer: string, tokens: number): void {
+    for (const script of this.#scripts.of(step).budgets) {
+      const account = this.#accountOf(script);
+      account.costs.set(answer, tokens);
+      const spent = account.costs.values().reduce((sum, cost) => sum + cost, 0);
+      if (spent > limitOf(account))
         throw new Violation(
           this.name,
-          `${at.node} begins ${step}, and ${script} has spent ${spent} of ${limit} tokens`,
+          `with a call of ${step}, ${script} has spent ${spent} of ${limitOf(account)} tokens`,
         );
     }
   }
 
-  answerKept({ step, tokens }: FactOf<'answerKept'>): void {
-    for (const { script, costs, limit } of this.#budgetsOf(step)) {
-      costs.set(step, (costs.get(step) ?? 0) + tokens);
-      const [spent, dearest] = [sumOf(costs.values()), Math.max(...costs.values())];
-      if (spent - dearest >= limit)
-        throw new Violation(this.name, `${script} has spent ${spent} of ${limit} tokens, in steps of up to ${dearest}`);
-    }
-  }
-
-  #budgetsOf(step: string) {
-    const { outermost, budgets } = this.#scripts.of(step);
-    return (this.#interrupted.has(outermost) ? [] : budgets).map((script) => ({ script, ...this.#accountOf(script) }));
-  }
-
   #accountOf(script: string): Account {
-    const account = this.#accounts.get(script) ?? { costs: new Map(), paid: 0, raises: new Set(), limit: budgetTokens };
+    const account = this.#accounts.get(script) ?? { costs: new Map(), raises: new Set() };
     this.#accounts.set(script, account);
     return account;
   }

@@ -50,11 +50,11 @@ export const flows: readonly Mutant[] = [
     foundAfter: 39,
   },
   {
-    name: 'budget-ignores-steps-under-way',
+    name: 'budget-ignores-calls-under-way',
     area,
-    what: 'A budget is compared with what was spent so far, so steps that begin together all pass it.',
+    what: 'A budget is compared with what was spent so far, so model calls that begin together all pass it.',
     file: `${journal}/budget.ts`,
-    edits: [{ from: 'usage[amount] + openCount * largestCost[amount] <', to: 'usage[amount] <' }],
+    edits: [{ from: 'sumOf(run.usage, open)', to: 'run.usage' }],
     foundAfter: 7,
   },
   {

@@ -16,36 +16,42 @@ function thriftyRun() {
   };
   scripts.add({ id: 'run', flow: 'thrifty', actions: [call, stepOf('first'), stepOf('second')] });
   const checker = new WithinBudget(scripts);
-  const spend = (step: string, tokens = 100): void => {
-    checker.tried({ type: 'tried', at, step, key: step });
-    checker.paid({ type: 'paid', at, step, request: step, tokens });
-    checker.answerKept({ type: 'answerKept', at, step, request: step, tokens, answer: '' });
+  const send = (step: string, tokens: number): void =>
+    checker.paid({ type: 'paid', at, step, request: step, answer: step, tokens, lostTokens: 10 });
+  const spend = (step: string, tokens: number): void => {
+    send(step, tokens);
+    checker.answerKept({ type: 'answerKept', at, step, request: step, tokens, answer: step });
   };
   const endWith = (tokens: number) => () =>
     checker.ended({ type: 'ended', detail: { id: 'run', budget: { tokens } } as RunDetail });
-  return { checker, spend, endWith };
+  return { checker, send, spend, endWith };
 }
 
-test('a retry excuses only the cost of the steps and calls that were open', () => {
-  const { checker, spend } = thriftyRun();
-  checker.asked({ type: 'asked', at, action: 'call', key: '1' });
-  checker.resumed({ type: 'resumed', run: 'run' });
-  spend('inner');
-  spend('first');
-  expect(() => spend('second')).toThrow('n1 begins second, and run has spent 100 of 100 tokens');
+test('the calls of a run and of those that it calls may reach its budget, and not pass it by one token', () => {
+  const { spend } = thriftyRun();
+  spend('inner', 60);
+  spend('first', 40);
+  expect(() => spend('second', 1)).toThrow('with a call of second, run has spent 101 of 100 tokens');
 });
 
-test('an ordinary retry does not raise the budget', () => {
-  const { checker, endWith } = thriftyRun();
-  checker.resumed({ type: 'resumed', run: 'run' });
+test('a call that may be lost counts with its share, and an answer that was cut in full', () => {
+  const { checker, send, spend } = thriftyRun();
+  send('inner', 60);
+  spend('first', 90);
+  expect(() => checker.cutCounted({ type: 'cutCounted', step: 'inner', answer: 'inner', tokens: 60 })).toThrow(
+    '150 of',
+  );
+});
+
+test('a budget does not rise without a person', () => {
+  const { endWith } = thriftyRun();
   expect(endWith(200)).toThrow('run has a budget of 200 tokens, and persons allowed 100');
 });
 
-test('a person may raise a budget until it exceeds the usage, and no further', () => {
-  const { checker, spend, endWith } = thriftyRun();
-  spend('first', 250);
+test('each occasion on which a person allows more adds the budget once', () => {
+  const { checker, endWith } = thriftyRun();
   checker.raised({ type: 'raised', run: 'run', occasion: '1' });
   checker.raised({ type: 'raised', run: 'run', occasion: '1' });
-  expect(endWith(300)).not.toThrow();
-  expect(endWith(400)).toThrow('persons allowed 300');
+  expect(endWith(200)).not.toThrow();
+  expect(endWith(300)).toThrow('persons allowed 200');
 });
