@@ -114,7 +114,8 @@ test.for(['fail', 'ask'] as const)('an answer that the cap has cut never becomes
 test('a step that waits for a person does not interrupt the step beside it', async () => {
   const cluster = new Spending();
   const dear = () => cluster.spend('question', 60, { isLimited: false }).catch(() => 'half');
-  const both = (run: Run) => Promise.all([run.step('dear', dear), run.step('slow', () => cluster.pause(600_000))]);
+  const both = (run: Run) =>
+    Promise.all([run.step('dear', dear), run.step('slow', () => cluster.pause(600_000).then(() => null))]);
   cluster.deploy('work', [flow('work', both, { budget: { tokens: 50, onLimit: 'ask' } })]);
   const run = await cluster.start('work');
   for (let raises = 0; raises < 2; raises++) {
