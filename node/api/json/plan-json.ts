@@ -83,6 +83,7 @@ export const PlanAnswer = Type.Object(
       Type.Object({ agent: text(), from: orNull(text()), from_name: orNull(text()), reason: text() }),
       'agents that would run nowhere, or stay on the node to be drained',
     ),
+    obstacles: list(text(), 'what a drain would wait for until an operator acts; empty if it can finish'),
     stays: orNull(text(), 'why a rebalance would move nothing although the nodes are uneven'),
     cut: orNull(text(), 'what is missing: a plan has at most 1,000 agents, and 100 moves of a rebalance'),
     copies: Type.Object(
@@ -106,7 +107,7 @@ export const PlanAnswer = Type.Object(
 
 /** Converts a plan to JSON. It includes the request, so that the client can send the plan back to apply it. */
 export function planJson(
-  { version, moves, unplaced, stays, cut, copies, nodes, voters, remoteSite }: Plan,
+  { version, moves, unplaced, obstacles = [], stays, cut, copies, nodes, voters, remoteSite }: Plan,
   request: PlanBody,
 ): Static<typeof PlanAnswer> {
   const names = new Map(nodes.map(({ node, name }) => [node, name]));
@@ -131,6 +132,7 @@ export function planJson(
       from_name: nameOf(from),
       reason,
     })),
+    obstacles,
     stays: stays ?? null,
     cut: cut ?? null,
     copies: { states: copies.states, bytes: copies.bytes, of_unknown_size: copies.unknown },

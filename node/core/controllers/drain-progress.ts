@@ -2,6 +2,7 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { DrainView } from '../model/drain.ts';
 import type { LackingHolder } from '../model/holder-views.ts';
+import type { Unplaced } from '../model/plan.ts';
 import { waitsForTaskText, whyNoOther } from '../placement/explanation.ts';
 import { drainingKept } from '../placement/placement.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
@@ -56,6 +57,9 @@ interface DrainFacts extends Omit<Heard, 'branchesAt'> {
   stays(node: NodeId): boolean;
 }
 
+/** The facts that decide whether the voters, and the holders of a state, keep a majority. */
+type Majorities = Pick<DrainFacts, 'roles' | 'stays'>;
+
 interface Left {
   agents: AgentRecord[];
   /** Agents that were placed on another host, and are not active there yet. */
@@ -81,7 +85,7 @@ export function drainsProgress(
   { branchesAt, ...heard }: Heard = nothingHeard,
 ): Map<NodeId, DrainView> {
   const left = new Map(nodes.map((node) => [node, nothingLeft()]));
-  const stays = (node: NodeId): boolean => state.isAlive(node) && !state.isDraining(node) && !heard.isSilent(node);
+  const stays = (node: NodeId): boolean => isStaying(state, node, heard.isSilent);
   const seen = { preview, roles, stays, ...heard };
   for (const agent of state.agents.on(nodes)) sortOut(state, seen, agent, left);
   const copies = onlyCopies(state, nodes, branchesAt);
@@ -89,6 +93,50 @@ export function drainsProgress(
     nodes.map((node) => [node, viewOf(state, seen, node, left.get(node) as Left, copies.get(node) as OnlyCopies)]),
   );
 }
+
+/**
+ * What a drain of the node would wait for until an operator acts, in the words of `DrainView.waitsFor`. `unplaced`: the
+ * agents for which the plan of the drain has found no other node.
+ */
+export function drainObstacles(
+  state: ClusterState,
+  roles: Roles,
+  node: NodeId,
+  unplaced: readonly Unplaced[],
+  isSilent: Heard['isSilent'],
+): string[] {
+  const seen = { roles, stays: (other: NodeId) => other !== node && isStaying(state, other, isSilent) };
+  // An even number of voters or holders drops the draining node, which makes the majority smaller.
+  const cannotShrink = (nodes: readonly NodeId[]): boolean =>
+    nodes.length % 2 === 1 || staying(seen, nodes) < majorityOf(nodes.length - 1);
+  const agents = state.agents.on([node]);
+  const needed = agents.filter(
+    ({ placement }) =>
+      placement?.holders.includes(node) && lacksNodes(state, seen, placement) && cannotShrink(placement.holders),
+  );
+  const failing = agents.filter(
+    (agent) =>
+      isHeldUp(agent) &&
+      agent.placement?.host !== node &&
+      agent.active?.holders.includes(node) &&
+      staying(seen, agent.active.holders) < majorityOf(agent.active.holders.length),
+  );
+  const staysHere = unplaced.filter(({ from }) => from === node);
+  const vote = voteOf(state, seen, node);
+  return [
+    ...staysHere
+      .slice(0, 1)
+      .map(
+        ({ reason }) =>
+          `${staysHere.length === 1 ? 'agent' : 'agents'} ${namesOf(staysHere.map(({ agent }) => ({ id: agent })))}: ${reason}`,
+      ),
+    ...blockedStatesTexts({ needed, failing }),
+    ...(vote?.lacksNodes && cannotShrink(roles.voters) ? [vote.text] : []),
+  ];
+}
+
+const isStaying = (state: ClusterState, node: NodeId, isSilent: Heard['isSilent']): boolean =>
+  state.isAlive(node) && !state.isDraining(node) && !isSilent(node);
 
 const nothingLeft = (): Left => ({
   agents: [],
@@ -156,9 +204,9 @@ function isKeptWithout(
   return isHeldUp(agent) && staying(seen, active.holders) >= majorityOf(active.holders.length);
 }
 
-const staying = ({ stays }: DrainFacts, nodes: readonly NodeId[]): number => nodes.filter(stays).length;
+const staying = ({ stays }: Majorities, nodes: readonly NodeId[]): number => nodes.filter(stays).length;
 
-const lacksNodes = (state: ClusterState, seen: DrainFacts, { holders }: Placement): boolean =>
+const lacksNodes = (state: ClusterState, seen: Majorities, { holders }: Placement): boolean =>
   staying(seen, holders) < majorityOf(holders.length) && !hasOpenNode(state, seen, (node) => !holders.includes(node));
 
 /** Whether a draining holder stays a holder: no node can replace it, and the others are a majority without it. */
@@ -178,7 +226,7 @@ function isOnOthers(seen: DrainFacts, { holders }: Placement, lacking: readonly 
 }
 
 /** Whether a member that stays meets a condition. */
-const hasOpenNode = (state: ClusterState, { stays }: DrainFacts, suits: (node: NodeId) => boolean): boolean =>
+const hasOpenNode = (state: ClusterState, { stays }: Majorities, suits: (node: NodeId) => boolean): boolean =>
   state.alive().some(({ node }) => suits(node) && stays(node));
 
 function viewOf(
@@ -197,14 +245,7 @@ function viewOf(
   if (agents.length > explainedMax) waitsFor.push(`${agents.length - explainedMax} more agents`);
   if (moving.length > 0) waitsFor.push(`agents that are moving away: ${namesOf(moving)}`);
   if (states.length > 0) waitsFor.push(`the state of ${namesOf(states)}: other nodes have to copy it first`);
-  if (needed.length > 0) {
-    const why = 'no other node can take it, and its other holders are no majority. Add a node';
-    waitsFor.push(`the state of ${namesOf(needed)}: ${why}`);
-  }
-  if (failing.length > 0) {
-    const why = 'they keep failing; other nodes can copy it only when they run, and are no majority without this node';
-    waitsFor.push(`the state of ${namesOf(failing)}: ${why}`);
-  }
+  waitsFor.push(...blockedStatesTexts({ needed, failing }));
   if (unplaced.length > 0) {
     const why = 'they are restored and have no node yet; other nodes can copy it only when they run';
     waitsFor.push(`the state of ${namesOf(unplaced)}: ${why}`);
@@ -232,6 +273,20 @@ function viewOf(
   };
 }
 
+/** The states that cannot leave a node until an operator acts. */
+function blockedStatesTexts({ needed, failing }: Pick<Left, 'needed' | 'failing'>): string[] {
+  const texts: string[] = [];
+  if (needed.length > 0) {
+    const why = 'no other node can take it, and its other holders are no majority. Add a node';
+    texts.push(`the state of ${namesOf(needed)}: ${why}`);
+  }
+  if (failing.length > 0) {
+    const why = 'they keep failing; other nodes can copy it only when they run, and are no majority without this node';
+    texts.push(`the state of ${namesOf(failing)}: ${why}`);
+  }
+  return texts;
+}
+
 function comingText(state: ClusterState, { lacking }: DrainFacts, agents: readonly AgentRecord[]): string {
   const holders = agents.flatMap(lacking).filter(({ node }) => !state.isDraining(node));
   const names = holders.map(({ node, isFull }) => `${nameOf(state, node)}${isFull ? ' (no room for it)' : ''}`);
@@ -257,7 +312,11 @@ function whyStill(state: ClusterState, { preview, taskBefore, barredFor }: Drain
  * What happens to the vote of a draining node. Another node takes the vote if one can. Otherwise the node keeps it,
  * where the other voters are a majority without it.
  */
-function voteOf(state: ClusterState, seen: DrainFacts, node: NodeId): { isKept: boolean; text: string } | undefined {
+function voteOf(
+  state: ClusterState,
+  seen: Majorities,
+  node: NodeId,
+): { isKept: boolean; lacksNodes?: true; text: string } | undefined {
   const { voters } = seen.roles;
   if (!voters.includes(node)) return undefined;
   const isSuccessor = (other: NodeId): boolean => !voters.includes(other) && state.admissions.mayVote(other);
@@ -268,6 +327,7 @@ function voteOf(state: ClusterState, seen: DrainFacts, node: NodeId): { isKept: 
   if (rest < needed)
     return {
       isKept: false,
+      lacksNodes: true,
       text: `its vote: only ${rest} other voters remain, and ${needed} are needed. Add a node`,
     };
   if (voters.length % 2 === 0) return { isKept: false, text: 'its vote: the others no longer need it' };
@@ -277,7 +337,7 @@ function voteOf(state: ClusterState, seen: DrainFacts, node: NodeId): { isKept: 
   };
 }
 
-function namesOf(agents: readonly AgentRecord[]): string {
+function namesOf(agents: readonly Pick<AgentRecord, 'id'>[]): string {
   const names = agents.slice(0, namesMax).map(({ id }) => id);
   if (agents.length > names.length) names.push(`${agents.length - names.length} more`);
   return names.join(', ');

@@ -9,7 +9,7 @@ import { makePlan, type PlanGrounds } from '../placement/plan-maker.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
-import type { BarredFor } from './drain-progress.ts';
+import { type BarredFor, drainObstacles } from './drain-progress.ts';
 import type { HolderBoard } from './holder-board.ts';
 import type { MigrationController } from './migration-controller.ts';
 
@@ -43,11 +43,12 @@ export class PlanController {
 
   /** Makes a plan. Throws the `ConclaveError` that says why there can be none. */
   make(asked: PlanAsked): Plan {
-    const { state, raft } = this.#decisions;
+    const { state, raft, leader } = this.#decisions;
     const { loads, holders, placer, isSilent, isAvoided, isLastResort, moveCosts } = this.#init;
     const { planner, registrants } = placer;
     const bytesOf = (agent: Parameters<HolderBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
-    return makePlan(
+    const { voters } = raft.configuration();
+    const plan = makePlan(
       {
         state,
         loads,
@@ -58,10 +59,12 @@ export class PlanController {
         isLastResort,
         moveCosts,
         bytesOf,
-        voters: raft.configuration().voters,
+        voters,
       },
       asked,
     );
+    if (asked.kind !== 'drain') return plan;
+    return { ...plan, obstacles: drainObstacles(state, { leader, voters }, asked.node, plan.unplaced, isSilent) };
   }
 
   tick(): void {

@@ -83,6 +83,8 @@ export interface Plan {
   version: number;
   moves: PlanMove[];
   unplaced: Unplaced[];
+  /** Only in the plan of a drain: what the drain would wait for until an operator acts. Empty if it can finish. */
+  obstacles?: string[];
   /** Why a rebalance moves nothing. */
   stays?: string | undefined;
   /**

@@ -502,3 +502,27 @@ describe('a node that is asked to stop', () => {
     cluster.finish();
   });
 });
+
+const noMajority = [/^the state of counter: no other node can take it/, /^its vote: only \d other voters remain/];
+
+test.for([
+  { nodes: 1, dead: 0, obstacles: [/^agent counter: no node can take it/, ...noMajority] },
+  { nodes: 2, dead: 0, obstacles: [] },
+  { nodes: 3, dead: 0, obstacles: [] },
+  { nodes: 3, dead: 1, obstacles: noMajority },
+  { nodes: 4, dead: 1, obstacles: [] },
+])(
+  'the plan of a drain among $nodes nodes, $dead of them dead, says whether it can finish',
+  ({ nodes, dead, obstacles }) => {
+    const cluster = new Cluster('plan of a drain', { nodes }, { agents: 1, clients: 0 }).begin();
+    const { world } = cluster;
+    const [node = ''] = world.nodes;
+    for (const lost of world.nodes.slice(nodes - dead)) world.crash(lost);
+    world.runFor(8_000);
+    const planned = cluster.ask(node, { type: 'plan', consistency: 'leader', asked: { kind: 'drain', node } });
+    expect(planned).toMatchObject({ result: { obstacles: obstacles.map((text) => expect.stringMatching(text)) } });
+    cluster.ask(node, { type: 'drain', node });
+    world.runFor(20_000);
+    expect(statusOf(cluster, node).nodes.find(({ id }) => id === node)?.drain?.done).toBe(obstacles.length === 0);
+  },
+);
