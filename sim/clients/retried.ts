@@ -11,4 +11,5 @@ export const retried: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'deadlineExceeded',
   'outcomeUnknown',
   'agentNotReady',
+  'agentPending',
 ]);

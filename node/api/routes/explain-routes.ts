@@ -12,7 +12,7 @@ export const ExplanationAnswer = Type.Object({
   host: orNull(text()),
   host_name: orNull(text()),
   since_ms: orNull(number()),
-  reason: text("cause of the leader's last decision"),
+  reason: text('why the agent is on its node, or on none'),
   text: text('why the agent stays, or what it waits for'),
   site: Type.Optional(text('the remote site of the agent, whose decisions are not known here')),
   migration: orNull(MigrationAnswer),

@@ -122,6 +122,7 @@ const taskErrors: readonly ErrorCode[] = [
   'taskSetAside',
   'idReused',
   'backlogFull',
+  'agentPending',
   'agentNotReady',
   'deadlineExceeded',
   'outcomeUnknown',

@@ -73,7 +73,7 @@ export function registerPlan(program: Command, session: Session): void {
 interface Applied {
   kind: PlanJson['request']['kind'];
   moves: number;
-  agents: { id: string; host_name: string | null }[];
+  agents: { id: string; host_name: string | null; reason: string }[];
 }
 
 function registerApply(plan: Command, session: Session): void {
@@ -93,7 +93,8 @@ function registerApply(plan: Command, session: Session): void {
 }
 
 function appliedText({ kind, moves, agents }: Applied): string {
-  if (kind === 'deploy') return agents.map(({ id, host_name: host }) => `${id} on ${host ?? 'no node yet'}`).join('\n');
+  if (kind === 'deploy')
+    return agents.map(({ id, host_name: host, reason }) => `${id} on ${host ?? `no node yet: ${reason}`}`).join('\n');
   const what = kind === 'drain' ? 'The drain has begun' : 'The moves have begun';
   return `${what}: ${moves} ${moves === 1 ? 'agent moves' : 'agents move'} as planned. "conclave agents" shows the progress.`;
 }

@@ -11,7 +11,14 @@ import { LogUpgrade } from '../membership/log-upgrade.ts';
 import { VoterChanges } from '../membership/voter-changes.ts';
 import type { StepName } from '../model/branch.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
-import { isKnownToWait, type Pending, pendingViews, waitsForSilentHost, whyPending } from '../placement/explanation.ts';
+import {
+  isKnownToWait,
+  keptReason,
+  type Pending,
+  pendingViews,
+  waitsForSilentHost,
+  whyPending,
+} from '../placement/explanation.ts';
 import { FirstReservations } from '../placement/first-reservations.ts';
 import { Health } from '../placement/health.ts';
 import { type Found, LastResort } from '../placement/last-resort.ts';
@@ -694,6 +701,7 @@ export class Manager {
       holders,
       ...(registrant !== undefined && { registrant }),
       reason,
+      ...keptReason(state, agent, { host, registrant }),
       decision: brief(decision),
       loss: agent.loss?.index,
       ...versionPlaced(agent, this.rollouts.overrideOf(agent)),

@@ -6,6 +6,7 @@ import type { Decisions } from '../log/decisions.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
 import { type Migration, targetIsFull } from '../model/migration.ts';
 import { limits } from '../model/settings.ts';
+import { keptReason } from '../placement/explanation.ts';
 import { brief } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
 import type { RegistrantWish } from '../placement/registrant-placer.ts';
@@ -223,7 +224,7 @@ export class MigrationController {
     const summary = known ?? brief({ ...this.#placer.preview(agent), node: host });
     const { registrant } = migration;
     const where = { host, boot, holders, ...(registrant !== undefined && { registrant }) };
-    const what = { after, ...where, reason, decision: summary, migration: since };
+    const what = { after, ...where, reason, ...keptReason(state, agent, where), decision: summary, migration: since };
     const draft = { kind: 'agentPlace' as const, agent: agent.id, ...what, ...versionPlaced(agent, { version }) };
     this.#propose(agent.id, draft, (result) => {
       if (isTransientRefusal(result)) return;

@@ -325,6 +325,13 @@ const definitions = {
       return `No ${place} can take agent "${agent}": ${why}. Nothing was changed. Change the requirements or add a ${place}.`;
     },
   ),
+  agentPending: define<{ agent: string; reason: string }>(
+    409,
+    'the agent has not had a node yet, and none can take it now',
+    ({ agent, reason }) =>
+      `Agent "${agent}" has no node: ${reason}. Nothing was changed. Add a node or free capacity, then send the task ` +
+      `again; "conclave explain ${agent}" says what each node lacks.`,
+  ),
   nodeUnknown: define<{ node: string; left?: true }>(
     404,
     'there is no node of that name, or it has left the cluster',

@@ -8,13 +8,15 @@ import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
-import { isActive } from '../state-machine/agent-silence.ts';
+import { isActive, isCreatedOnUse } from '../state-machine/agent-silence.ts';
 import { waitsForOthers } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { registrantName } from '../state-machine/remote-placement.ts';
 import type { NodeId } from '../wire/message.ts';
 import { brief, undecided } from './placement.ts';
+
+const waitsForOthersText = 'it waits until there is room for all agents that are placed together with it';
 
 /** Nodes of which a text says why they cannot take an agent. */
 const nodesNamedMax = 8;
@@ -27,6 +29,13 @@ const nodesNamedMax = 8;
 export function isKnownToWait({ decision, seat, together }: AgentRecord): boolean {
   return decision !== undefined && decision.node === undefined && (seat === undefined || together === true);
 }
+
+/** Whether a user's agent has never had a node, and the leader has found none. */
+export const lacksFirstNode = (agent: AgentRecord): boolean =>
+  agent.placement === undefined &&
+  agent.arrival === undefined &&
+  !isCreatedOnUse(agent.id) &&
+  (waitsForOthers(agent) || (agent.decision !== undefined && agent.seat === undefined));
 
 /** Whether an agent waits, by the log, only because its host did not answer the leader. */
 export function waitsForSilentHost(state: ClusterState, agent: AgentRecord): boolean {
@@ -53,6 +62,22 @@ export function whyPending(
   return next === undefined ? reason : `${reason}; the nearest: ${next.name} ${rejectedText(next)}`;
 }
 
+/**
+ * The field `hostReason` for an agent's next placement. A placement that leaves the agent where it is has a reason of
+ * its own, such as a lost replica or a new version, and that is not why the agent is there.
+ */
+export function keptReason(
+  state: ClusterState,
+  agent: AgentRecord,
+  next: { host: NodeId; registrant?: string | undefined },
+): Pick<AgentRecord, 'hostReason'> {
+  const { placement, decision, gaveWay, hostReason, reason } = agent;
+  if (placement?.host !== next.host || placement.registrant !== next.registrant || gaveWay !== undefined) return {};
+  if (decision?.node !== undefined) return { hostReason: hostReason ?? reason };
+  // `agentPending` has replaced the reason and the decision.
+  return { hostReason: state.stands(placement) ? stayedText(state, next.host) : returnedText(state, next.host) };
+}
+
 /** What an agent without a place lacks. */
 const placeNoun = ({ containers }: Pick<Decision, 'containers'>): string => (containers ? 'container' : 'node');
 
@@ -72,7 +97,10 @@ export function pendingViews(
   return (agent) => {
     const { decision, placement, gaveWay } = agent;
     const isPlaced = placement !== undefined && gaveWay === undefined && state.stands(placement);
-    if (decision === undefined || decision.node !== undefined || waitsForOthers(agent)) return undefined;
+    if (waitsForOthers(agent)) return { reason: waitsForOthersText, decision };
+    // Without a decision the agent is new, and the leader has not come to it yet.
+    if (decision === undefined ? (agent.arrival ?? agent.seat) !== undefined : decision.node !== undefined)
+      return undefined;
     if (isPlaced && !hasStayed(agent, placement.host)) return undefined;
     // The host was silent for a while and has kept the agent. No log entry says that the wait is over.
     if (isPlaced) return { reason: stayedText(state, placement.host), decision: undecided(agent) };
@@ -97,6 +125,9 @@ function pendingView(
 /** Names the cause, since a follower says this also while only the link between the host and the leader is cut. */
 const stayedText = (state: ClusterState, host: NodeId): string =>
   `it stayed on ${nameOf(state, host)} when that node did not answer the leader, since no other node could take it`;
+
+const returnedText = (state: ClusterState, host: NodeId): string =>
+  `it waited for ${nameOf(state, host)} to return, since no other node could take it`;
 
 const isNextText = (state: ClusterState, node: NodeId): string =>
   `${nameOf(state, node)} can take it: it is placed there next`;
@@ -123,10 +154,15 @@ export function explanationOf(
   balance?: string,
 ): ExplanationView {
   const { id, decision, sinceMs } = agent;
-  const { status, host, hostName, migration, reason = agent.reason } = seen;
-  const text = whyWaits(state, agent, { ...seen, reason }, now) ?? whyStays(state, agent, now, balance);
+  const { status, host, hostName, migration, reason: present = agent.reason } = seen;
+  const text = whyWaits(state, agent, { ...seen, reason: present }, now) ?? whyStays(state, agent, now, balance);
+  const reason = whyOnHost(agent) ?? present;
   return { agent: id, status, host, hostName, sinceMs, reason, migration, text, decision, now };
 }
+
+/** Why an agent is on its host; undefined while it waits for a node. */
+export const whyOnHost = ({ decision, gaveWay, hostReason, reason }: AgentRecord): string | undefined =>
+  decision?.node === undefined || gaveWay !== undefined ? undefined : (hostReason ?? reason);
 
 /** What has to happen before the agent answers, or answers elsewhere; undefined when it answers and is to stay. */
 function whyWaits(
@@ -142,7 +178,7 @@ function whyWaits(
   }
   if (waits !== undefined) return waits.text;
   if (agent.arrival !== undefined) return agent.reason;
-  if (waitsForOthers(agent)) return 'it waits until there is room for all agents that are placed together with it';
+  if (waitsForOthers(agent)) return waitsForOthersText;
   if (placement === undefined || !state.stands(placement)) {
     if (now.node === undefined)
       return `it waits for a ${placeNoun(now)}: ${whyNone(now, nodesNamedMax)}${lostHostText(state, agent)}`;

@@ -29,7 +29,7 @@ import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import type { Sites } from '../sites/sites.ts';
-import { isCreatedOnUse } from '../state-machine/agent-silence.ts';
+import { isCreatedOnUse, isPending } from '../state-machine/agent-silence.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
@@ -205,7 +205,13 @@ export const branchHostOf = ({ agent, task }: TaskOperation, { autonomy }: Parts
 
 /** The node that has to run a task; undefined while the agent has no node. */
 export const taskHostOf = (operation: TaskOperation, at: Parts): NodeId | undefined =>
-  branchHostOf(operation, at) ?? at.decisions.state.agents.get(operation.agent)?.placement?.host;
+  branchHostOf(operation, at) ?? placedHostOf(operation.agent, at);
+
+/** A task for a pending agent stays at its entry node, which then knows that the task has had no effect. */
+function placedHostOf(id: string, { decisions: { state } }: Parts): NodeId | undefined {
+  const agent = state.agents.get(id);
+  return agent === undefined || isPending(state, agent) ? undefined : agent.placement?.host;
+}
 
 /** Carries out an operation on an agent, if this node knows that the agent exists. */
 const ifThere =
@@ -501,7 +507,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     // This node, if it can reach the agent's host or has to wait until there is one.
     target({ agent: id }, at) {
       const agent = at.decisions.state.agents.get(id);
-      const host = at.autonomy.hostOf(id) ?? agent?.placement?.host;
+      const host = at.autonomy.hostOf(id) ?? placedHostOf(id, at);
       const isInReach = host === undefined || host === at.context.self || at.peers.canReach(host);
       return (agent !== undefined || host !== undefined) && isInReach ? at.context.self : leaderOf(at);
     },

@@ -13,6 +13,8 @@ interface Overdue {
   isToHost: boolean;
   /** Whether earlier tasks of the same key are still ahead. */
   isBehind: boolean;
+  /** Whether the operation is a user's task that no node has sent yet, and that no other request waits for. */
+  isUnsentTask: boolean;
 }
 
 /** What the entry node knew of the cluster; an empty text means nothing. */
@@ -31,10 +33,12 @@ export function whyOverdue(
   state: ClusterState,
   { cluster, leader, isMember }: Knowing,
 ): ConclaveError {
-  const { operation, ttlMs, tries, isToHost, isBehind } = overdue;
+  const { operation, ttlMs, tries, isToHost, isBehind, isUnsentTask } = overdue;
   if (operation.type === 'task') {
     const why = whySilent(state, operation.agent);
     const what = `Task "${operation.task}" of agent "${operation.agent}"`;
+    if (isToHost && isUnsentTask)
+      return errors.agentNotReady({ agent: operation.agent, ...(why !== undefined && { why }) });
     const awaitsCreation = tries > 0 && why !== undefined && !state.agents.has(operation.agent);
     if (isToHost || awaitsCreation) return errors.deadlineExceeded({ what, ttlMs, ...(why !== undefined && { why }) });
   }

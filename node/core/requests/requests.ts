@@ -12,6 +12,7 @@ import { isOtherContent } from '../model/asked-before.ts';
 import { type ConclaveError, type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField, withValidTrace } from '../model/trace-context.ts';
+import { lacksFirstNode } from '../placement/explanation.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
 import { textHash } from '../primitives/text-hash.ts';
@@ -97,6 +98,7 @@ interface PendingOperation {
   requester: RequesterLine | undefined;
   /** The requests by id; each is answered once. Only a task can have more than one. */
   askers: Map<string, Asker>;
+  enteredMs: number;
   /** The latest deadline of all requests. */
   deadlineMs: number;
   /**
@@ -142,6 +144,9 @@ const askersMax = 16;
 /** The first repetition may arrive in one batch with the commit that it needs, which is applied after the batch. */
 const retriesAtOnceMax = 2;
 
+/** How long a task waits for the first node of its agent: this node's log may lag, and a node may be joining. */
+const firstNodeWithinMs = 2_000;
+
 const refusedTasksMax = 4_096;
 
 /** The id of an attempt. That of a call names the site, so that its answer is not taken for another attempt's. */
@@ -170,6 +175,10 @@ const retried: readonly ErrorCode[] = ['notLeader', 'leaderUnknown', 'agentNotRe
  * for a newer `settledBelow` than this request has.
  */
 const isMessage = (operation: Operation): boolean => operation.type === 'task' && operation.settledBelow !== undefined;
+
+/** Whether the operation is a user's task that no node has sent yet. A message waits for its receiver to the end. */
+const isUnsentTask = ({ operation, firstSentMs }: PendingOperation): boolean =>
+  operation.type === 'task' && !isMessage(operation) && firstSentMs === undefined;
 
 /** A refusal of the latest attempt, which says whether an earlier one may have taken effect. */
 const attemptRefused = (error: ErrorBody, mayHaveHappened: boolean): Outcome => ({
@@ -340,6 +349,7 @@ export class Requests {
       trace: asker.trace,
       requester: asker.requester,
       askers: new Map([[request, asker]]),
+      enteredMs: this.#context.nowMs,
       deadlineMs: asker.deadlineMs,
       others: new Map(),
       key: undefined,
@@ -902,7 +912,9 @@ export class Requests {
         asker.done(refusal(outcomeUnknown({ operation, ttlMs: asker.ttlMs })));
       }
       if (pending.via !== undefined && !this.#decisions.state.isAlive(pending.sentTo ?? '')) pending.sentTo = undefined;
+      const unplaced = this.#whyUnplaced(pending);
       if (pending.askers.size === 0) this.#follow(this.#remove(pending));
+      else if (unplaced !== undefined) this.#end(pending, refusal(unplaced));
       else if (this.#isDue(pending)) this.#dispatch(pending);
     }
     // The answer may come seconds after the commit, as that to a deployment does.
@@ -910,6 +922,15 @@ export class Requests {
     for (const pending of this.#operationsBySerial.values())
       if (pending.by && sessions.isDone({ ...pending.by, lowest: 0 })) this.#commandWindows.confirmed(pending);
     this.#commandWindows.tick();
+  }
+
+  /** Refuses a task whose agent has never had a node and finds none: that lasts until an operator or autoscaler acts. */
+  #whyUnplaced(pending: PendingOperation): ConclaveError | undefined {
+    if (!pending.isToHost || !isUnsentTask(pending) || this.#context.nowMs - pending.enteredMs < firstNodeWithinMs)
+      return undefined;
+    const agent = this.#decisions.state.agents.get((pending.operation as TaskOperation).agent);
+    if (agent === undefined || !lacksFirstNode(agent)) return undefined;
+    return errors.agentPending({ agent: agent.id, reason: this.#parts.views.reasonOf()(agent) });
   }
 
   /** Whether the agent has moved to or from a site since the last attempt, or that site's link has changed. */
@@ -966,6 +987,7 @@ export class Requests {
         isToHost: pending.isToHost || pending.wasAtSite === true,
         ttlMs,
         isBehind: this.#isBehind(pending),
+        isUnsentTask: isUnsentTask(pending) && pending.askers.size === 0,
       },
       state,
       {

@@ -34,10 +34,11 @@ import type { Migration, MigrationView } from '../model/migration.ts';
 import type { PlanAsked } from '../model/plan.ts';
 import type { RebalanceView } from '../model/rebalance.ts';
 import type { TypeView } from '../model/rollout.ts';
-import { engineDownText, explanationOf, type Pending } from '../placement/explanation.ts';
+import { engineDownText, explanationOf, type Pending, whyOnHost } from '../placement/explanation.ts';
 import type { Health } from '../placement/health.ts';
 import { lacksEngine } from '../placement/placement.ts';
 import { countWaitingForRoom } from '../placement/room-wait.ts';
+import { isActive, isPending } from '../state-machine/agent-silence.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { offerOf } from '../state-machine/offer.ts';
 import { priorityOf } from '../state-machine/priority.ts';
@@ -365,12 +366,9 @@ function migrationView(state: ClusterState, migration: Migration, progress: Hand
 
 /** `AgentCensus` has to know each field of the record that is read here. */
 function statusOfAgent(state: ClusterState, agent: AgentRecord): AgentView['status'] {
-  const { placement, crashLoop, gaveWay, decision } = agent;
-  // The agent's host is gone, and no other node can take the agent.
-  const isStranded = placement !== undefined && !state.stands(placement) && decision !== undefined && !decision.node;
-  if (placement === undefined || gaveWay !== undefined || isStranded) return 'pending';
-  if (crashLoop !== undefined) return 'crash_looping';
-  return agent.active?.epoch === placement.epoch && state.stands(placement) ? 'active' : 'recovering';
+  if (isPending(state, agent)) return 'pending';
+  if (agent.crashLoop !== undefined) return 'crash_looping';
+  return isActive(state, agent) ? 'active' : 'recovering';
 }
 
 function agentView(
@@ -382,11 +380,12 @@ function agentView(
   const { placement } = agent;
   const host = agent.gaveWay === undefined ? placement?.host : undefined;
   const runtime = nodeCodeOf(state.types.get(agent.type)?.source ?? '');
+  const status = statusOfAgent(state, agent);
   return {
     id: agent.id,
     type: agent.type,
     strategy: agent.strategy,
-    status: statusOfAgent(state, agent),
+    status,
     host,
     hostName: host && state.members.get(host)?.profile.name,
     epoch: placement?.epoch ?? 0,
@@ -396,7 +395,7 @@ function agentView(
     capabilities: (agent.remote ?? agent).capabilities,
     constraints: (agent.remote ?? agent).constraints,
     decision: agent.decision,
-    reason: agent.reason,
+    reason: (status === 'active' && whyOnHost(agent)) || agent.reason,
     migration: agent.migration && migrationView(state, agent.migration, progress, task),
     migrationEnd: agent.migrationEnd,
     partition: agent.partition ?? 'fenced',

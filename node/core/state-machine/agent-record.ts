@@ -38,7 +38,10 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
   readonly placement: Placement | undefined;
   /** The last placement whose state reached a majority of its holders. The next recovery seals these holders. */
   readonly active: Placement | undefined;
+  /** Cause of the leader's last decision about the agent. */
   readonly reason: string;
+  /** Why the agent came to its host, if a later placement there, as for other replicas, has replaced `reason`. */
+  readonly hostReason?: string | undefined;
   readonly decision: Decision | undefined;
   /**
    * Time since which the agent has been on its host, or has waited for a node: wall clock of the leader, ms since 1970.

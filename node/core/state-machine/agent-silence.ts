@@ -11,6 +11,12 @@ import { hasRecoveryQuorum } from './sealing.ts';
 export const isActive = (state: ClusterState, { placement, active }: AgentRecord): boolean =>
   placement !== undefined && active?.epoch === placement.epoch && state.stands(placement);
 
+/** Whether the agent is on no node: it is new, was preempted, or its host is gone and no other node can take it. */
+export const isPending = (state: ClusterState, { placement, gaveWay, decision }: AgentRecord): boolean =>
+  placement === undefined ||
+  gaveWay !== undefined ||
+  (decision !== undefined && decision.node === undefined && !state.stands(placement));
+
 /** Whether the agent should answer tasks now, according to the log. */
 export const isAnswering = (state: ClusterState, agent: AgentRecord): boolean =>
   agent.crashLoop === undefined && agent.sealedFor === undefined && isActive(state, agent);
@@ -49,5 +55,5 @@ function reasonOf(state: ClusterState, id: string): string | undefined {
   if (agent.sealedFor !== undefined) return 'it is moving between home and a site';
   if (crashLoop !== undefined) return `it has failed ${crashLoop.failures} times in a row: ${crashLoop.reason}`;
   if (isActive(state, agent)) return undefined;
-  return canBecomeActive(state, agent) ? `it is being recovered: ${reason}` : `it has no node: ${reason}`;
+  return isPending(state, agent) ? `it has no node: ${reason}` : `it is being recovered: ${reason}`;
 }

@@ -219,6 +219,7 @@ const appliers: Appliers = {
     const since = (moved || agent.decision?.node === undefined) && { sinceMs: atMs };
     const why = {
       reason: command.reason,
+      ...((command.hostReason ?? agent.hostReason) !== undefined && { hostReason: command.hostReason }),
       decision,
       ...since,
       ...(agent.gaveWay !== undefined && { gaveWay: undefined }),

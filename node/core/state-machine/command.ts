@@ -98,6 +98,8 @@ export type Command = { atMs: number; by?: Attributed } & (
       /** The registrant of a remote agent. */
       registrant?: string | undefined;
       reason: string;
+      /** Why the agent came to this host earlier; undefined if `reason` says that. */
+      hostReason?: string | undefined;
       decision: Decision;
       /** The migration that this placement switches over, named by the log index at which it began. */
       migration?: number | undefined;

@@ -113,6 +113,7 @@ function jsonOf(agent: AgentRecord): string {
     priority: agent.priority,
     preempts: agent.preempts,
     gaveWay: agent.gaveWay,
+    hostReason: agent.hostReason,
     remote: agent.remote,
     origin: agent.origin,
     arrival: agent.arrival,

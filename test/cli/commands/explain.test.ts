@@ -18,7 +18,7 @@ describe('explain', () => {
     const { code, out } = await conclave('explain', 'counter');
     expect(code).toBe(0);
     expect(out.split('\n')).toEqual([
-      'counter is on node-2 since 2023-11-14T22:13:20.000Z (active). Last decision: deployed',
+      'counter is on node-2 since 2023-11-14T22:13:20.000Z (active). Reason: deployed',
       'node-2 would be chosen now, too.',
       'When it was decided, least_loaded thought of the nodes:',
       '  node-2: cpu 10 % (score 0.90)',
@@ -39,7 +39,7 @@ describe('explain', () => {
       explanationView(agent, { ...nowhere, reason: 'none', text, decision, now: decision });
     const { out } = await conclave('explain', 'big');
     expect(out).toMatch(
-      /^big has no node \(pending\)\. Last decision: none\nit waits for a node\.\nIf it were placed now, by least_loaded:\n {2}not node-9: /,
+      /^big has no node \(pending\)\. Reason: none\nit waits for a node\.\nIf it were placed now, by least_loaded:\n {2}not node-9: /,
     );
     expect(out).toMatch(/n14: is degraded\n {2}and 0 more that could take it, 5 more that could not\n$/);
   });

@@ -12,7 +12,7 @@ import {
   withRemoteOptions,
 } from '../../options/deploy-options.ts';
 import { CommandRefused } from '../../output/command-error.ts';
-import { print } from '../../output/output.ts';
+import { colors, print } from '../../output/output.ts';
 import { noteAgentFile } from '../../packaging/bundle.ts';
 import { flowFolderOf } from '../../packaging/flow-folder.ts';
 import { deployFlows, flowSettingsOf } from '../flows/deploy-flows.ts';
@@ -88,7 +88,9 @@ function registerDeploy(program: Command, session: Session): void {
           client.post<{ agents: FullAgent[] }>('/agents/deploy', await deploymentOf(argument, options, client)),
         );
         const agents = await withFailures(client, answer.agents);
-        print(session.console, json, { ...answer, agents }, () => agentsTable(agents));
+        print(session.console, json, { ...answer, agents }, () =>
+          [agentsTable(agents), ...pendingLines(agents)].join('\n'),
+        );
         const failing = agents.find(({ crash_loop: loop }) => loop !== null);
         if (failing === undefined) return;
         throw new CommandRefused(
@@ -100,18 +102,30 @@ function registerDeploy(program: Command, session: Session): void {
     );
 }
 
+/** The table shortens reasons, so the whole reason of the first pending agent follows it. */
+function pendingLines(agents: readonly FullAgent[]): string[] {
+  const pending = agents.filter(({ status }) => status === 'pending');
+  const [first] = pending;
+  if (first === undefined) return [];
+  const others = pending.length > 1 ? ` (nor ${pending.length - 1} more)` : '';
+  return [
+    colors.yellow(`${first.id} does not run yet${others}: ${first.reason}.`),
+    `Pending agents start as soon as a node can take them; "conclave explain ${first.id}" says what each node lacks.`,
+  ];
+}
+
 /**
  * Adds how many failures each agent tolerates, which is known a moment after its start, when all its replicas have
  * caught up. The command does not wait for that with many agents. The agents are deployed, even if this query fails.
  */
 async function withFailures(client: Client, deployed: FullAgent[]): Promise<FullAgent[]> {
   if (deployed.length > lookedAtMax) return deployed;
-  const isWhole = ({ holders, failures }: FullAgent): boolean => (failures?.caught_up ?? -1) >= holders.length;
+  const isWhole = ({ status, holders, failures }: FullAgent): boolean =>
+    status === 'pending' || (failures?.caught_up ?? -1) >= holders.length;
   let agents = deployed;
   const look = async (agent: FullAgent): Promise<FullAgent> => {
     if (isWhole(agent)) return agent;
-    const { status, failures, state_bytes, state_bytes_max } = await client.getFromLeader<FullAgent>(pathOf(agent.id));
-    return { ...agent, status, failures, state_bytes, state_bytes_max };
+    return client.getFromLeader<FullAgent>(pathOf(agent.id));
   };
   try {
     for (let i = 0; i < failuresTries && !agents.every(isWhole); i++) {

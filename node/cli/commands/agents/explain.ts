@@ -42,7 +42,7 @@ function explanationText({
   const { status, decision, now } = told;
   const since = sinceMs === null ? '' : ` since ${new Date(sinceMs).toISOString()}`;
   const lines = [
-    `${agent} ${host === null || status === 'pending' ? `has no ${now.containers ? 'container' : 'node'}` : `is on ${host}`}${since} (${status}). Last decision: ${reason}`,
+    `${agent} ${host === null || status === 'pending' ? `has no ${now.containers ? 'container' : 'node'}` : `is on ${host}`}${since} (${status}). Reason: ${reason}`,
     `${text}.`,
   ];
   if (told.site !== undefined) return lines.join('\n');

@@ -106,6 +106,8 @@ export function outcomeFromSite(
     const { code, details } = outcome.error;
     if (code === 'siteRefuses')
       return refusal(errors.siteRefuses({ site, reason: String(details.reason), mayHaveHappened }));
+    if (code === 'agentPending' && !mayHaveHappened)
+      return refusal(errors.agentPending({ agent, reason: `no node of the site ${site} can take it` }));
     return passed.has(code) ? outcome : refusal(errors.agentNotReady({ agent }));
   }
   try {

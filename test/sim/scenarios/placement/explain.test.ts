@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ExplanationView } from '../../../../node/core/interface/operation.ts';
+import { sourceOf } from '../../../../sim/agents/counter-code.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const picky = deployment('picky', { capabilities: ['gpu>=2'] });
@@ -42,4 +43,35 @@ test('every node explains why an agent is where it is, and what would let a wait
   for (const node of drained) cluster.ask(asked, { type: 'undrain', node });
   expect(cluster.ask(asked, { type: 'delete', agent: 'picky' }).ok).toBe(true);
   cluster.finish();
+});
+
+test('an agent that never moved keeps the reason for its place when it gets other replicas or a new version', () => {
+  const cluster = new Cluster('never moved', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader, simulation } = cluster;
+  cluster.ask(leader, deployment('still'));
+  const active = () => simulation.ledger.agents.get('still')?.active;
+  const reasons = (): unknown[] =>
+    [
+      cluster.ask(cluster.leader, { type: 'explain', agent: 'still', consistency: 'leader' }),
+      cluster.ask(cluster.leader, { type: 'agent', agent: 'still' }),
+    ].map((outcome) => outcome.ok && (outcome.result as ExplanationView).reason);
+  const { host = '', holders = [] } = active() ?? {};
+  const lost = holders.find((node) => node !== host) ?? '';
+  world.crash(lost);
+  world.runUntil(() => active()?.holders.includes(lost) === false, 120_000, 'other replicas');
+  world.runFor(1_000);
+  expect(reasons()).toEqual(['deployed', 'deployed']);
+
+  const epoch = active()?.epoch;
+  const source = sourceOf({ serial: 1, migrates: true, reverses: true, breaks: undefined });
+  expect(cluster.ask(cluster.leader, { type: 'upgrade', agentType: 'counter', source, settleMs: 100 })).toMatchObject({
+    ok: true,
+  });
+  world.runUntil(() => active()?.epoch !== epoch, 60_000, 'the new version');
+  world.runFor(1_000);
+  expect(reasons()).toEqual(['deployed', 'deployed']);
+
+  const target = world.nodes.find((node) => node !== host && node !== lost) ?? '';
+  cluster.ask(cluster.leader, { type: 'migrate', agent: 'still', target });
+  expect(reasons()).toEqual(['moved by an operator', 'moved by an operator']);
 });

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { AgentView, Operation } from '../../../../node/core/interface/operation.ts';
+import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const count = 8;
@@ -100,4 +101,42 @@ test('an agent whose host answers again is not said to wait, until that host is 
   world.runUntil(() => written.size === 2, 30_000, 'that the agent waits again');
   world.runFor(2_000);
   expect(written.size).toBe(2);
+});
+
+const taskFor = (agent: string, ttlMs: number): Operation => ({
+  type: 'task',
+  agent,
+  task: 't',
+  payload: toBytes('1'),
+  ttlMs,
+});
+
+test.for([
+  { what: 'more agents than fit', changes: { count: 8 }, why: /^no node can take it: n1 has reached/ },
+  { what: 'more agents than the leader decides about in time', changes: { count: 1_000 }, why: /^no node can take it/ },
+  { what: 'agents that are placed together', changes: { count: 8, together: true }, why: /all agents that are placed/ },
+])('a deployment of $what says why they wait, and their tasks are refused with that reason', ({ changes, why }) => {
+  const cluster = new Cluster('full', { nodes: 3, agentsMax: 2 }, { agents: 1, clients: 0 }).begin();
+  const follower = cluster.world.nodes.find((node) => node !== cluster.leader) ?? '';
+  const { result } = cluster.ask(follower, deployment('many', changes)) as { result: { agents: AgentView[] } };
+  const waiting = result.agents.filter(({ status }) => status === 'pending');
+  expect.soft([...new Set(waiting.map(({ reason }) => reason))]).toEqual([expect.stringMatching(why)]);
+  // `Cluster.ask` fails after 30 s, long before this task's deadline.
+  const outcome = cluster.ask(follower, taskFor(waiting.at(-1)?.id ?? '', 120_000));
+  expect(outcome).toMatchObject({ error: { code: 'agentPending' } });
+  expect(!outcome.ok && outcome.error.message.replace(/^.*? has no node: /, '')).toMatch(why);
+});
+
+test('a task that waits in vain for the only suitable node of its agent is known to have had no effect', () => {
+  const cluster = new Cluster('stranded', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+  const { world, leader } = cluster;
+  const [host = '', entry = ''] = world.nodes.filter((node) => node !== leader);
+  const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
+  cluster.ask(leader, deployment('choosy', { constraints: { affinities } }));
+  world.crash(host);
+  const view = () => (cluster.ask(entry, { type: 'agent', agent: 'choosy' }) as { result: AgentView }).result;
+  world.runUntil(() => view().status === 'pending', 30_000, 'that the agent waits');
+  expect(cluster.ask(entry, taskFor('choosy', 5_000))).toMatchObject({
+    error: { code: 'agentNotReady', message: expect.stringMatching(/it has no node: .*Nothing was changed/) },
+  });
 });
