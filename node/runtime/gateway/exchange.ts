@@ -1,35 +1,33 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { interrupted } from '../../core/interface/span.ts';
-import type { Provider } from '../../core/model/gateway/provider.ts';
-import { flowLimits } from '../../flows/model/limits.ts';
+import { type Fields, isWhole } from '../../core/primitives/plain-json.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';
 import type { Usage } from '../../flows/model/usage.ts';
-import { type Blobs, type Value, valueOf } from '../../flows/model/value.ts';
+import type { Blobs, Value } from '../../flows/model/value.ts';
+import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { ModelOutcome } from '../tracing/model-span.ts';
-import { type Answer, encodeAnswer, StreamReader, type Tokens, tokensOfBody } from './answers.ts';
+import { readAnswerBody, readPieces, sendContent } from './answer-body.ts';
+import { failureIn, type Tokens, tokensOf } from './answers.ts';
 import type { Settle } from './limiter.ts';
-import type { ModelRequest } from './model-request.ts';
+import { fieldsIn, type ModelRequest } from './model-request.ts';
+import { headersForClient } from './passed-headers.ts';
 import { tariffOf, usageOf } from './prices.ts';
-import { forStep, Refusal, type Reply, reasonOf, replyTo } from './refusal.ts';
-import { readPieces, readText, type Upstream } from './upstream.ts';
-
-/** A provider with its key for one type. */
-export interface Target {
-  provider: Provider;
-  key: string | undefined;
-  /** The command that replaces the key. */
-  keyCommand: string;
-}
+import { errorEvent, failedAnswer, replyToError, type Target } from './provider-errors.ts';
+import { forClient, Refusal, type Reply, reasonOf, replyTo } from './refusal.ts';
+import { type Answer, storeAnswer } from './stored-answer.ts';
+import { StreamReader } from './stream-reader.ts';
 
 export interface ExchangeInit extends Target {
   request: ModelRequest;
+  /** Empty, or with its `?`. */
+  query: string;
   headers: OutgoingHttpHeaders;
-  upstream: Upstream;
+  upstream: OutgoingHttp;
   blobs: Blobs;
   /** Waits for room in the provider's limits; undefined if it has none. */
   admit(): Promise<Settle> | undefined;
-  count(tokens: Tokens, usd: number): void;
+  count(tokens: Tokens, usage: Usage): void;
 }
 
 /** An answer that no client waits for is still fetched for this long, for the next try of its step. */
@@ -37,13 +35,9 @@ const aloneMsMax = 600_000;
 const storeTriesMax = 30;
 const storePauseMs = 1_000;
 const nextTryPolls = { count: 300, everyMs: 50 };
-const passedHeaders = ['content-type', 'x-request-id', 'retry-after', 'retry-after-ms', 'x-should-retry'];
 
 const notKept = (): Refusal =>
   new Refusal(503, 'answer_not_kept', 'The answer cannot be kept beside its run now. Try again.', 1_000);
-
-const headersOf = ({ headers }: IncomingMessage): OutgoingHttpHeaders =>
-  Object.fromEntries(passedHeaders.flatMap((name) => (headers[name] === undefined ? [] : [[name, headers[name]]])));
 
 /** One request to a provider. For a step it goes on without its client, and the step's next try takes it over. */
 export class Exchange {
@@ -108,9 +102,9 @@ export class Exchange {
   }
 
   async #ask(bodyWithUsage: string | undefined): Promise<void> {
-    const { upstream, provider, request, headers } = this.#init;
+    const { upstream, provider, request, query, headers, key } = this.#init;
     const body = bodyWithUsage ?? request.body;
-    const url = provider.url + request.path;
+    const url = provider.url + request.path + query;
     const { signal } = this.#abort;
     const onSent = (): void => void (this.#mayCost ??= true);
     this.#mayCost = undefined;
@@ -121,25 +115,39 @@ export class Exchange {
     });
     const { statusCode: status = 0 } = answer;
     this.#mayCost = status === 200;
+    const passed = headersForClient(answer.headers, key);
     if (status === 200 && answer.headers['content-type']?.startsWith('text/event-stream'))
-      return this.#readStream(answer, new StreamReader(request, bodyWithUsage !== undefined));
-    const text = await readText(answer);
-    const tokens = status === 200 ? tokensOfBody(text, request) : undefined;
-    if (tokens !== undefined) {
-      await this.#keep({ isStream: false, text }, tokens);
-      return void this.#detach()?.writeHead(200, headersOf(answer)).end(text);
-    }
+      return this.#readStream(answer, passed, new StreamReader(request, bodyWithUsage !== undefined));
+    if (status === 200) return this.#readWhole(answer, passed);
+    const { json } = await readAnswerBody(answer);
     // Not every provider knows the field that the gateway has added.
-    if (bodyWithUsage !== undefined && (status === 400 || status === 422) && text.includes('stream_options'))
+    if (bodyWithUsage !== undefined && (status === 400 || status === 422) && json.includes('stream_options'))
       return this.#ask(undefined);
-    // The provider's own message quotes a part of the key.
-    if (status === 401) throw this.#keyRefused();
-    this.#chargeInput();
-    this.#fail({ status, headers: headersOf(answer), body: this.#withoutKey(text) });
+    this.#fail(replyToError(this.#init, { status, headers: passed, body: json }));
   }
 
-  async #readStream(answer: IncomingMessage, reader: StreamReader): Promise<void> {
-    this.#streamHeaders = headersOf(answer);
+  async #readWhole(answer: IncomingMessage, headers: OutgoingHttpHeaders): Promise<void> {
+    const { content, json, bytes } = await readAnswerBody(answer);
+    const fields: Fields = fieldsIn(json) ?? { error: 'the answer is no JSON object' };
+    const failure = failureIn(fields);
+    const written = (): number =>
+      typeof content === 'string' ? JSON.stringify(fields.choices ?? fields.output ?? '').length : bytes;
+    const tokens = tokensOf(fields, this.#init.request, written);
+    if (failure === undefined) {
+      await this.#keep({ isStream: false, content }, tokens);
+      const client = this.#detach();
+      if (client !== undefined) sendContent(client.writeHead(200, headers), content);
+    } else if (isWhole(failure.code, 400, 599) && !fields.usage && !fields.choices) {
+      // OpenRouter sends the status 200 before it asks a model, and then the real status in the body.
+      this.#fail(replyToError(this.#init, { status: Number(failure.code), headers, body: json }));
+    } else {
+      this.#charge(tokens);
+      this.#fail(failedAnswer(this.#init, failure).reply);
+    }
+  }
+
+  async #readStream(answer: IncomingMessage, headers: OutgoingHttpHeaders, reader: StreamReader): Promise<void> {
+    this.#streamHeaders = headers;
     this.#client?.writeHead(200, this.#streamHeaders).flushHeaders();
     const pass = (text: string): void => {
       if (this.#call !== undefined) this.#streamed += text;
@@ -149,27 +157,32 @@ export class Exchange {
     await readPieces(answer, (text) => pass(reader.add(text))).catch(() => undefined);
     const rest = reader.end();
     if (reader.isFinished) {
-      await this.#keep({ isStream: true, text: this.#streamed + rest }, reader.tokens);
+      await this.#keep({ isStream: true, content: this.#streamed + rest }, reader.tokens);
       return void this.#detach()?.end(rest);
     }
-    const usage = this.#count(reader.tokens);
-    this.#call?.charge(usage);
-    this.#outcome.error = reader.hasFailed ? 'stream_failed' : 'stream_broken';
-    if (!reader.hasFailed) return this.#fail(undefined);
-    this.#abandon()?.end(this.#withoutKey(rest));
+    this.#charge(reader.tokens);
+    const { failure } = reader;
+    this.#outcome.error = failure === undefined ? 'stream_broken' : 'stream_failed';
+    if (failure === undefined) return this.#fail(undefined);
+    this.#abandon()?.end(errorEvent(failedAnswer(this.#init, failure), this.#init.request.path === '/responses'));
   }
 
   /** A provider charges for a request that it has begun to work on, also if nobody gets the answer. */
   #chargeInput(): void {
     if (!this.#mayCost || this.#outcome.tokens !== undefined) return;
-    const usage = this.#count({ input: this.#init.request.inputTokens, output: 0 });
+    this.#charge({ input: this.#init.request.inputTokens, output: 0 });
+  }
+
+  /** Counts an answer that is not stored. */
+  #charge(tokens: Tokens): void {
+    const usage = this.#count(tokens);
     this.#call?.charge(usage);
   }
 
   #count(tokens: Tokens): Usage {
     const { provider, request, count } = this.#init;
     const usage = usageOf(tariffOf(provider, request), tokens);
-    count(tokens, usage.usd);
+    count(tokens, usage);
     this.#outcome.tokens = tokens;
     this.#settle?.(tokens.input + tokens.output);
     this.#settle = undefined;
@@ -181,9 +194,9 @@ export class Exchange {
     this.#isPaid = true;
     const usage = this.#count(tokens);
     if (this.#call === undefined) return;
-    const value = await this.#store(await encodeAnswer(answer));
+    const value = await this.#store(answer);
     // The agent may start again on this node, and its new try then takes the exchange over.
-    for (let tried: ModelCall | undefined; value !== undefined && tried !== this.#call;) {
+    for (let tried: ModelCall | undefined; tried !== this.#call;) {
       const call: ModelCall = this.#call;
       if (await new Promise<boolean>((done) => call.keep(value, usage, done))) return;
       tried = call;
@@ -198,12 +211,14 @@ export class Exchange {
       await delay(nextTryPolls.everyMs, undefined, { ref: false });
   }
 
-  /** An answer that is too large to keep becomes the empty value, so that its cost still counts for the run. */
-  async #store(text: string): Promise<Value | undefined> {
-    if (Buffer.byteLength(text) > flowLimits.valueBytesMax) return '';
+  /** An answer that cannot be stored becomes the empty value: it is paid, so the step gets it, and its cost counts. */
+  async #store(answer: Answer): Promise<Value> {
     for (let tries = 1; ; tries++) {
-      const value = await valueOf(text, this.#init.blobs).catch(() => undefined);
-      if (value !== undefined || tries >= storeTriesMax || !this.#call?.isWanted()) return value;
+      try {
+        return await storeAnswer(answer, this.#init.blobs);
+      } catch (error) {
+        if (reasonOf(error) === 'blobsFull' || tries >= storeTriesMax || !this.#call?.isWanted()) return '';
+      }
       await delay(storePauseMs, undefined, { ref: false });
     }
   }
@@ -213,7 +228,7 @@ export class Exchange {
     this.#outcome.error ??= String(reply?.status);
     const client = this.#abandon();
     if (reply === undefined || client?.headersSent) return void client?.socket?.destroySoon();
-    const { status, headers, body } = this.#call === undefined ? reply : forStep(reply);
+    const { status, headers, body } = forClient(reply, this.#call !== undefined);
     client?.writeHead(status, headers).end(body);
   }
 
@@ -227,16 +242,5 @@ export class Exchange {
     const client = this.#client;
     this.#client = undefined;
     return client;
-  }
-
-  #withoutKey(text: string): string {
-    const { key } = this.#init;
-    return key === undefined ? text : text.replaceAll(key, '[key]');
-  }
-
-  #keyRefused(): Refusal {
-    const { provider, key, keyCommand } = this.#init;
-    const problem = key === undefined ? 'wants a key' : 'does not accept its key';
-    return new Refusal(401, 'provider_key_refused', `The provider "${provider.name}" ${problem}. Run "${keyCommand}".`);
   }
 }

@@ -24,13 +24,17 @@ export interface ModelRequest {
 /** For a request that sets no limit to its answer. */
 const outputTokensDefault = 500;
 
-export function fieldsIn(json: string): Fields | undefined {
+export function jsonIn(text: string): unknown {
   try {
-    const value: unknown = JSON.parse(json);
-    return isObject(value) ? value : undefined;
+    return JSON.parse(text);
   } catch {
     return undefined;
   }
+}
+
+export function fieldsIn(text: string): Fields | undefined {
+  const value = jsonIn(text);
+  return isObject(value) ? value : undefined;
 }
 
 export const countIn = (value: unknown): number | undefined =>
@@ -49,6 +53,10 @@ export function readRequest(path: ModelPath, body: string): ModelRequest {
   const fields = fieldsIn(body);
   if (typeof fields?.model !== 'string' || fields.model.length > 256)
     throw new Refusal(400, 'invalid_body', 'The body is no JSON object with a "model". No provider was asked.');
+  if (path === '/responses' && fields.background === true) {
+    const message = `The model gateway cannot fetch a response later, so it refuses "background": true. No provider was asked. Leave the field out: a call may take 30 minutes.`;
+    throw new Refusal(400, 'background_unsupported', message);
+  }
   const outputMax = countIn(fields.max_completion_tokens ?? fields.max_output_tokens ?? fields.max_tokens);
   const input = estimateInput(fields, body.length);
   return {

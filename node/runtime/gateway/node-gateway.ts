@@ -6,12 +6,12 @@ import { putCommand, type Secret } from '../../core/model/gateway/secret.ts';
 import { isLost } from '../../core/state-machine/appliers/gateway-apply.ts';
 import type { BeginModelCall } from '../../flows/model/model-call.ts';
 import type { Blobs } from '../../flows/model/value.ts';
+import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import { AgentKeys, type Caller } from './agent-keys.ts';
-import type { Target } from './exchange.ts';
 import { Limiter, type Settle } from './limiter.ts';
+import type { Target } from './provider-errors.ts';
 import { Refusal } from './refusal.ts';
 import { GatewayServer, type GatewayServerInit } from './server.ts';
-import { Upstream } from './upstream.ts';
 import { UsageReports } from './usage-reports.ts';
 import { Vault, type VaultInit } from './vault.ts';
 
@@ -35,6 +35,8 @@ export interface AgentVariables {
 /** A node that has just joined gets the keys of secrets within a second or two. */
 const keyPolls = { count: 50, everyMs: 100 };
 const lostRetryAfterMs = 30_000;
+/** A model may think for a long time before its first word. */
+const silentMsMax = 30 * 60_000;
 
 /** The model gateway of a live node, and its access to the secrets. */
 export class NodeGateway {
@@ -42,7 +44,7 @@ export class NodeGateway {
   readonly #init: NodeGatewayInit;
   readonly #keys = new AgentKeys();
   readonly #usage: UsageReports;
-  readonly #upstream: Upstream;
+  readonly #upstream: OutgoingHttp;
   readonly #server: GatewayServer;
   readonly #limiters = new Map<string, Limiter>();
   #url: Promise<string> | undefined;
@@ -52,7 +54,7 @@ export class NodeGateway {
     this.#init = init;
     this.vault = new Vault(init);
     this.#usage = new UsageReports(init.self, init.ask);
-    this.#upstream = new Upstream(init.proxyVariables);
+    this.#upstream = new OutgoingHttp(init.proxyVariables, silentMsMax);
     this.#server = new GatewayServer({
       callerOf: (key) => {
         const caller = this.#keys.callerOf(key);
@@ -61,7 +63,7 @@ export class NodeGateway {
       targetOf: (type, model) => this.#targetOf(type, model),
       targetsOf: (type) => this.#targetsOf(type),
       admit: (provider, tokens, waitMs) => this.#admit(provider, tokens, waitMs),
-      count: ({ agent, type: agentType }, { input: inputTokens, output: outputTokens }, usd) => {
+      count: ({ agent, type: agentType }, { input: inputTokens, output: outputTokens }, { usd }) => {
         const day = new Date().toISOString().slice(0, 10);
         this.#usage.add({ day, agentType, agent, requests: 1, inputTokens, outputTokens, usd });
       },
@@ -117,6 +119,8 @@ export class NodeGateway {
     });
     return {
       OPENAI_BASE_URL: await this.#url,
+      // LangChain, LlamaIndex and LiteLLM read this older name.
+      OPENAI_API_BASE: await this.#url,
       OPENAI_API_KEY: this.#keys.keyOf(caller),
       // OpenAI's SDK for agents would send every prompt to OpenAI, with a key that is not valid there.
       OPENAI_AGENTS_DISABLE_TRACING: '1',

@@ -5,10 +5,13 @@ export interface Reply {
   status: number;
   headers: OutgoingHttpHeaders;
   body: string;
+  /** A 429 that no waiting ends: the account has no credit. */
+  isOutOfQuota?: boolean;
 }
 
 /** For a provider that is busy and does not say for how long. */
 const retryAfterSDefault = 5;
+const busyStatuses = [429, 503, 529];
 
 /** A failure that the client gets in OpenAI's form. */
 export class Refusal extends Error {
@@ -34,9 +37,13 @@ export const reasonOf = (error: unknown): string => {
   return code ?? name;
 };
 
-/** A library must not wait for a busy provider inside a step: the flow waits, and holds nothing meanwhile. */
-export function forStep(reply: Reply): Reply {
-  if (reply.status !== 429 && reply.status !== 503) return reply;
-  const headers = { 'retry-after': String(retryAfterSDefault), ...reply.headers, 'x-should-retry': 'false' };
-  return { ...reply, headers };
+/**
+ * A library must not wait for a busy provider inside a step: the flow waits, and holds nothing meanwhile. A step gets
+ * 402 for an account without credit, since flows and most libraries wait out every 429.
+ */
+export function forClient(reply: Reply, isOfStep: boolean): Reply {
+  const headers = { ...reply.headers, 'x-should-retry': 'false' };
+  if (reply.isOutOfQuota) return { ...reply, status: isOfStep ? 402 : reply.status, headers };
+  if (!isOfStep || !busyStatuses.includes(reply.status)) return reply;
+  return { ...reply, headers: { 'retry-after': String(retryAfterSDefault), ...headers } };
 }

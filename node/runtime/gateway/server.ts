@@ -6,15 +6,20 @@ import type { Provider } from '../../core/model/gateway/provider.ts';
 import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
 import type { StepHeader } from '../../flows/model/executor-protocol.ts';
 import type { BeginModelCall, ModelCall } from '../../flows/model/model-call.ts';
-import { type Blobs, textOf, type Value } from '../../flows/model/value.ts';
+import type { Usage } from '../../flows/model/usage.ts';
+import type { Blobs, Value } from '../../flows/model/value.ts';
+import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { StartModelSpan } from '../tracing/model-span.ts';
 import type { Caller } from './agent-keys.ts';
-import { decodeAnswer, type Tokens } from './answers.ts';
-import { Exchange, type Target } from './exchange.ts';
+import { readAnswerBody, sendContent } from './answer-body.ts';
+import type { Tokens } from './answers.ts';
+import { Exchange } from './exchange.ts';
 import type { Settle } from './limiter.ts';
 import { fieldsIn, type ModelRequest, modelPaths, readRequest } from './model-request.ts';
-import { forStep, Refusal, replyTo } from './refusal.ts';
-import { readText, type Upstream } from './upstream.ts';
+import { headersForProvider } from './passed-headers.ts';
+import type { Target } from './provider-errors.ts';
+import { forClient, Refusal, replyTo } from './refusal.ts';
+import { loadAnswer } from './stored-answer.ts';
 
 export interface GatewayServerInit {
   /** Undefined unless the key is that of an agent that runs here. */
@@ -24,10 +29,10 @@ export interface GatewayServerInit {
   /** The providers that a type can use now, each with a test of the models that it serves. */
   targetsOf(type: string): (Target & { serves(model: string): boolean })[];
   admit(provider: Provider, tokens: number, waitMs: number): Promise<Settle> | undefined;
-  count(caller: Caller, tokens: Tokens, usd: number): void;
+  count(caller: Caller, tokens: Tokens, usage: Usage): void;
   beginModelCall: BeginModelCall;
   blobs: Blobs;
-  upstream: Upstream;
+  upstream: OutgoingHttp;
   /** Undefined while tracing is off. */
   startModelSpan?: StartModelSpan | undefined;
 }
@@ -45,7 +50,13 @@ const keepAliveTimeout = 620_000;
 const hashOf = (...texts: string[]): string =>
   texts.reduce((hash, text) => hash.update(`${text}\n`), createHash('sha256')).digest('base64url');
 
-const authorizationOf = ({ key }: Target): OutgoingHttpHeaders => (key ? { authorization: `Bearer ${key}` } : {});
+const headersFor = ({ key }: Target, { headers }: IncomingMessage): OutgoingHttpHeaders => ({
+  'user-agent': 'conclave',
+  ...headersForProvider(headers),
+  ...(key && { authorization: `Bearer ${key}` }),
+});
+
+const queryOf = ({ url = '' }: IncomingMessage): string => (url.includes('?') ? url.slice(url.indexOf('?')) : '');
 
 function readBody(request: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
@@ -69,7 +80,7 @@ export class GatewayServer {
   readonly #exchanges = new Map<string | Exchange, Exchange>();
   readonly #server = createServer({ noDelay: true, keepAliveTimeout }, (request, response) => {
     this.#serve(request, response).catch((error) => {
-      const { status, headers, body } = stepHeader in request.headers ? forStep(replyTo(error)) : replyTo(error);
+      const { status, headers, body } = forClient(replyTo(error), stepHeader in request.headers);
       if (response.headersSent) response.destroy();
       else response.writeHead(status, headers).end(body);
     });
@@ -102,7 +113,7 @@ export class GatewayServer {
       throw new Refusal(401, 'invalid_api_key', message);
     }
     const [asked] = url.split('?');
-    if (method === 'GET' && asked === '/v1/models') return this.#listModels(caller, response);
+    if (method === 'GET' && asked === '/v1/models') return this.#listModels(caller, incoming, response);
     const path = modelPaths.find((one) => method === 'POST' && asked === `/v1${one}`);
     if (path === undefined) {
       const served = `POST for /v1${modelPaths.join(', /v1')}, and GET for /v1/models`;
@@ -111,7 +122,11 @@ export class GatewayServer {
     const request = readRequest(path, await readBody(incoming));
     if (response.closed) return;
     const step = headers[stepHeader] as string | undefined;
-    const call = await this.#init.beginModelCall(caller.agent, step, hashOf(path, request.body).slice(0, 22));
+    const call = await this.#init.beginModelCall(
+      caller.agent,
+      step,
+      hashOf(path + queryOf(incoming), request.body).slice(0, 22),
+    );
     if (call === 'over')
       throw new Refusal(
         400,
@@ -143,16 +158,16 @@ export class GatewayServer {
     const exchange = new Exchange({
       ...target,
       request,
+      query: queryOf(incoming),
       headers: {
+        ...headersFor(target, incoming),
         'content-type': 'application/json',
-        'user-agent': incoming.headers['user-agent'] ?? 'conclave',
-        ...authorizationOf(target),
         ...(once && { 'idempotency-key': hashOf(once) }),
       },
       upstream,
       blobs,
       admit: () => admit(target.provider, request.inputTokens + request.outputTokens, call ? stepWaitMs : otherWaitMs),
-      count: (tokens, usd) => count(caller, tokens, usd),
+      count: (tokens, usage) => count(caller, tokens, usage),
     });
     this.#exchanges.set(key ?? exchange, exchange);
     exchange.attach(response, call);
@@ -164,22 +179,25 @@ export class GatewayServer {
   }
 
   async #replay(kept: Value, response: ServerResponse): Promise<void> {
-    const stored = await textOf(kept, this.#init.blobs).catch(() => {
+    const { isStream, content } = await loadAnswer(kept, this.#init.blobs).catch(() => {
       throw new Refusal(503, 'answer_not_readable', 'The kept answer cannot be read now. Try again.', 1_000);
     });
-    const { isStream, text } = await decodeAnswer(stored);
     const type = isStream ? 'text/event-stream' : 'application/json';
-    response.writeHead(200, { 'content-type': type, 'x-conclave-replayed': 'true' }).end(text);
+    sendContent(response.writeHead(200, { 'content-type': type, 'x-conclave-replayed': 'true' }), content);
   }
 
   /** A provider that does not answer is left out. */
-  async #listModels({ type }: Caller, response: ServerResponse): Promise<void> {
+  async #listModels({ type }: Caller, incoming: IncomingMessage, response: ServerResponse): Promise<void> {
     const signal = AbortSignal.timeout(listWithinMs);
     const lists = this.#init.targetsOf(type).map(async (target): Promise<Fields[]> => {
-      const asked = { url: `${target.provider.url}/models`, headers: authorizationOf(target), signal };
+      const asked = {
+        url: `${target.provider.url}/models${queryOf(incoming)}`,
+        headers: headersFor(target, incoming),
+        signal,
+      };
       const text = await this.#init.upstream
         .send(asked)
-        .then(readText)
+        .then(async (answer) => (await readAnswerBody(answer)).json)
         .catch(() => '');
       const models = [fieldsIn(text)?.data].flat().filter(isObject);
       return models.filter(({ id }) => typeof id === 'string' && target.serves(id));

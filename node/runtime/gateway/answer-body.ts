@@ -1,0 +1,84 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { constants, createDeflateRaw, createInflateRaw } from 'node:zlib';
+import { JsonOutline } from './json-outline.ts';
+import { Refusal } from './refusal.ts';
+
+const mib = 1024 * 1024;
+/** A larger body is never held as one text: each operation on it would block the node. */
+const textBytesMax = 4 * mib;
+/** Only a provider without end reaches this: 2,048 embeddings of 4,096 numbers take a quarter of it. */
+const heldBytesMax = 256 * mib;
+const zlibChunkBytes = 256 * 1024;
+
+/** The text of an answer, or the chunks of its compressed form. */
+export type Content = string | { deflated: Uint8Array[] };
+
+export interface AnswerBody {
+  content: Content;
+  /** The text, or the outline of a large body. */
+  json: string;
+  bytes: number;
+}
+
+function checkSize(heldBytes: number): void {
+  if (heldBytes <= heldBytesMax) return;
+  throw new Refusal(413, 'answer_too_large', "The provider's answer takes more than 256 MiB. Ask for less at once.");
+}
+
+/** Passes on the text of a stream as it comes. Rejects if the connection breaks. */
+export async function readPieces(answer: IncomingMessage, take: (text: string) => void): Promise<void> {
+  let length = 0;
+  for await (const text of answer.setEncoding('utf8') as AsyncIterable<string>) {
+    length += text.length;
+    checkSize(length);
+    take(text);
+  }
+}
+
+/** Rejects if the connection breaks. */
+export async function readAnswerBody(answer: IncomingMessage): Promise<AnswerBody> {
+  const head: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of answer.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+    head.push(chunk);
+    bytes += chunk.length;
+    if (bytes > textBytesMax) return readLargeBody(head, answer);
+  }
+  const text = Buffer.concat(head).toString();
+  return { content: text, json: text, bytes };
+}
+
+async function readLargeBody(head: Buffer[], answer: IncomingMessage): Promise<AnswerBody> {
+  const outline = new JsonOutline();
+  const deflated: Buffer[] = [];
+  let bytes = 0;
+  let deflatedBytes = 0;
+  async function* outlined(): AsyncGenerator<Buffer> {
+    for (const source of [head, answer as AsyncIterable<Buffer>]) {
+      for await (const chunk of source) {
+        bytes += chunk.length;
+        outline.add(chunk);
+        checkSize(deflatedBytes + outline.byteLength);
+        yield chunk;
+      }
+    }
+  }
+  const deflate = createDeflateRaw({ level: constants.Z_BEST_SPEED, chunkSize: zlibChunkBytes });
+  await pipeline(outlined, deflate, async (chunks: AsyncIterable<Buffer>) => {
+    for await (const chunk of chunks) {
+      deflated.push(chunk);
+      deflatedBytes += chunk.length;
+    }
+  }).finally(() => answer.destroy());
+  return { content: { deflated }, json: outline.text, bytes };
+}
+
+/** Ends the response with the content, at the pace of the client. */
+export function sendContent(client: ServerResponse, content: Content): void {
+  if (typeof content === 'string') return void client.end(content);
+  const inflate = createInflateRaw({ chunkSize: zlibChunkBytes });
+  // A failure destroys the connection, which is how the client learns of it.
+  pipeline(Readable.from(content.deflated), inflate, client).catch(() => undefined);
+}

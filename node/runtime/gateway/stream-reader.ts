@@ -1,0 +1,112 @@
+import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import { errorIn, failureIn, objectsIn, type Tokens, tokensOf } from './answers.ts';
+import { fieldsIn, type ModelRequest } from './model-request.ts';
+
+const eventEnd = /\n\r?\n/g;
+const responseEnds = ['response.completed', 'response.incomplete', 'response.failed'];
+
+const dataIn = (event: string): string =>
+  event
+    .split('\n')
+    .filter((line) => line.startsWith('data:'))
+    .map((line) => line.slice('data:'.length))
+    .join('\n')
+    .trim();
+
+const lengthOf = (value: unknown): number =>
+  typeof value === 'string' ? value.length : value ? JSON.stringify(value).length : 0;
+
+/** Reads the events of a stream, and holds back those by which a client takes the answer for finished. */
+export class StreamReader {
+  /** The error that the provider has sent in place of the end. */
+  failure: Fields | undefined;
+  readonly #request: ModelRequest;
+  readonly #hidesUsage: boolean;
+  /** The beginning of an event, which is not searched again, and its last two characters. */
+  #partial = '';
+  #partialEnd = '';
+  #held = '';
+  #isHolding = false;
+  #isDone = false;
+  #finishedChoices = 0;
+  /** The last chunk or response with a `usage`. */
+  #counted: Fields = {};
+  #written = 0;
+
+  /** `hidesUsage`: the gateway has asked for the chunk with the usage, and the client has not. */
+  constructor(request: ModelRequest, hidesUsage: boolean) {
+    this.#request = request;
+    this.#hidesUsage = hidesUsage;
+  }
+
+  get isFinished(): boolean {
+    return this.failure === undefined && (this.#isDone || this.#finishedChoices >= this.#request.choices);
+  }
+
+  get tokens(): Tokens {
+    return tokensOf(this.#counted, this.#request, () => this.#written);
+  }
+
+  /** Returns the text that the client may get now. */
+  add(text: string): string {
+    const searched = this.#partialEnd + text;
+    let from = this.#partialEnd.length;
+    let eventStart = 0;
+    let released = '';
+    for (const { index, 0: separator } of searched.matchAll(eventEnd)) {
+      eventStart = index + separator.length;
+      released += this.#take(this.#partial + searched.slice(from, eventStart));
+      this.#partial = '';
+      from = eventStart;
+    }
+    this.#partial += searched.slice(from);
+    this.#partialEnd = searched.slice(eventStart).slice(-2);
+    return released;
+  }
+
+  /** Returns the rest, after the provider's last byte. */
+  end(): string {
+    const data = dataIn(this.#partial);
+    return (data === '[DONE]' || fieldsIn(data) !== undefined ? this.add('\n\n') : '') + this.#held;
+  }
+
+  #take(event: string): string {
+    const data = dataIn(event);
+    const fields = fieldsIn(data) ?? {};
+    const type = typeof fields.type === 'string' ? fields.type : '';
+    if (data === '[DONE]') this.#isDone = true;
+    if (type === 'error' || /(?:^|\n)event: ?error\r?\n/.test(event)) this.failure ??= errorIn(fields);
+    else if (type.startsWith('response.')) this.#readResponseEvent(type, fields);
+    else this.#readChunk(fields);
+    // A client that has not asked for this chunk may read `choices[0]` of every chunk.
+    const isHidden = this.#hidesUsage && isObject(fields.usage) && objectsIn(fields.choices).length === 0;
+    // The end of an item is the end of the answer, unless more follows.
+    const mayBeLast = type.endsWith('.done') || (data === '' && this.#held !== '');
+    if (!isHidden) this.#held += event;
+    if (this.#isHolding || this.#isDone || this.failure !== undefined || mayBeLast) return '';
+    const released = this.#held;
+    this.#held = '';
+    return released;
+  }
+
+  #readChunk(chunk: Fields): void {
+    for (const { delta, finish_reason: reason } of objectsIn(chunk.choices)) {
+      const { content, reasoning, reasoning_content: thoughts, tool_calls: calls } = isObject(delta) ? delta : {};
+      this.#written += lengthOf(content) + lengthOf(reasoning ?? thoughts) + lengthOf(calls);
+      if (reason) this.#finishedChoices += 1;
+    }
+    if (this.#finishedChoices > 0) this.#isHolding = true;
+    if (isObject(chunk.usage)) this.#counted = chunk;
+    this.failure ??= failureIn(chunk);
+  }
+
+  #readResponseEvent(type: string, { delta, response }: Fields): void {
+    if (typeof delta === 'string') this.#written += delta.length;
+    // Libraries call a tool as soon as its arguments are whole.
+    if (type === 'response.function_call_arguments.done') this.#isHolding = true;
+    if (!responseEnds.includes(type)) return;
+    this.#isDone = true;
+    this.#counted = isObject(response) ? response : {};
+    this.failure ??= failureIn({ ...this.#counted, status: type === 'response.failed' ? 'failed' : undefined });
+  }
+}

@@ -1,0 +1,211 @@
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { createOpenAI } from '@ai-sdk/openai';
+import { streamText } from 'ai';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { errors } from '../../../node/core/model/errors.ts';
+import type { NodeGatewayInit } from '../../../node/runtime/gateway/node-gateway.ts';
+import { MemoryBlobs } from '../../flows/blobs/memory-blobs.ts';
+import { openStage } from './stage.ts';
+
+type Send = (response: ServerResponse) => unknown;
+
+const question = { model: 'gpt-5', messages: [{ role: 'user' as const, content: 'hi' }] };
+const streamed = { ...question, stream: true as const };
+const usage = { prompt_tokens: 10, completion_tokens: 5 };
+const key = 'sk-proj-abcdefghijklmnop1234';
+
+const completion = (reason: string, more = {}) => ({
+  choices: [{ index: 0, message: { role: 'assistant', content: 'half' }, finish_reason: reason }],
+  usage,
+  ...more,
+});
+const chunk = (content: string, reason: string | null = null, more = {}) => ({
+  choices: [{ index: 0, delta: { content }, finish_reason: reason }],
+  ...more,
+});
+const json =
+  (body: unknown, status = 200, headers = {}): Send =>
+  (response) =>
+    response.writeHead(status, { 'content-type': 'application/json', ...headers }).end(JSON.stringify(body));
+const events =
+  (...all: unknown[]): Send =>
+  (response) =>
+    response
+      .writeHead(200, { 'content-type': 'text/event-stream' })
+      .end(all.map((event) => `data: ${event === '[DONE]' ? event : JSON.stringify(event)}\n\n`).join(''));
+
+/** A gateway before a provider that gives these answers, one for each request. */
+async function before(answers: Send[], changes: Partial<NodeGatewayInit> = {}) {
+  const requests: IncomingMessage[] = [];
+  const server = createServer((request, response) => {
+    const send = answers[requests.push(request) - 1] ?? json({ error: { message: 'asked too often' } }, 400);
+    request.resume().on('end', () => send(response));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  const stage = await openStage({}, changes);
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`;
+  stage.setProvider({ url, secret: 'KEY', pricesOf: 'openai' });
+  stage.putSecret('KEY', key);
+  return { ...stage, requests };
+}
+
+describe('an answer that failed with the status 200 is an error, is charged, and is not stored', () => {
+  test.each(['error', 'insufficient_system_resource'])('finish_reason %s', async (reason) => {
+    const { inStep, step } = await before([
+      json(completion(reason)),
+      events(chunk('half'), chunk('', reason, { usage }), '[DONE]'),
+      json(completion('stop')),
+    ]);
+    const error = { code: 'provider_failed', message: expect.stringContaining(`finish_reason is "${reason}"`) };
+    await expect(inStep.chat.completions.create(question)).rejects.toMatchObject({ status: 502, ...error });
+    await expect(Array.fromAsync(await inStep.chat.completions.create(streamed))).rejects.toMatchObject(error);
+    expect([step.answers.size, step.charged]).toMatchObject([0, [{ tokens: 15 }, { tokens: 15 }]]);
+    expect((await inStep.chat.completions.create(question)).choices[0]?.finish_reason).toBe('stop');
+  });
+
+  test('a failed response, also for the AI SDK', async () => {
+    const response = { status: 'failed', error: { code: 'server_error', message: 'It broke.' }, output: [], usage };
+    const failed = events({ type: 'response.failed', sequence_number: 0, response });
+    const { inStep, step } = await before([json(response), json({ status: 'cancelled', usage }), failed, failed]);
+    const asked = { model: 'gpt-5', input: 'hi' };
+    await expect(inStep.responses.create(asked)).rejects.toThrow(/502 .* It broke/);
+    await expect(inStep.responses.create(asked)).rejects.toThrow(/502 .* "cancelled"/);
+    await expect(Array.fromAsync(await inStep.responses.create({ ...asked, stream: true }))).rejects.toThrow(
+      'It broke',
+    );
+    const model = createOpenAI({ baseURL: inStep.baseURL, apiKey: inStep.apiKey ?? '' })('gpt-5');
+    const parts = await Array.fromAsync(streamText({ model, prompt: 'hi', maxRetries: 0, onError() {} }).fullStream);
+    expect(JSON.stringify(parts.find(({ type }) => type === 'error'))).toContain('It broke');
+    expect([step.answers.size, step.charged.map(({ tokens }) => tokens)]).toEqual([0, [15, 15, 15]]);
+  });
+
+  test('a page that is no JSON; an error with a status of its own has that status, and costs nothing', async () => {
+    const { inStep, step } = await before([
+      json({ error: { code: 429, message: 'Slow down' } }),
+      (response) => response.end('<html>Log in</html>'),
+    ]);
+    await expect(inStep.chat.completions.create(question)).rejects.toMatchObject({ status: 429 });
+    expect(step.charged).toEqual([]);
+    await expect(inStep.chat.completions.create(question)).rejects.toThrow(/502 .* no JSON/);
+  });
+});
+
+describe("a provider's errors", () => {
+  const quota = (message: string) =>
+    json({ error: { code: 'insufficient_quota', type: 'insufficient_quota', message } }, 429);
+
+  test('an account without credit is final, unlike a limit that has the same code', async () => {
+    const { inStep, plain, requests } = await before([quota('Pay'), quota('Pay'), quota('error-code#token-limit')]);
+    const ask = (client = inStep) => client.chat.completions.create(question, { maxRetries: 2 });
+    await expect(ask()).rejects.toMatchObject({ status: 402, code: 'insufficient_quota', message: '402 Pay' });
+    await expect(ask(plain)).rejects.toMatchObject({ status: 429, code: 'insufficient_quota' });
+    await expect(ask()).rejects.toMatchObject({ status: 429 });
+    expect(requests).toHaveLength(3);
+  });
+
+  test('529 reaches a step at once, with a time to wait', async () => {
+    const { inStep } = await before([json({ error: { message: 'Overloaded' } }, 529)]);
+    const { status, headers } = await inStep.chat.completions
+      .create(question, { maxRetries: 2 })
+      .catch((error) => error);
+    expect([status, headers.get('retry-after')]).toEqual([529, '5']);
+  });
+
+  test('a 401 has its reason, and no part of the key', async () => {
+    const reasons = [`Bad key: sk-proj-****1234. Its IP is not allowed.`, `${key} or sk-...1234 has expired`];
+    const { plain } = await before(reasons.map((message) => json({ error: { message } }, 401)));
+    const ask = () => plain.chat.completions.create(question);
+    await expect(ask()).rejects.toThrow(/\(Bad key: \[key\] Its IP is not allowed\)\. Run "conclave secret put KEY"/);
+    await expect(ask()).rejects.toThrow('([key] or [key] has expired)');
+  });
+});
+
+describe('passing through', () => {
+  test("the provider gets the client's headers and query, and the client the provider's limits", async () => {
+    const told = {
+      'x-ratelimit-remaining-tokens': '7',
+      'openai-processing-ms': '3',
+      'set-cookie': 'a=b',
+      'x-key': key,
+    };
+    const answers = [json(completion('stop'), 200, told), json({ data: [] })];
+    const { inStep, requests } = await before(answers);
+    const client = inStep.withOptions({ organization: 'org', project: 'proj', defaultQuery: { 'api-version': '1' } });
+    const headers = { 'openai-beta': 'x=v1', 'api-key': inStep.apiKey };
+    const { response } = await client.chat.completions.create(question, { headers }).withResponse();
+    await client.models.list();
+    expect(requests.map(({ url }) => url)).toEqual(['/v1/chat/completions?api-version=1', '/v1/models?api-version=1']);
+    const sent = { 'openai-organization': 'org', 'openai-project': 'proj', authorization: `Bearer ${key}` };
+    expect(requests.map((request) => request.headers)).toMatchObject([{ ...sent, 'openai-beta': 'x=v1' }, sent]);
+    expect(JSON.stringify(requests.map((request) => request.headers))).not.toContain('conclave');
+    expect(Object.keys(told).map((name) => response.headers.get(name))).toEqual(['7', '3', null, null]);
+  });
+
+  test('a usage that the provider sends unasked reaches the client', async () => {
+    const { plain } = await before([events(chunk('a'), chunk('', 'stop', { usage }), '[DONE]')]);
+    expect((await Array.fromAsync(await plain.chat.completions.create(streamed))).at(-1)?.usage).toEqual(usage);
+  });
+
+  test('a response in the background is refused before it costs anything', async () => {
+    const { plain, requests } = await before([]);
+    const asked = plain.responses.create({ model: 'gpt-5', input: 'hi', background: true });
+    await expect(asked).rejects.toMatchObject({ status: 400, code: 'background_unsupported' });
+    expect(requests).toEqual([]);
+  });
+
+  test('libraries that read OPENAI_API_BASE find the gateway too', async () => {
+    const { gateway, plain } = await before([]);
+    const { variables } = await gateway.variablesOf({ agent: 'writer-1', type: 'writer' });
+    expect(variables['OPENAI_API_BASE']).toBe(plain.baseURL);
+  });
+});
+
+test('the cost follows the cached tokens and the tier that the provider reports', async () => {
+  const told = { prompt_tokens: 2e6, completion_tokens: 1e6, prompt_tokens_details: { cached_tokens: 1e6 } };
+  const { inStep, step } = await before([
+    json(completion('stop', { usage: told })),
+    events(chunk('', 'stop'), { choices: [], usage: told, service_tier: 'priority' }, '[DONE]'),
+  ]);
+  await inStep.chat.completions.create(question);
+  await Array.fromAsync(await inStep.chat.completions.create(streamed));
+  expect([...step.answers.values()].map((kept) => kept.usage.usd)).toEqual([11.375, 22.75]);
+});
+
+describe('large answers', () => {
+  /** Numbers that compress as badly as real ones. */
+  const vector = JSON.stringify(Array.from({ length: 3_072 }, (_, at) => Math.fround(Math.sin(at) / 10)));
+  const embeddings =
+    (count: number): Send =>
+    async (response) => {
+      response.writeHead(200, { 'content-type': 'application/json' }).write('{"data":[');
+      for (let index = 0; index < count; index++) {
+        const item = `${index > 0 ? ',' : ''}{"index":${index},"embedding":${vector}}`;
+        if (!response.write(item)) await once(response, 'drain');
+      }
+      response.end('],"usage":{"prompt_tokens":4321,"total_tokens":4321}}');
+    };
+  const asked = { model: 'text-embedding-3-large', input: 'a', encoding_format: 'float' as const };
+
+  test('2,048 embeddings of 3,072 numbers arrive, are counted, and are paid once', { timeout: 120_000 }, async () => {
+    const blobs = new MemoryBlobs();
+    const { inStep, step, requests } = await before([embeddings(2_048)], { blobs });
+    const read = async () => Buffer.from(await (await inStep.embeddings.create(asked).asResponse()).arrayBuffer());
+    const [first, replayed] = [await read(), await read()];
+    expect(first.length).toBeGreaterThan(2_048 * vector.length);
+    expect(first.subarray(-30).toString()).toContain('"total_tokens":4321}}');
+    expect([first.equals(replayed), requests.length]).toEqual([true, 1]);
+    expect([...step.answers.values()]).toMatchObject([{ usage: { tokens: 4_321 } }]);
+    expect(Math.max(...blobs.stored.values().map(({ length }) => length))).toBeLessThan(16 * 1024 * 1024);
+  });
+
+  test('an answer for which the store has no room is still delivered and counted', async () => {
+    const blobs = new MemoryBlobs();
+    blobs.put = () => Promise.reject(errors.blobsFull({ bytesMax: 1 }));
+    const { inStep, step } = await before([embeddings(100)], { blobs });
+    expect((await inStep.embeddings.create(asked)).data).toHaveLength(100);
+    expect([...step.answers.values()]).toMatchObject([{ answer: '', usage: { tokens: 4_321 } }]);
+  });
+});
