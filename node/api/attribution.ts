@@ -1,6 +1,8 @@
-import { randomUUID } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { encodeRequester, type RequesterLine } from '../core/model/access/requester.ts';
+import type { Operation } from '../core/interface/operation.ts';
+import { encodeOperation } from '../core/interface/operation-codec.ts';
+import { encodeRequester, type RequesterLine, withRetryId } from '../core/model/access/requester.ts';
 import { isAudited } from '../core/requests/operation-table.ts';
 import type { Api } from './routes/route.ts';
 
@@ -13,12 +15,36 @@ const requestIdPattern = /^[\x21-\x7e]{1,128}$/;
  */
 export function apiFor(api: Api, request: FastifyRequest, reply: FastifyReply): Api {
   let requester: RequesterLine | undefined;
+  let changeCount = 0;
   const ask: Api['ask'] = (operation, progress) => {
     if (!isAudited(operation)) return api.ask(operation, progress, request.trace);
     requester ??= requesterOf(api.nodeName, request, reply);
-    return api.ask(operation, progress, request.trace, requester);
+    const retryId = retryIdFor(request, operation, changeCount++);
+    return api.ask(operation, progress, request.trace, retryId ? withRetryId(requester, retryId) : requester);
   };
   return { ...api, ask, flows: api.flows.forRequest(ask, request.caller?.type) };
+}
+
+/**
+ * The id under which the log recognises a change when the client sends its request again; undefined without an
+ * `Idempotency-Key`. `number` counts the changes of one request. The id covers the whole operation, so an attempt for which this
+ * node has drawn another token or invitation never gets the result of the earlier attempt.
+ */
+function retryIdFor(
+  { headers, url, body, caller }: FastifyRequest,
+  operation: Operation,
+  number: number,
+): string | undefined {
+  const key = headers['idempotency-key'];
+  // These operations carry ids of their own.
+  if (key === undefined || 'request' in operation || operation.type === 'noteRun') return undefined;
+  // Each attempt seals a secret with another nonce.
+  const content = operation.type === 'putSecret' ? JSON.stringify([url, body]) : encodeOperation(operation);
+  return createHash('sha256')
+    .update(JSON.stringify([key, caller?.name, number]))
+    .update(content)
+    .digest('base64url')
+    .slice(0, 22);
 }
 
 /** Also tells the client the id of its request. An unusable id is replaced, since a proxy may have added it. */

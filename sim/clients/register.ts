@@ -1,4 +1,5 @@
 import type { OperationOf, Outcome, Results } from '../../node/core/interface/operation.ts';
+import { encodeRequester, withRetryId } from '../../node/core/model/access/requester.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
@@ -14,6 +15,8 @@ export interface RegisterSettings {
   followsElections?: boolean;
   /** Whether clients also read with the weaker consistencies, which may name an old version but never a wrong value. */
   readsWeakly?: boolean;
+  /** Whether a client sends each write again through another node, as if the first answer were lost. */
+  retries?: boolean;
 }
 
 export const drawRegister = (random: Random): RegisterSettings | undefined =>
@@ -22,6 +25,7 @@ export const drawRegister = (random: Random): RegisterSettings | undefined =>
         everyMsMax: random.pick([150, 600]),
         followsElections: random.fork('elections').chance(0.8),
         readsWeakly: random.fork('weak reads').chance(0.5),
+        retries: random.fork('retries').chance(0.5),
       }
     : undefined;
 
@@ -33,6 +37,8 @@ interface Write {
 
 const name = 'anytime-register';
 const key = 'register';
+const retryAfterMsMax = 3_000;
+const client = encodeRequester({ name: key, tokenId: '', address: '', node: '', requestId: '' });
 
 /**
  * Clients that read one key linearizably and change it by compare-and-set, through any node and without waiting for
@@ -118,7 +124,15 @@ export class Register implements Participant {
     const value = `value-${this.#writes.size + 1}`;
     const ifIndex = this.#newest;
     this.#writes.set(value, { ifIndex });
-    this.#ask(node, { type: 'kvPut', key, value: toBytes(value), ifIndex }, (outcome) => {
+    this.#attempt(node, value, ifIndex, then);
+    if (!this.#settings.retries) return;
+    const { timeline, nodes } = this.#world;
+    const other = this.#random.pick(nodes);
+    timeline.after(this.#random.between(0, retryAfterMsMax), () => this.#attempt(other, value, ifIndex));
+  }
+
+  #attempt(node: NodeId, value: string, ifIndex: number, then?: () => void): void {
+    const versionIn = (outcome: Outcome): number | undefined => {
       if (then !== undefined) this.#world.timeline.after(0, then);
       if (outcome.ok) return this.#tookEffect(value, (outcome.result as Results['kvPut']).index);
       if (outcome.error.code !== 'keyChanged') return undefined;
@@ -126,7 +140,8 @@ export class Register implements Participant {
       const index = Number(outcome.error.details['index']);
       if (index === ifIndex) throw new Violation(name, `${node} refused ${value}, though the key had version ${index}`);
       return index;
-    });
+    };
+    this.#ask(node, { type: 'kvPut', key, value: toBytes(value), ifIndex }, versionIn);
   }
 
   /** `versionIn`: the version that an answer names, if any. */
@@ -136,15 +151,19 @@ export class Register implements Participant {
     versionIn: (outcome: Outcome) => number | undefined,
     done?: (hasVersion: boolean) => void,
   ) {
-    const known = this.#newest;
-    this.#world.request(node, operation, ({ outcome }) => {
+    const value = operation.type === 'kvPut' ? fromBytes(operation.value) : undefined;
+    const requester = value !== undefined && this.#settings.retries ? withRetryId(client, value) : undefined;
+    // A retry gets the answer of the first attempt, which may be as old as the write.
+    const known = value === undefined ? this.#newest : (this.#writes.get(value)?.ifIndex ?? 0);
+    const onAnswer = ({ outcome }: { outcome: Outcome | undefined }): void => {
       const index = outcome && versionIn(outcome);
       done?.(index !== undefined);
       if (index === undefined) return;
       if (index < known)
         throw new Violation(name, `${node} answers ${operation.type} with version ${index}, after ${known} was seen`);
       this.#newest = Math.max(this.#newest, index);
-    });
+    };
+    this.#world.request(node, operation, onAnswer, undefined, requester);
   }
 
   #tookEffect(value: string, index: number): number {
@@ -155,7 +174,7 @@ export class Register implements Participant {
     return index;
   }
 
-  /** A write has one outcome, however often its entry node has repeated it. */
+  /** A write has one outcome, however often its client or an entry node has repeated it. */
   #ended(value: string, outcome: string): Write {
     const write = this.#writes.get(value);
     if (write === undefined) throw new Violation(name, `no client wrote ${value}`);

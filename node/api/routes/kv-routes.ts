@@ -18,7 +18,7 @@ function conditionOf(request: FastifyRequest): { ifIndex?: number } {
 
 const keyOf = (request: FastifyRequest): string => (request.params as { '*': string })['*'];
 
-const afterBreak = 'After a broken connection or `outcomeUnknown`, read the key.';
+const afterBreak = 'With an `Idempotency-Key`, the request may be sent again after a broken connection or a 504.';
 
 /** The routes for keys and values. Values are raw bytes, which the server must not parse. */
 export const kvRoutes: readonly Route[] = [

@@ -479,7 +479,6 @@ async function lastOf(answer: IncomingMessage, onEvent: OnTaskEvent, admin: stri
 
 /** Refusals that the try with the lost answer may have caused itself → the object that shows whether it did. */
 const ownDoing: Readonly<Record<string, string>> = {
-  keyChanged: 'key',
   groupChanged: 'group',
   agentNotStuck: 'agent',
   checkpointChanged: 'agent',

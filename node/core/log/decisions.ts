@@ -420,7 +420,7 @@ export class Decisions {
     const { index } = this.state;
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
-    const { result, news } = applyOnce(this.state, command, index);
+    const { result, news } = applyOnce(this.state, command, index, entry.reason);
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
       this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#addToTrail(index, entry.reason, command.atMs, changeForAudit(command, news));

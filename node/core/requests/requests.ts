@@ -613,7 +613,7 @@ export class Requests {
     const { state } = this.#decisions;
     const { by, requester } = info;
     const error = whyRevoked(state, operation, requester);
-    if (error === undefined || (by !== undefined && state.sessions.isDone(by)))
+    if (error === undefined || (by !== undefined && state.isDecided({ ...by, requester })))
       handle(operation, this.#parts, info, done);
     else if (by === undefined) done(refusal(error));
     else refuseInLog(this.#decisions, error, by, done);

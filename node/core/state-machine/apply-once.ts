@@ -1,3 +1,4 @@
+import { type RequesterLine, retryIdOf } from '../model/access/requester.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { type Applied, type Result, unreported } from './applied.ts';
 import { apply } from './apply.ts';
@@ -16,15 +17,25 @@ export interface Decided {
 /**
  * Applies a command once: a command that was decided before gets its earlier result. Deterministic, like `apply`, since
  * the sessions are part of the state. A command has no effect if its session is over or has forgotten the result.
+ * `requester`: the line that is stored with the command's log entry.
  */
-export function applyOnce(state: ClusterState, command: Command, index: number): Decided {
+export function applyOnce(state: ClusterState, command: Command, index: number, requester?: RequesterLine): Decided {
   const { by } = command;
   if (by === undefined) return decide(state, command, index);
   const standing = state.sessions.begin(by, index);
   if (standing.kind === 'done') return { result: standing.result };
   if (standing.kind === 'expired') return { result: refusal(errors.outcomeUnknown({ what: 'command' })) };
-  const decided = decide(state, command, index);
+  const retryId = retryIdOf(requester);
+  const decided = retryId === undefined ? decide(state, command, index) : decideRetried(state, command, index, retryId);
   state.sessions.end(by, decided.result);
+  return decided;
+}
+
+function decideRetried(state: ClusterState, command: Command, index: number, retryId: string): Decided {
+  const result = state.retried.resultOf(retryId) ?? state.retried.makeRoom(command);
+  if (result !== undefined) return { result };
+  const decided = decide(state, command, index);
+  state.retried.keep(retryId, command.atMs, decided.result);
   return decided;
 }
 

@@ -2,6 +2,7 @@ import { Sessions } from '../../../consensus/sessions.ts';
 import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
 import type { ListedToken } from '../model/access/listed-token.ts';
+import { type Attributed, retryIdOf } from '../model/access/requester.ts';
 import { isOvertaken } from '../model/agent-loss.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
 import type { ClusterRestore } from '../model/backup/restore.ts';
@@ -25,6 +26,7 @@ import { type Member, MemberTable } from './member-table.ts';
 import { NumberedNames } from './numbered-names.ts';
 import { RegistrantTable } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
+import { RetriedCommands } from './retried-commands.ts';
 import { HomeState } from './sites/home-state.ts';
 import { MoveTable } from './sites/move-table.ts';
 import { SiteTable } from './sites/site-table.ts';
@@ -127,6 +129,7 @@ export class ClusterState {
    * `limits.requestsRememberedMax`.
    */
   readonly requests = new Map<string, RememberedRequest>();
+  readonly retried = new RetriedCommands();
   /** The accounts for the earlier system's login, by name. */
   readonly accounts = new Map<string, Account>();
   /** The tokens that can be revoked, by id. */
@@ -267,6 +270,11 @@ export class ClusterState {
     this.voters = new Map(voters.map((node) => [node, before.get(node) ?? { since: index, reason: reasonOf(node) }]));
     if (changed.length > 0) this.voterNote = undefined;
     return note?.reason;
+  }
+
+  /** Whether the log has decided an earlier attempt of the command, whose result every further attempt gets. */
+  isDecided(by: Attributed): boolean {
+    return this.sessions.isDone(by) || this.retried.resultOf(retryIdOf(by.requester)) !== undefined;
   }
 
   /** Remembers the agents that a named request created. Requests without a name are not remembered. */

@@ -9,11 +9,12 @@ import { decodeCommand } from './command.ts';
  * Applies the next entry of the log outside of a running node, and returns what its commands decided. The audit lists
  * and the webhook get no events.
  */
-export function replayEntry(state: ClusterState, { index, kind, data }: Entry): Decided[] {
+export function replayEntry(state: ClusterState, { index, kind, data, reason }: Entry): Decided[] {
   state.raftIndex = index;
   if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], state.index);
   if (kind !== entryKinds.command) return [];
   const decided: Decided[] = [];
-  for (const command of commandsOf(state, decodeCommand(data))) decided.push(applyOnce(state, command, state.index));
+  for (const command of commandsOf(state, decodeCommand(data)))
+    decided.push(applyOnce(state, command, state.index, reason));
   return decided;
 }

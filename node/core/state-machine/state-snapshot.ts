@@ -20,6 +20,7 @@ import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRec
 import type { StoredGateway } from './gateway-table.ts';
 import type { StoredRegistrants } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
+import type { StoredResult } from './retried-commands.ts';
 import type { StoredHome } from './sites/home-state.ts';
 import type { StoredSites } from './sites/site-table.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
@@ -65,6 +66,7 @@ interface Head {
   /** Left out when it is 0. */
   skipped?: number | undefined;
   restore?: ClusterState['restore'];
+  retried?: StoredResult[] | undefined;
 }
 
 /** The last fields of the head, which say how the rest of the snapshot is divided. */
@@ -186,6 +188,7 @@ function headAfterRequests(state: ClusterState): Omit<Head, keyof BeforeRequests
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
     restore: state.restore,
+    retried: state.retried.encode(),
   };
 }
 
@@ -330,6 +333,7 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.index = head.index;
   state.skipped = head.skipped ?? 0;
   state.restore = head.restore;
+  state.retried.load(head.retried);
   state.placementCount = head.turn;
   state.placedIndex = head.placedIndex;
   fill(state.plannedMoves, head.planned);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeRequester } from '../../../node/core/model/access/requester.ts';
+import { decodeRequester, retryIdOf } from '../../../node/core/model/access/requester.ts';
 import { Served } from '../served.ts';
 
 const served = new Served('/api/v1');
@@ -22,6 +22,20 @@ describe('the requester of a change', () => {
       expect(lastRequester().requestId).toBe(answer.headers['x-request-id']);
     },
   );
+
+  it.each([
+    ['/kv/k', 'one', 'other'],
+    ['/secrets/KEY', { value: 'one' }, { value: 'other' }],
+  ])('attempts to write %s share an id only if they have the same key and content', async (path, body, other) => {
+    const idOf = async (sent: string | object, key?: string): Promise<string | undefined> => {
+      const answer = await served.send('PUT', path, sent, key === undefined ? {} : { 'idempotency-key': key });
+      expect(answer.statusCode).toBe(200);
+      return retryIdOf(served.node.requesters.at(-1));
+    };
+    const first = await idOf(body, 'a');
+    expect([await idOf(body, 'a'), await idOf(body)]).toEqual([first, undefined]);
+    expect(new Set([first, await idOf(other, 'a'), await idOf(body, 'b'), undefined]).size).toBe(4);
+  });
 
   it('tasks and reads carry no requester', async () => {
     await served.send('POST', '/cluster/agents/a/tasks', { payload: {} });

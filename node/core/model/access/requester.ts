@@ -24,13 +24,21 @@ export const attributed = (by: Serial, requester: RequesterLine | undefined): At
   requester === undefined || requester.length > lineLengthMax ? by : { ...by, requester };
 
 const fieldLengthMax = 128;
-const lineLengthMax = 5 * (fieldLengthMax + 1);
+const lineLengthMax = 6 * (fieldLengthMax + 1);
 
 /** Half of a surrogate pair would be another character on the nodes that decode it, and their trails would differ. */
 const field = (text: string): string => text.slice(0, fieldLengthMax).replace(/[\p{Cc}\p{Cs}]/gu, ' ');
 
 export const encodeRequester = ({ requestId, address, node, tokenId, name }: Requester): RequesterLine =>
   [requestId, address, node, tokenId, name].map(field).join('\t');
+
+/**
+ * Adds the id that all attempts of one command share, through whichever entry nodes they come. The line is stored with
+ * the command's log entry, where `RetriedCommands` finds the id.
+ */
+export const withRetryId = (line: RequesterLine, retryId: string): RequesterLine => `${line}\t${retryId}`;
+
+export const retryIdOf = (line: RequesterLine | undefined): string | undefined => line?.split('\t')[5];
 
 export function decodeRequester(line: RequesterLine): Requester {
   const [requestId = '', address = '', node = '', tokenId = '', name = ''] = line.split('\t');

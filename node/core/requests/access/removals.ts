@@ -82,8 +82,7 @@ export class Removals {
     const asked = { order, by, done, deadlineMs, isProposed: false };
     if (earlier !== undefined) return this.#beginFormers(asked, earlier);
     // The log has refused an earlier copy, and answers this one the same way.
-    if (this.#decisions.state.sessions.isDone(by))
-      return this.#refuse(asked, errors.outcomeUnknown({ what: 'removal' }));
+    if (this.#decisions.state.isDecided(by)) return this.#refuse(asked, errors.outcomeUnknown({ what: 'removal' }));
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
     const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);

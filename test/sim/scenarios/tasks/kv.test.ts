@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import { encodeRequester, withRetryId } from '../../../../node/core/model/access/requester.ts';
 import { Cluster } from '../../cluster.ts';
 
 const consistency = 'linearizable' as const;
@@ -31,6 +32,34 @@ describe('keys and values', () => {
     expect(cluster.ask(one, { type: 'kvGet', key: 'a', consistency })).toMatchObject({
       error: { code: 'keyUnknown' },
     });
+    cluster.finish();
+  });
+
+  test.each<[string, Operation]>([
+    ['a put', put('a', 'mine')],
+    ['a conditional put', put('a', 'mine', { ifIndex: 0 })],
+    ['the deletion of a missing key', { type: 'kvDelete', key: 'a' }],
+  ])("%s that is retried at other nodes gets its first answer, and undoes no other client's write", (_, operation) => {
+    const cluster = new Cluster('kv-retried', {}, { agents: 1 }).begin();
+    const { world } = cluster;
+    const attempt = (node: string): Outcome | undefined => {
+      const line = encodeRequester({ name: 'ann', tokenId: '', address: '', node, requestId: node });
+      const asked = world.request(node, operation, undefined, undefined, withRetryId(line, 'one'));
+      world.runUntil(() => asked.state !== 'waiting', 20_000, 'the answer to the attempt');
+      return asked.outcome;
+    };
+    const lost = cluster.leader;
+    const first = attempt(lost);
+    expect(first).toMatchObject({ ok: true });
+    const others = world.nodes.filter((node) => node !== lost);
+    cluster.ask(lost, put('a', 'theirs'));
+    world.crash(lost);
+    for (const node of others) {
+      expect(attempt(node)).toEqual(first);
+      const read = cluster.ask(node, { type: 'kvGet', key: 'a', consistency });
+      expect(read).toMatchObject({ result: { value: bytes('theirs') } });
+    }
+    world.restart(lost);
     cluster.finish();
   });
 

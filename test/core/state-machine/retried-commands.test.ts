@@ -1,0 +1,48 @@
+import { expect, test } from 'vitest';
+import { encodeRequester, withRetryId } from '../../../node/core/model/access/requester.ts';
+import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
+import type { Result } from '../../../node/core/state-machine/applied.ts';
+import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
+import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { Draft } from '../../../node/core/state-machine/command.ts';
+import { retryLimits } from '../../../node/core/state-machine/retried-commands.ts';
+import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+
+const line = encodeRequester({ name: 'ann', tokenId: '', address: '', node: '', requestId: '' });
+const put: Draft = { kind: 'kvPut', key: 'k', value: Uint8Array.of(1) };
+
+/** The state after a join has the session "1". Each attempt has another serial number, as it has at another entry node. */
+function attempt(state: ClusterState, draft: Draft, retryId: string, atMs = 0): Result {
+  if (!state.sessions.has('1')) state.sessions.open('1', 1);
+  const serial = ++state.index;
+  const by = { session: '1', serial, lowest: serial };
+  return applyOnce(state, { ...draft, by, atMs }, serial, withRetryId(line, retryId)).result;
+}
+
+test('a retry of any command gets the first result, also from a snapshot', () => {
+  const [state, copy] = [new ClusterState(), new ClusterState()];
+  const first = attempt(state, { kind: 'timeoutsSet', profile: 'wan' }, 'mine');
+  attempt(state, { kind: 'timeoutsSet', profile: 'busy' }, 'theirs');
+  loadState(copy, encodeState(state));
+  expect(attempt(copy, { kind: 'timeoutsSet', profile: 'wan' }, 'mine')).toEqual(first);
+  expect([first.ok, copy.timeouts]).toEqual([true, state.timeouts]);
+});
+
+test('a refusal that asks for a retry does not bind the retry', () => {
+  const state = new ClusterState();
+  const error = toErrorBody(errors.backlogFull({ what: 'decisions', max: 1 }));
+  expect(attempt(state, { kind: 'outcome', error }, 'one').ok).toBe(false);
+  expect(attempt(state, put, 'one').ok).toBe(true);
+});
+
+test("a full table refuses new writes but no operator's command, and forgets only results that are old", () => {
+  const state = new ClusterState();
+  const { kvCountMax, keptMs } = retryLimits;
+  const first = attempt(state, put, '0');
+  for (let count = 1; count < kvCountMax; count++) attempt(state, put, String(count));
+  expect(attempt(state, put, 'late', keptMs - 1)).toMatchObject({ error: { code: 'backlogFull' } });
+  expect(attempt(state, { kind: 'timeoutsSet', profile: 'wan' }, 'operator', keptMs - 1).ok).toBe(true);
+  expect(attempt(state, put, '0', keptMs - 1)).toEqual(first);
+  expect(attempt(state, put, 'late', keptMs).ok).toBe(true);
+  expect(state.retried.encode()).toHaveLength(retryLimits.countMin);
+});
