@@ -9,6 +9,6 @@ cluster = conclave.connect()
 deployed = cluster.deploy(Path(__file__).parent)
 run = cluster.start(deployed["type"], sys.argv[1])
 print(f'The run {run.id} has started. After its report, "conclave approvals" shows its question.')
-for piece in run.text():
+for piece in run.text(on_restart=lambda name: print(f"\n[{name} begins again]")):
     print(piece, end="", flush=True)
 print(f"\n{run.result()}")

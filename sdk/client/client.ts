@@ -21,7 +21,12 @@ type StartArguments<Input> = undefined extends Input
   ? [input?: Input, options?: StartOptions]
   : [input: Input, options?: StartOptions];
 
-export interface RunFilter extends CallOptions {
+export interface ListOptions extends CallOptions {
+  /** Accepts a list without the agents that do not answer, which `silent_agents` names. By default the call waits for all. */
+  partial?: boolean | undefined;
+}
+
+export interface RunFilter extends ListOptions {
   flow?: string | AnyFlow | undefined;
   status?: RunStatus | readonly RunStatus[] | undefined;
   /** Leaves out the runs that other runs called. */
@@ -31,7 +36,7 @@ export interface RunFilter extends CallOptions {
   before?: string | null | undefined;
 }
 
-export interface ApprovalFilter extends CallOptions {
+export interface ApprovalFilter extends ListOptions {
   flow?: string | AnyFlow | undefined;
   /** The id of a run. */
   run?: string | undefined;

@@ -34,6 +34,28 @@ export class RunFailed extends Error {
   }
 }
 
+/** Text that was given out of a stream is void: a new try says something else, or the stream has failed. */
+export interface TextChange {
+  stream: string;
+  name: string;
+  /** All that was given out of this stream since its last change. */
+  discarded: string;
+}
+
+/** `run.text()` has given out text that is void, and has no `onRestart`. The run goes on. */
+export class StreamRestarted extends Error {
+  override readonly name = 'StreamRestarted';
+  readonly change: TextChange;
+
+  constructor(change: TextChange) {
+    super(
+      `The text so far of the stream "${change.name}" is void, since its try has failed. The run is not affected. ` +
+        'Discard the text and call text() again, or pass onRestart.',
+    );
+    this.change = change;
+  }
+}
+
 const noEffect = /(Nothing was changed|No run was started|No request was sent)\./;
 
 export const safeToRepeat = (id: string | undefined): string =>

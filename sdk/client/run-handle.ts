@@ -50,9 +50,15 @@ export class RunHandle<Output = unknown> {
     return followRun(this.#nodes, this.#path, after, signal);
   }
 
-  /** The text of the run's streams from their start, until the run has ended in any way. `result()` says how. */
-  text({ signal, ...options }: CallOptions & TextOptions = {}): AsyncGenerator<string, void> {
-    return textOf(this.events({ signal }), options);
+  /**
+   * The text of the run's streams from their start, until the run has ended. Throws `RunFailed` unless the run has
+   * succeeded, and `StreamRestarted` if text that was given out is void and there is no `onRestart`.
+   */
+  async *text({ signal, ...options }: CallOptions & TextOptions = {}): AsyncGenerator<string, void> {
+    const last = yield* textOf(await this.#get(false, 0, signal), this.events({ signal }), options);
+    if (last?.type !== 'ended' || last.status === 'succeeded') return;
+    // The run may have been retried since this end.
+    throw new RunFailed({ ...(await this.#get(false, 0, signal)), status: last.status, error: last.error });
   }
 
   /** Sends an event for `run.event(name)`. Of several with the same `id`, the first counts. */

@@ -1,19 +1,12 @@
-import type { RunEvent } from './wire.ts';
-
-/** A new try of a stream has said something else than the text that was given out already. */
-export interface TextChange {
-  stream: string;
-  name: string;
-  /** All that was given out of this stream since its last change. It is void. */
-  discarded: string;
-}
+import { StreamRestarted, type TextChange } from './errors.ts';
+import type { RunDetail, RunEvent } from './wire.ts';
 
 export interface TextOptions {
   /** Only the streams of this name. */
   name?: string | undefined;
   /**
-   * Called before the text of the new try follows from its beginning. A text that it returns is given out first; an
-   * error that it throws ends the iteration. By default the line `[restarted]` is given out.
+   * Called when text that was given out is void, before the text of the new try follows from its beginning. A text that
+   * it returns is given out first. Without it, the iteration throws `StreamRestarted`.
    */
   onRestart?: ((change: TextChange) => unknown) | undefined;
 }
@@ -23,25 +16,52 @@ interface Shown {
   text: string;
   /** How much of the text the present try has said. */
   said: number;
+  hasFailed: boolean;
 }
 
 /** Text that was not given out yet. With `discarded`, it is the beginning of a try that says something else. */
 export type NewText = Omit<TextChange, 'discarded'> & { text: string; discarded?: string };
 
+/** The run as it was when the reader came. */
+export type RunSoFar = Pick<RunDetail, 'id' | 'position'>;
+
 /** Compares each new try of a stream with what was given out, so that only its news follow. */
 export class StreamTexts {
   readonly #streams = new Map<string, Shown>();
+  readonly #run: string;
+  /** The events that happened before the reader came, and are not taken yet. */
+  #backlog: number;
 
-  *take(event: RunEvent): Generator<NewText> {
+  constructor({ id, position }: RunSoFar) {
+    this.#run = id;
+    this.#backlog = position;
+  }
+
+  /** Takes each event of the run from the first. Tries that were void when the reader came are left out. */
+  take(event: RunEvent): NewText[] {
+    const news = [...this.#compare(event)];
+    if (this.#backlog === 0) return news;
+    if (--this.#backlog > 0) return [];
+    for (const shown of this.#streams.values()) shown.text = shown.text.slice(0, shown.said);
+    return [...this.#streams].map(([stream, { name, text }]) => ({ stream, name, text }));
+  }
+
+  *#compare(event: RunEvent): Generator<NewText> {
     if (event.type === 'ended' && event.status === 'succeeded') {
-      // The last try was shorter than an earlier one.
-      for (const [stream, shown] of this.#streams) if (shown.said < shown.text.length) yield changed(stream, shown, '');
+      for (const [stream, shown] of this.#streams) {
+        // The function has caught the failure of the stream, or the last try was shorter than an earlier one.
+        if (shown.hasFailed) shown.said = 0;
+        if (shown.said < shown.text.length) yield changed(stream, shown, '');
+      }
+    } else if (event.type === 'closed' && event.error !== null) {
+      const shown = this.#streams.get(`${this.#run}/${event.key}`);
+      if (shown !== undefined) shown.hasFailed = true;
     }
     if (!('stream' in event)) return;
     const { stream, name } = event;
-    const shown = this.#streams.get(stream) ?? { name, text: '', said: 0 };
+    const shown = this.#streams.get(stream) ?? { name, text: '', said: 0, hasFailed: false };
     this.#streams.set(stream, shown);
-    if (event.type === 'restarted') return void (shown.said = 0);
+    if (event.type === 'restarted') return void Object.assign(shown, { said: 0, hasFailed: false });
     const known = shown.said < shown.text.length ? shown.text.slice(shown.said, shown.said + event.text.length) : '';
     if (!event.text.startsWith(known)) return yield changed(stream, shown, event.text);
     const text = event.text.slice(known.length);
@@ -58,17 +78,24 @@ function changed(stream: string, shown: Shown, piece: string): NewText {
   return { stream, name: shown.name, text: shown.text, discarded };
 }
 
-/** The text of a run's streams. */
+function refuseRestart(change: TextChange): never {
+  throw new StreamRestarted(change);
+}
+
+/** The text of a run's streams. Returns the last event, which says how the run has ended. */
 export async function* textOf(
+  run: RunSoFar,
   events: AsyncIterable<RunEvent>,
-  { name: wanted, onRestart = () => '\n[restarted]\n' }: TextOptions,
-): AsyncGenerator<string, void, undefined> {
-  const texts = new StreamTexts();
-  for await (const event of events) {
-    if ('stream' in event && wanted !== undefined && event.name !== wanted) continue;
-    for (const { stream, name, text, discarded } of texts.take(event)) {
+  { name: wanted, onRestart = refuseRestart }: TextOptions,
+): AsyncGenerator<string, RunEvent | undefined, undefined> {
+  const texts = new StreamTexts(run);
+  let last: RunEvent | undefined;
+  for await (last of events) {
+    for (const { stream, name, text, discarded } of texts.take(last)) {
+      if (name !== (wanted ?? name)) continue;
       const mark = discarded === undefined ? '' : onRestart({ stream, name, discarded });
       yield* [mark, text].filter((part): part is string => typeof part === 'string' && part !== '');
     }
   }
+  return last;
 }

@@ -86,7 +86,7 @@ export interface RunList {
   runs: readonly RunInfo[];
   /** More runs may follow: ask again with this as `before`. */
   next: string | null;
-  /** Agents that did not answer in time, so that their runs are missing. */
+  /** Only with `partial`: the agents that did not answer in time, so that their runs are missing. */
   silent_agents: readonly string[];
 }
 

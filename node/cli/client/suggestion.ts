@@ -36,9 +36,9 @@ const findNames: Readonly<Record<string, (client: Client, details: Details) => P
   typeUnknown: typeNames,
   flowUnknown: async (client) =>
     (await client.api<FlowsAnswer>('GET', '/flows')).flows.flatMap(({ name, type }) => [name, type]),
-  runUnknown: async (client) => (await client.api<RunsAnswer>('GET', '/runs')).runs.map(({ id }) => id),
+  runUnknown: async (client) => (await client.api<RunsAnswer>('GET', '/runs?partial=true')).runs.map(({ id }) => id),
   approvalUnknown: async (client) =>
-    (await client.api<ApprovalsAnswer>('GET', '/approvals?values=false')).approvals.map(({ id }) => id),
+    (await client.api<ApprovalsAnswer>('GET', '/approvals?partial=true&values=false')).approvals.map(({ id }) => id),
   strategyUnknown: async (_, { known }) => known as string[],
 };
 

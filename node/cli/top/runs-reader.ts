@@ -34,12 +34,12 @@ export class RunsReader {
       throw error;
     });
     if (flows.length === 0) return void (this.#lists = undefined);
-    const list = (more: string) => this.#get<RunsAnswer>(`/runs?root=true&limit=${runsListedMax}${more}`);
+    const list = (more: string) => this.#get<RunsAnswer>(`/runs?partial=true&root=true&limit=${runsListedMax}${more}`);
     // A run that has waited for days stays in view, however many have ended since.
     const [unfinished, newest, { approvals, more, silent_agents: silent }] = await Promise.all([
       list('&status=queued,running,waiting'),
       list(''),
-      this.#get<ApprovalsAnswer>(`/approvals?values=false&limit=${runsListedMax}`),
+      this.#get<ApprovalsAnswer>(`/approvals?partial=true&values=false&limit=${runsListedMax}`),
     ]);
     const runs = new Map([...unfinished.runs, ...newest.runs].map((run) => [`${run.agent} ${run.id}`, run]));
     this.#lists = { runs: [...runs.values()], approvals: [...approvals], more_approvals: more, silent_agents: silent };
@@ -56,7 +56,7 @@ export class RunsReader {
   async #whole({ id, type, flow, run }: ApprovalAnswer): Promise<ApprovalAnswer | undefined> {
     if (this.#picked.approval?.id === id) return this.#picked.approval;
     const query = new URLSearchParams({ flow: `${type}:${flow}`, run });
-    return (await this.#get<ApprovalsAnswer>(`/approvals?${query}`, parseExactly)).approvals.find(
+    return (await this.#get<ApprovalsAnswer>(`/approvals?partial=true&${query}`, parseExactly)).approvals.find(
       (one) => one.id === id,
     );
   }

@@ -646,6 +646,13 @@ const definitions = {
       `Agent "${d.agent}" ${d.why === undefined ? 'is not running yet or is being recovered' : `does not answer: ${d.why}`}. ` +
       'Nothing was changed. Send it again in a moment.',
   ),
+  listIncomplete: define<{ silent: string[] }>(
+    503,
+    'some agents of flows did not answer, so a list would lack their items',
+    (d) =>
+      `The list would lack the items of ${d.silent.join(', ')}, which did not answer in time. Ask again in a moment, ` +
+      'or accept an incomplete list with "partial".',
+  ),
   taskFailed: define<{ agent: string; task: string; reason: string }>(
     422,
     'the agent refused the task, or its state or result would be too large; its state is unchanged',

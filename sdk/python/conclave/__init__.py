@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING, Any
 
 from .durations import Duration
-from .errors import ClusterUnreachable, ConclaveError, FinalError, OperationError, RunFailed
+from .errors import ClusterUnreachable, ConclaveError, FinalError, OperationError, RunFailed, StreamRestarted
 from .flows import Budget, Flow, Schedule, flow
 from .run import Approval, AsyncRun, Run, Signal, StepContext
 
@@ -24,6 +24,7 @@ __all__ = [
     "Schedule",
     "Signal",
     "StepContext",
+    "StreamRestarted",
     "connect",
     "flow",
 ]

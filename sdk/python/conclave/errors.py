@@ -53,3 +53,17 @@ class RunFailed(Exception):
     def __str__(self) -> str:
         ended = "was cancelled" if self.run["status"] == "cancelled" else "has failed"
         return f"The run {self.run['id']} {ended}: {self.name}: {self.message}"
+
+
+class StreamRestarted(Exception):
+    """`run.text()` has given out text that is void, and has no `on_restart`. The run goes on."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name)
+        self.name = name
+
+    def __str__(self) -> str:
+        return (
+            f'The text so far of the stream "{self.name}" is void, since its try has failed. The run is not affected. '
+            "Discard the text and call text() again, or pass on_restart."
+        )

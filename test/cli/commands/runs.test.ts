@@ -1,5 +1,7 @@
 import { expect, it, vi } from 'vitest';
+import { errors } from '../../../node/core/model/errors.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
+import { makeToken } from '../../api/fake-node.ts';
 import { hostFlows } from '../../api/flows/flow-node.ts';
 import { atNode, run, serve } from '../run.ts';
 
@@ -77,6 +79,42 @@ it('run names an operation that the function did not await, and no other', async
   cluster.deploy('calm', [flow('calm', (run) => run.step('pay', () => 1))]);
   expect((await here.conclave('run', 'hasty')).err).toContain('before the approval "Pay?" was over');
   expect((await here.conclave('run', 'calm')).err).not.toContain('await');
+});
+
+it('run fails when the text in its pipe has become void, and --follow prints only the present try', async () => {
+  const cluster = hostFlows(here.node);
+  const isFollowed = () => here.node.asked.some((asked) => JSON.stringify(asked).includes('events'));
+  const drafts = flow('drafts', (run) =>
+    run.stream('draft', async function* (step) {
+      await until(() => expect(isFollowed()).toBe(true));
+      yield `try ${step.try}`;
+      if (step.try === 1) throw new Error('cut');
+    }),
+  );
+  cluster.deploy('drafts', [drafts]);
+  const spoiled = await here.conclave('run', 'drafts', '--id', 'r');
+  expect(spoiled).toMatchObject({ code: 1, out: 'try 1\n', err: expect.stringContaining('drafts r --follow') });
+  expect(await here.conclave('runs', 'drafts', 'r', '--follow')).toMatchObject({ code: 0, out: 'try 2\n"try 2"\n' });
+});
+
+it('a list without the items of a silent agent is an error, unless a partial one is asked for', async () => {
+  const cluster = hostFlows(here.node);
+  cluster.deploy('ask', [flow('ask', (run) => run.approval('Pay?'))], 2);
+  const { agent } = (await here.conclave('run', 'ask', '--id', 'r', '--detach', '--json')).json() as { agent: string };
+  await until(async () => expect((await here.conclave('approvals')).out).toContain('Pay?'));
+  const silent = agent === 'ask-1' ? 'ask-2' : 'ask-1';
+  const { query } = here.node.answers;
+  here.node.answers.query = (asked) => (asked.agent === silent ? errors.agentNotReady(asked) : query?.(asked)) as never;
+  const headers = { authorization: `Bearer ${await makeToken()}` };
+  const get = async (path: string) => (await here.server.inject({ url: `/api/v1${path}`, headers })).json();
+  for (const list of ['runs', 'approvals']) {
+    expect(await get(`/${list}`)).toMatchObject({ error: { code: 'listIncomplete', details: { silent: [silent] } } });
+    expect(await get(`/${list}?partial=true`)).toMatchObject({ [list]: [{ flow: 'ask' }], silent_agents: [silent] });
+    const incomplete = { code: 1, out: expect.stringContaining('ask'), err: expect.stringContaining(silent) };
+    expect(await here.conclave(list)).toMatchObject(incomplete);
+  }
+  expect(await get('/approvals?flow=ask&run=r')).toMatchObject({ approvals: [{ run: 'r' }], silent_agents: [] });
+  expect(await get('/approvals?flow=ask&run=other')).toMatchObject({ error: { code: 'listIncomplete' } });
 });
 
 it.each([

@@ -110,6 +110,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
 
   test('text goes on without gap or repetition after a cut, a frozen node and new tries', async () => {
     answers = [
+      json({ position: 0 }),
       stream(`${event(1, 'piece', 'one ')}${event(2, 'piece', 'two ').slice(0, -5)}`, cut),
       stream(event(2, 'piece', 'two '), () => (frozen = 1)),
       stream(
@@ -121,9 +122,11 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
       ),
       stream(`${event(6, 'restarted')}${event(7, 'piece', 'one more')}event: over\ndata: {}\n\n`),
     ];
-    const said = await run(`print("".join(conclave.connect().run("research", "r").text()))`, await twoNodes());
-    expect(said).toEqual(['one two three', '[restarted]', 'one more']);
-    expect(asked.map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual([
+    const program = `
+      for text in conclave.connect().run("research", "r").text(on_restart=lambda name: print("|" + name)):
+        print(text, end="")`;
+    expect(await run(program, await twoNodes())).toEqual(['one two three|report', 'one more']);
+    expect(asked.slice(1).map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual([
       '0 after=0',
       '1 after=1',
       '0 after=2',
@@ -155,23 +158,33 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(second).toBeLessThan(first);
   });
 
-  test('an incomplete list is asked for once, at the same node, and comes with a warning', async () => {
-    const lacking = (more: object) => json({ runs: [], next: null, approvals: [], silent_agents: ['a-1'], ...more });
-    answers = [lacking({ runs: [2], next: 'n' }), lacking({ runs: [3] })];
-    answers.push(lacking({ more: true }), json({ approvals: [4], more: true }));
-    answers.push(json({ type: 'a', flow: 'a', agent: 'a-2' }), lacking({ approvals: [5] }));
+  test('text raises at a restart and for a failed run, and a later reader gets only the present try', async () => {
+    const error = { name: 'Error', message: 'sold out', code: 'E_STOCK' };
+    const ended = `id: 4\ndata: ${JSON.stringify({ type: 'ended', status: 'failed', error })}\n\nevent: over\ndata: {}\n\n`;
+    const events = stream(event(1, 'piece', 'one') + event(2, 'restarted') + event(3, 'piece', 'two') + ended);
+    answers = [json({ position: 0 }), events, json({ position: 2 }), events, json({ id: 'r', status: 'running' })];
+    const program = `
+      for _ in range(2):
+        try:
+          for text in conclave.connect().run("research", "r").text(): print(text)
+        except conclave.StreamRestarted as error: print("void", error.name)
+        except conclave.RunFailed as error: print(error.code)`;
+    expect(await run(program, await twoNodes())).toEqual(['one', 'void report', 'two', 'E_STOCK']);
+  });
+
+  test('a list is asked for until it is whole, and one that has no room for all approvals warns', async () => {
+    answers = [json({ runs: [2], next: 'n' }), refusal(503, 'listIncomplete'), json({ runs: [3], next: null })];
+    answers.push(json({ approvals: [], more: true }), json({ approvals: [4], more: true }));
     const program = `
       import warnings
-      warnings.simplefilter("always")
       warnings.showwarning = lambda message, category, file, *rest: print(file, message)
       client = conclave.connect()
-      print(list(client.runs()), client.approvals(), client.approvals(limit=1), client.run("a", "r").approvals())`;
+      print(list(client.runs()), client.approvals(), client.approvals(limit=1))`;
     expect(await run(program, await twoNodes())).toEqual([
-      ...Array(2).fill(expect.stringMatching(/^<string> The list is incomplete: a-1 did not answer/)),
       expect.stringMatching(/^<string> More approvals wait/),
-      '[2, 3] [] [4] [5]',
+      '[2, 3] [] [4]',
     ]);
-    expect(asked.map(({ node }) => node).join('')).toBe('000000');
+    expect(asked.map(({ line }) => line).join()).not.toContain('partial');
   });
 
   test.each([
@@ -191,13 +204,17 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
         return checks > 1 || ready[node] === true;
       };
     };
-    answers = [stream(event(1, 'piece', 'one '), beat), status === 200 ? stream(rest) : refusal(503, 'noQuorum')];
+    answers = [
+      json({ position: 0 }),
+      stream(event(1, 'piece', 'one '), beat),
+      status === 200 ? stream(rest) : refusal(503, 'noQuorum'),
+    ];
     const program = `
       import conclave.client.nodes
       conclave.client.nodes._IDLE_S_MAX = 0.02
       print("".join(conclave.connect(timeout=1).run("research", "r").text()))`;
     expect(await run(program, await twoNodes())).toEqual(['one two']);
-    expect(asked.map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual(expected);
+    expect(asked.slice(1).map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual(expected);
   });
 
   test('no error says that nothing was changed after a try that may have taken effect', async () => {

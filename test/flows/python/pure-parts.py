@@ -40,6 +40,7 @@ def shown(tries):
     for pieces in tries:
         events += [{"type": "restarted"}] + [{"type": "piece", "text": text} for text in pieces]
     run = RunHandle(None, "flow", "run")
+    run._call = lambda *request: {"position": 0}
     run.events = lambda: [{"stream": "1", "name": "s", **each} for each in events + [ENDED]]
     for text in run.text(on_restart=lambda name: cleared.append(page.clear())):
         page.append(text)

@@ -53,6 +53,29 @@ it('a cancelled run throws its failure, and goes on after a retry', async () => 
   expect(await run.result()).toBe(3);
 });
 
+it("the text of a run that fails throws, with the error's code from the step of a called flow", async () => {
+  const reserve = flow('reserve', (run) =>
+    run.stream('draft', async function* () {
+      yield 'half';
+      throw Object.assign(new Error('sold out'), { code: 'E_STOCK', retry: false });
+    }),
+  );
+  const order = flow('order', (run) => run.call(reserve, null));
+  hostFlows(here.node).deploy('order', [order, reserve]);
+  const run = await (await connected()).start(order, null);
+  const failure = { name: 'RunFailed', code: 'E_STOCK', run: { error: { message: 'sold out', code: 'E_STOCK' } } };
+  await expect(Array.fromAsync(run.text())).rejects.toMatchObject(failure);
+  await expect(run.result()).rejects.toMatchObject(failure);
+});
+
+it('a value that JSON would change is refused before any request', async () => {
+  const conclave = await connected();
+  await expect(conclave.start('any', { photo: new Uint8Array(2) })).rejects.toThrow('a Uint8Array (at "photo")');
+  await expect(conclave.run('any', 'r').send('done', new Map())).rejects.toThrow('a Map');
+  await expect(conclave.task('any', [Number.NaN])).rejects.toThrow('the number NaN');
+  expect(here.node.asked).toEqual([]);
+});
+
 it('a folder is deployed, and code that cannot be bundled is an error of the client', async () => {
   const cluster = new DeployedFlows(here.node);
   const folder = join(here.directory, 'research');

@@ -120,6 +120,7 @@ describe('events', () => {
   it('a stream that breaks, falls silent, skips or expires is resumed at the next node', async () => {
     const expired = `event: error\ndata: {"status":401,"error":{"code":"tokenInvalid","message":""}}\n\n`;
     const { client, sent } = scripted([
+      run({ position: 0 }),
       piece(1, 'ä') + piece(2, 'cut').slice(0, -1),
       { stalls: piece(2, '😀') },
       piece(2, 'again') + piece(4, 'early'),
@@ -127,7 +128,13 @@ describe('events', () => {
       piece(4, 'd').replaceAll('\n', '\r\n') + over,
     ]);
     expect(await outcomeOf(all(client.run('f', 'r').text()))).toEqual(['ä', '😀', 'c', 'd']);
-    expect(sent.map(({ node, request }) => node + request.split('after=')[1])).toEqual(['a0', 'b1', 'c2', 'a2', 'b3']);
+    expect(sent.slice(1).map(({ node, request }) => node + request.split('after=')[1])).toEqual([
+      'a0',
+      'b1',
+      'c2',
+      'a2',
+      'b3',
+    ]);
   });
 
   it('a reader leaves a node that is full, and writes stay there', async () => {

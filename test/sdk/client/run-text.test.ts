@@ -4,32 +4,42 @@ import { type TextOptions, textOf } from '../../../sdk/client/run-text.ts';
 import type { RunEvent } from '../../../sdk/client/wire.ts';
 
 /** What `text()` gives for a stream with these tries, in a run that succeeds. */
-async function given(tries: string[][], options: TextOptions = {}, others: RunEvent[] = []): Promise<string> {
+async function given(
+  tries: string[][],
+  options: TextOptions = {},
+  others: RunEvent[] = [],
+  position = 0,
+): Promise<string> {
   async function* events(): AsyncGenerator<RunEvent> {
     for (const [at, pieces] of tries.entries()) {
-      if (at > 0) yield { type: 'restarted', stream: 's', name: 'report' };
-      for (const text of pieces) yield { type: 'piece', stream: 's', name: 'report', text };
+      if (at > 0) yield { type: 'restarted', stream: 'r/1', name: 'report' };
+      for (const text of pieces) yield { type: 'piece', stream: 'r/1', name: 'report', text };
       yield* others;
     }
     yield { type: 'ended', at: '', status: 'succeeded', error: null };
   }
   let text = '';
-  for await (const part of textOf(events(), options)) text += part;
+  for await (const part of textOf({ id: 'r', position }, events(), options)) text += part;
   return text;
 }
 
-it.each([
-  [[['ab', 'c'], ['a'], ['a', 'bcd', 'e']], 'abcde'],
-  [
-    [
-      ['ab', 'c'],
-      ['a', 'bx', 'y'],
-    ],
-    'abc\n[restarted]\nabxy',
-  ],
-  [[['abc'], ['ab']], 'abc\n[restarted]\nab'],
-])('the tries %j give %j', async (tries, text) => {
-  expect(await given(tries)).toBe(text);
+it('a new try that says the same goes on where the text was', async () => {
+  expect(await given([['ab', 'c'], ['a'], ['a', 'bcd', 'e']])).toBe('abcde');
+});
+
+it.each([[[['abc'], ['a', 'bx']]], [[['abc'], ['ab']]]])('the tries %j throw without a handler', async (tries) => {
+  await expect(given(tries)).rejects.toMatchObject({ name: 'StreamRestarted', change: { discarded: 'abc' } });
+});
+
+it('the text of a stream whose failure the function has caught is void', async () => {
+  const error = { name: 'Error', message: 'cut' };
+  const failed: RunEvent[] = [{ type: 'closed', at: '', key: '1', kind: 'stream', name: 'report', error }];
+  await expect(given([['half']], {}, failed)).rejects.toThrow('is void');
+  expect(await given([['half']], {}, failed, 3)).toBe('');
+});
+
+it('a reader who comes after a restart gets only the present try', async () => {
+  for (const position of [2, 3, 4, 5]) expect(await given([['abc'], ['x', 'y']], {}, [], position)).toBe('xy');
 });
 
 it('the text behind the last mark is that of the last try', async () => {

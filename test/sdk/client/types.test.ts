@@ -4,7 +4,7 @@ import type * as Api from '../../../node/api/json/run-json.ts';
 import type { FlowsDeployed } from '../../../node/api/routes/flows/deploy-routes.ts';
 import type { Client } from '../../../sdk/client/client.ts';
 import type * as Wire from '../../../sdk/client/wire.ts';
-import { flow } from '../../../sdk/flow/flow.ts';
+import { flow, type Run } from '../../../sdk/flow/flow.ts';
 
 it('the types of the client are those of the schemas in the OpenAPI document', () => {
   expectTypeOf<Wire.FlowInfo>().branded.toEqualTypeOf<Api.FlowAnswer>();
@@ -31,5 +31,29 @@ it('a flow, or its type, types the input and the result', () => {
     await conclave.start<typeof research>('research', 7);
     // @ts-expect-error: the flow needs an input
     await conclave.start(research);
+  }).toBeFunction();
+});
+
+it('a value has the type in which it arrives', () => {
+  interface Tree {
+    at: Date;
+    children: Tree[];
+  }
+  const dated = flow('dated', (_run, input: { at: Date }) => input);
+  const daily = flow('daily', () => new Date());
+  expectTypeOf(async (run: Run, conclave: Client, tree: Tree) => {
+    // @ts-expect-error: a Date arrives as a text
+    (await run.step('now', () => new Date())).getTime();
+    expectTypeOf((await run.step('tree', async () => tree)).children[0]?.at).toEqualTypeOf<string | undefined>();
+    expectTypeOf(await run.step('pair', () => [1, new Date()] as const)).toEqualTypeOf<readonly [1, string]>();
+    expectTypeOf(await run.step('bytes', () => new Uint8Array())).toBeNever();
+    expectTypeOf(await run.step('nothing', () => {})).toBeVoid();
+    expectTypeOf(await run.event<Date>('due')).toBeString();
+    expectTypeOf(await run.call(daily, null)).toBeString();
+    expectTypeOf(await (await conclave.start(daily)).result()).toBeString();
+    // @ts-expect-error: the flow would get a text
+    await run.call(dated, { at: new Date() });
+    // @ts-expect-error: the flow would get a text
+    await conclave.start(dated, { at: new Date() });
   }).toBeFunction();
 });

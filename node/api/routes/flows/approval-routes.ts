@@ -1,11 +1,28 @@
 import type { Static } from 'typebox';
 import { flowLimits } from '../../../flows/model/limits.ts';
+import type { TypeFilter } from '../../../flows/service/flow-service.ts';
 import { ApprovalsAnswer, approvalJson, RunAnswer, runJson } from '../../json/run-json.ts';
 import { withRaw } from '../../json/views.ts';
-import { nameOfCaller, type Route } from '../route.ts';
-import { AnswerBody, ApprovalParams, ApprovalsQuery, flowErrors, flowIn, limitIn, valueText } from './run-requests.ts';
+import { type Api, nameOfCaller, type Route } from '../route.ts';
+import {
+  AnswerBody,
+  ApprovalParams,
+  ApprovalsQuery,
+  flowIn,
+  limitIn,
+  listErrors,
+  refuseIncomplete,
+  valueText,
+} from './run-requests.ts';
 
 const url = '/api/v1/approvals';
+
+/** Only the agent of a run has its approvals. `silent`: the agents of the flow that did not answer. */
+async function silentOfRun({ flows }: Api, passes: TypeFilter, run: string, silent: string[]): Promise<string[]> {
+  if (silent.length === 0) return silent;
+  const { items } = await flows.askAll({ kind: 'summary', run }, passes);
+  return items.some((summary) => summary !== null && !silent.includes(summary.agent)) ? [] : silent;
+}
 
 /** The routes for the questions that runs ask persons. */
 export const approvalRoutes: readonly Route[] = [
@@ -14,14 +31,16 @@ export const approvalRoutes: readonly Route[] = [
     url,
     summary: 'Lists the approvals that runs wait for, from the oldest',
     answer: ApprovalsAnswer,
-    errors: flowErrors,
+    errors: listErrors,
     isForFlowScope: true,
     querystring: ApprovalsQuery,
     async handle(api, request) {
       const { run } = request.query as ApprovalsQuery;
       const { flow, passes } = await flowIn(api, request);
       const filter = { ...(flow && { flow }), ...(run && { run }) };
-      const { items, silent, hasMore } = await api.flows.approvals(limitIn(request), passes, filter);
+      const { items, hasMore, ...listed } = await api.flows.approvals(limitIn(request), passes, filter);
+      const silent = passes && run ? await silentOfRun(api, passes, run, listed.silent) : listed.silent;
+      refuseIncomplete(request, silent);
       const texts: string[] = [];
       let length = 0;
       // The details of each approval may be as large as any value, so the answer ends when it has that size.

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import type { ErrorCode } from '../../../core/model/errors.ts';
+import { type ErrorCode, errors } from '../../../core/model/errors.ts';
 import { toBytes } from '../../../core/primitives/text.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
 import type { Value } from '../../../flows/model/value.ts';
@@ -18,6 +18,7 @@ export const valueBodyBytesMax = flowLimits.valueBytesMax + 64 * 1024;
 
 /** Errors of a request that names a flow, and of one that names a run. */
 export const flowErrors: readonly ErrorCode[] = ['flowUnknown', 'flowAmbiguous'];
+export const listErrors: readonly ErrorCode[] = [...flowErrors, 'listIncomplete'];
 export const runErrors: readonly ErrorCode[] = [...flowErrors, 'runUnknown', 'agentNotReady', 'deadlineExceeded'];
 
 const closed = { additionalProperties: false };
@@ -30,6 +31,8 @@ const flow = name(
 );
 const limit = optional(limitPattern, 'items in the answer, 1 to 1000; 100 when omitted');
 const values = yesOrNo("`false`: users' values, which may be large, are `null` in the answer");
+
+const partial = yesOrNo('`true`: agents that do not answer are named in `silent_agents`, instead of `listIncomplete`');
 
 export const FlowParams = Type.Object({ flow });
 export const RunParams = Type.Object({ flow, run: name('the id of the run') });
@@ -77,6 +80,7 @@ export const RunsQuery = Type.Object({
   status: Type.Optional(Type.String({ description: `any of ${runStatuses.join(', ')}, separated by commas` })),
   root: yesOrNo('`true`: without the runs that other runs called'),
   limit,
+  partial,
   before: Type.Optional(Type.String({ maxLength: 200, description: 'the `next` of the previous answer' })),
 });
 export type RunsQuery = Static<typeof RunsQuery>;
@@ -95,11 +99,17 @@ export const ApprovalsQuery = Type.Object({
   flow: Type.Optional(flow),
   run: optional(idPattern, 'only those of the run with this id'),
   limit,
+  partial,
   values,
 });
 export type ApprovalsQuery = Static<typeof ApprovalsQuery>;
 
 export const limitIn = (request: FastifyRequest): number => Number((request.query as RunsQuery).limit ?? 100);
+
+/** Refuses a list that lacks the items of some agents, unless the caller has asked for a partial one. */
+export function refuseIncomplete(request: FastifyRequest, silent: string[]): void {
+  if (silent.length > 0 && (request.query as RunsQuery).partial !== 'true') throw errors.listIncomplete({ silent });
+}
 
 /** The run that the path names. */
 export function runIn(api: Api, request: FastifyRequest) {

@@ -23,10 +23,12 @@ import {
   flowIn,
   flowsBase,
   limitIn,
+  listErrors,
   RetryBody,
   RunParams,
   RunQuery,
   RunsQuery,
+  refuseIncomplete,
   runErrors,
   runIn,
   StartBody,
@@ -104,13 +106,14 @@ export const runRoutes: readonly Route[] = [
     summary: 'Lists runs, from the newest',
     description: 'An agent keeps a finished run for 7 days, or until newer ones need its room.',
     answer: RunsAnswer,
-    errors: flowErrors,
+    errors: listErrors,
     isForFlowScope: true,
     querystring: RunsQuery,
     async handle(api, request): Promise<RunsAnswer> {
       const filter = filterOf(request.query as RunsQuery);
       const { flow, passes } = await flowIn(api, request);
       const listed = await api.flows.runs({ ...filter, ...(flow && { flow }) }, limitIn(request), passes);
+      refuseIncomplete(request, listed.silent);
       const last = listed.hasMore ? listed.items.at(-1) : undefined;
       return {
         runs: listed.items.map(runJson),

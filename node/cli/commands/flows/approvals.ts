@@ -5,7 +5,7 @@ import { whole } from '../../options/whole-number.ts';
 import { colors, print } from '../../output/output.ts';
 import { printable } from '../../output/printable.ts';
 import { momentText, valueText } from '../../output/run-text.ts';
-import { warnOfSilent } from './runs.ts';
+import { failIfIncomplete } from './runs.ts';
 
 const detailsLengthMax = 2_000;
 
@@ -18,8 +18,9 @@ function approvalText({ id, flow, run, question, details, asked_at: asked, expir
   ].join('\n');
 }
 
-function approvalsText({ approvals, more }: ApprovalsAnswer): string {
-  if (approvals.length === 0) return 'No run waits for a person.';
+function approvalsText({ approvals, more, silent_agents: silent }: ApprovalsAnswer): string {
+  if (approvals.length === 0)
+    return `No run${silent.length > 0 ? ' of the agents that answered' : ''} waits for a person.`;
   const next = `${more ? 'These are the oldest. ' : ''}"conclave approve <id>" or "conclave reject <id>" answers.`;
   return [...approvals.map(approvalText), next].join('\n\n');
 }
@@ -34,9 +35,9 @@ export function registerApprovals(program: Command, session: Session): void {
     .action((flow: string | undefined, { limit }: { limit: number }) =>
       session.withClient(async (client, { json }) => {
         const query = new URLSearchParams({ limit: String(limit), ...(flow && { flow }) });
-        const answer = await client.api<ApprovalsAnswer>('GET', `/approvals?${query}`);
+        const answer = await client.api<ApprovalsAnswer>('GET', `/approvals?${query}&partial=true`);
         print(session.console, json, answer, () => approvalsText(answer));
-        warnOfSilent(session, answer.silent_agents);
+        failIfIncomplete(answer.silent_agents);
       }),
     );
   for (const approved of [true, false]) {

@@ -21,6 +21,7 @@ async function readEvents(client: Client, path: string, onEvent: OnEvent, signal
     () => ({ 'last-event-id': position }),
     (answer) =>
       readServerEvents(answer, ({ id, event, data }) => {
+        if (signal.aborted) return;
         if (event === 'over') over.abort();
         else if (event === 'error') {
           const { status, error } = JSON.parse(data) as { status: number; error: ErrorBody };
@@ -39,13 +40,18 @@ async function readEvents(client: Client, path: string, onEvent: OnEvent, signal
 
 /** Writes the text of streams to standard output, and all that is said about it to the error stream. */
 class StreamPrinter {
+  /** Aborted with the command's error when text in a file or a pipe has become void. */
+  readonly spoiled = new AbortController();
   readonly #console: Console;
-  readonly #texts = new StreamTexts();
+  readonly #run: RunDetailAnswer;
+  readonly #texts: StreamTexts;
   #stream: string | undefined;
   #isLineOpen = false;
 
-  constructor(console: Console) {
+  constructor(console: Console, run: RunDetailAnswer) {
     this.#console = console;
+    this.#run = run;
+    this.#texts = new StreamTexts(run);
   }
 
   readonly take: OnEvent = (event) => {
@@ -66,9 +72,18 @@ class StreamPrinter {
     this.#isLineOpen = false;
   }
 
+  /** A person at a terminal sees the note. A file or a pipe would get both texts as one. */
+  #onRestart(name: string): void {
+    if (this.#console.out.isTTY) return this.note(`${name} begins again; its text so far is void.`);
+    const { type, id } = this.#run;
+    const next = `The run is not affected: "conclave runs ${type} ${id} --follow" prints its text anew.`;
+    const message = `The text so far of "${printable(name)}" is void, since its try has failed.\n${next}`;
+    this.spoiled.abort(new CommandRefused(message, { isAnswered: true }));
+  }
+
   #write({ stream, name, text, discarded }: NewText): void {
-    if (discarded !== undefined) this.note(`${name} begins again; its text so far is void.`);
-    if (text === '') return;
+    if (discarded !== undefined) this.#onRestart(name);
+    if (text === '' || this.spoiled.signal.aborted) return;
     if (stream !== (this.#stream ?? stream)) this.note(`${name}:`);
     this.#stream = stream;
     this.#console.out.write(printableText(text));
@@ -94,20 +109,21 @@ export async function followRun(
   const { listsEvents, onlyFollows } = options;
   const { console, globals } = session;
   const path = runPath(flow, id);
-  const printer = new StreamPrinter(console);
+  const printer = new StreamPrinter(console, await client.api<RunDetailAnswer>('GET', `${path}?values=false`));
   const asJson: OnEvent = (event) => void (listsEvents && console.out.write(`${printableJson(event)}\n`));
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());
   const closed = new AbortController();
   const close = (): void => closed.abort();
   if (onlyFollows) console.out.on('error', close);
-  const signal = AbortSignal.any([abort.signal, closed.signal]);
+  const signal = AbortSignal.any([abort.signal, closed.signal, printer.spoiled.signal]);
   const isOver = await readEvents(client, path, globals.json ? asJson : printer.take, signal).finally(() => {
     stopListening();
     console.out.off('error', close);
     printer.endLine();
   });
   if (closed.signal.aborted) return;
+  printer.spoiled.signal.throwIfAborted();
   if (!isOver) {
     session.exitCode = exitCodes.interrupted;
     return printer.note(`The run goes on: "conclave runs ${flow} ${id}" with --follow or --cancel.`);

@@ -6,7 +6,7 @@ import type { Client } from '../../client/client.ts';
 import { runPath } from '../../client/run-path.ts';
 import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/whole-number.ts';
-import { UsageError } from '../../output/command-error.ts';
+import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { colors, print, tableOf, terminalWidth } from '../../output/output.ts';
 import { printable } from '../../output/printable.ts';
 import {
@@ -50,12 +50,11 @@ function statuses(text: string): string {
   throw new InvalidArgumentError(`Give one or more of ${runStatuses.join(',')}.`);
 }
 
-/** Says that a list is not whole. The error stream has it, so that `--json` users see it too. */
-export function warnOfSilent(session: Session, agents: readonly string[]): void {
-  if (agents.length === 0) return;
-  session.console.err.write(
-    `The list lacks what ${agents.join(', ')} did not answer in time. Run the command again.\n`,
-  );
+/** Ends the command with a failure after it has printed a list that is not whole, so that no script takes it for whole. */
+export function failIfIncomplete(silent: readonly string[]): void {
+  if (silent.length === 0) return;
+  const message = `The list is incomplete: ${silent.join(', ')} did not answer in time. Run the command again.`;
+  throw new CommandRefused(message, { isAnswered: true });
 }
 
 const runRow = (run: RunAnswer): string[] => [
@@ -77,13 +76,15 @@ async function listRuns(
   // The runs of a flow that only others call would never be listed otherwise.
   const root = String(!all && flow === undefined);
   const query = new URLSearchParams({ limit: String(limit), root, ...(flow && { flow }), ...(status && { status }) });
-  const answer = await client.api<RunsAnswer>('GET', `/runs?${query}`);
+  const answer = await client.api<RunsAnswer>('GET', `/runs?${query}&partial=true`);
   print(session.console, session.globals.json, answer, () => {
+    if (answer.runs.length === 0 && answer.silent_agents.length > 0)
+      return 'The agents that answered have no such runs.';
     if (answer.runs.length === 0) return `There are no ${(flow ?? status) ? 'such ' : ''}runs.`;
     const table = tableOf(['run', 'flow', 'status', 'started (UTC)', 'took', 'cost', 'at'], answer.runs.map(runRow));
     return answer.next === null ? table : `${table}\nThese are the newest; --limit shows more.`;
   });
-  warnOfSilent(session, answer.silent_agents);
+  failIfIncomplete(answer.silent_agents);
 }
 
 function runText(chart: RunChartAnswer, { input, result }: RunDetailAnswer): string {

@@ -66,7 +66,7 @@ class Client:
 
     def approvals(self, flow: Flow[Any, Any] | str | None = None, *, limit: int | None = None) -> list[dict[str, Any]]:
         """The questions that wait for a person, from the oldest."""
-        return read_approvals(self._nodes, limit, None, flow=flow and _name_of(flow))
+        return read_approvals(self._nodes, limit, flow=flow and _name_of(flow))
 
     def approve(self, approval: str, comment: str | None = None) -> dict[str, Any]:
         """Answers the approval with this id, and returns its run."""

@@ -8,39 +8,14 @@ import uuid
 from typing import Any, Callable, Generic, Iterator, cast
 
 from ..durations import Duration, ms_of
-from ..errors import RunFailed
+from ..errors import RunFailed, StreamRestarted
 from ..flows import Output
 from ..values import from_json, json_of
 from .lists import read_approvals
 from .nodes import Nodes, naming, path_of
+from .run_text import StreamTexts
 
 _WAIT_MS_MAX = 25_000
-
-
-class _StreamText:
-    """What a reader has got of one stream, and how much of that the present try has repeated."""
-
-    def __init__(self) -> None:
-        self._shown = ""
-        self._repeated = 0
-
-    def restart(self) -> None:
-        self._repeated = 0
-
-    def add(self, piece: str) -> tuple[str, bool]:
-        """Returns the text that is new to the reader, and whether it replaces what the reader has."""
-        start = self._repeated
-        self._repeated += len(piece)
-        known = self._shown[start : self._repeated]
-        if not piece.startswith(known):
-            self._shown = self._shown[:start] + piece
-            return self._shown, True
-        self._shown += piece[len(known) :]
-        return piece[len(known) :], False
-
-    def end(self) -> str | None:
-        """Returns the whole text if the last try has ended before what the reader has."""
-        return self._shown[: self._repeated] if self._repeated < len(self._shown) else None
 
 
 class RunHandle(Generic[Output]):
@@ -87,39 +62,32 @@ class RunHandle(Generic[Output]):
     def text(self, name: str | None = None, *, on_restart: Callable[[str], object] | None = None) -> Iterator[str]:
         """The pieces of the run's streams, or of those with this name, up to the end of the run.
 
-        A stream that is tried again yields only what goes beyond its earlier text. If the new try says something else,
-        its text comes from the beginning, after the line "[restarted]" or a call of `on_restart` with its name.
+        Raises `RunFailed` unless the run succeeds. A stream that is tried again yields only what goes beyond its earlier
+        text. If that text is void, `on_restart` gets the name of the stream, and the new text follows from its
+        beginning; without `on_restart`, `StreamRestarted` is raised.
         """
-        streams: dict[tuple[str, str], _StreamText] = {}
-
-        def anew(called: str, text: str) -> Iterator[str]:
-            if on_restart is not None:
-                on_restart(called)
-            yield text if on_restart is not None else f"\n[restarted]\n{text}"
-
-        has_succeeded = False
+        texts = StreamTexts(self.id, self._call("GET", self._path(values="false"))["position"])
+        event: dict[str, Any] = {}
         for event in self.events():
-            has_succeeded = event.get("status") == "succeeded"
-            if event["type"] not in ("piece", "restarted") or name not in (None, event["name"]):
-                continue
-            stream = streams.setdefault((event["stream"], event["name"]), _StreamText())
-            if event["type"] == "restarted":
-                stream.restart()
-                continue
-            text, is_other = stream.add(event["text"])
-            if is_other:
-                yield from anew(event["name"], text)
-            elif text:
-                yield text
-        for (_, called), stream in streams.items():
-            if has_succeeded and (shorter := stream.end()) is not None:
-                yield from anew(called, shorter)
+            for news in texts.take(event):
+                if name not in (None, news.name):
+                    continue
+                if news.replaces:
+                    if on_restart is None:
+                        raise StreamRestarted(news.name)
+                    on_restart(news.name)
+                if news.text:
+                    yield news.text
+        if event.get("status") in ("failed", "cancelled"):
+            # The run may have been retried since this end.
+            run = self._call("GET", self._path(values="false"))
+            raise RunFailed({**run, "status": event["status"], "error": event["error"]})
 
     def approvals(self) -> list[dict[str, Any]]:
         """The questions that this run waits for."""
         # The parameter `flow` would take the name of a type for its main flow alone.
         run = self._call("GET", self._path(values="false"))
-        return read_approvals(self._nodes, None, run["agent"], flow=f"{run['type']}:{run['flow']}", run=self.id)
+        return read_approvals(self._nodes, None, flow=f"{run['type']}:{run['flow']}", run=self.id)
 
     def send(self, name: str, value: Any = None, *, id: str | None = None) -> dict[str, Any]:
         """Sends the event that `run.event(name)` waits for. Of several with the same `id`, the first counts."""
