@@ -3,8 +3,10 @@ export class EnvironmentError extends Error {
   /** The variable and what is wrong with it, for a node that runs already. */
   readonly problem: string;
 
-  constructor(name: string, problem: string, example: string) {
-    super(`${name} ${problem}. Nothing was started. Set it, for example: ${name}=${example}`);
+  /** `next`: an example of a valid value, or what else to do. */
+  constructor(name: string, problem: string, next: string | { advice: string }) {
+    const advice = typeof next === 'string' ? `Set it, for example: ${name}=${next}` : next.advice;
+    super(`${name} ${problem}. Nothing was started. ${advice}`);
     this.name = 'EnvironmentError';
     this.problem = `${name} ${problem}`;
   }

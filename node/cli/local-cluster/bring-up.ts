@@ -9,6 +9,8 @@ import {
   type JoinAddress,
   type OnProgress,
 } from '../../../docker/fleet.ts';
+import { agentVariablesName } from '../../../docker/node-settings.ts';
+import { readAgentVariables } from '../../agent-variables.ts';
 import type { StatusView } from '../../core/interface/operation.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
@@ -68,6 +70,10 @@ export interface BroughtUp {
 /** Starts the fleet and waits until all its nodes are members and one leads. Throws `FleetError`. */
 export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
   const { fleet, home, count, signal } = options;
+  // Each node would refuse the file, but only after it has been created.
+  await readAgentVariables(process.env[agentVariablesName] || undefined).catch((error: Error) => {
+    throw new FleetError(error.message);
+  });
   const release = await claimHome(home);
   let founded = false;
   let nodes: FleetNode[] | undefined;

@@ -1,6 +1,7 @@
 import { returnedMax } from '../model/gateway/allowance.ts';
 import { type Borrowing, covers, type Share } from '../model/gateway/loans.ts';
 import {
+  gatewayAddressNames,
   modelPattern,
   modelsOfProviderMax,
   type Provider,
@@ -59,8 +60,13 @@ const isShare = (value: unknown): value is Share & Fields =>
 /** Without a user, a query or a fragment: every reader sees the address, so it must have no key. */
 const urlPattern = /^https?:\/\/(?:[\w.-]+|\[[\da-fA-F:.]+\])(?::\d{1,5})?(?:\/[\w.~%:+/-]*)?$/;
 
-const isPrice = ([model, price]: [string, unknown]): boolean =>
-  isModel(model) && isObject(price) && [price.input, price.output].every((usd) => isAmount(usd) && Number(usd) <= 1e6);
+function isPrice([model, price]: [string, unknown]): boolean {
+  if (!isModel(model) || !isObject(price)) return false;
+  const { input, output, cached = 0, cacheWrite = 0, audioInput = 0, audioOutput = 0 } = price;
+  return [input, output, cached, cacheWrite, audioInput, audioOutput].every(
+    (usd) => isAmount(usd) && Number(usd) <= 1e6,
+  );
+}
 
 export const checkProvider: Check = ({ provider }) => {
   if (!isObject(provider) || !matches(providerNamePattern, provider.name)) return 'name';
@@ -68,6 +74,9 @@ export const checkProvider: Check = ({ provider }) => {
   if (!isText(url, 512) || !matches(urlPattern, url)) return 'url: http or https, without a user or a query';
   if (!matches(secretNamePattern, secret)) return 'secret';
   if (!isListOf(models, modelsOfProviderMax, isModel) || (models as string[]).length === 0) return 'models';
+  const { types = ['any'], pricesOf = 'any' } = provider;
+  if (!isListOf(types, modelsOfProviderMax, isId) || (types as string[]).length === 0) return 'types';
+  if (!matches(providerNamePattern, pricesOf)) return 'prices_of';
   if (![requestsPerMinute, tokensPerMinute].every((limit) => isWhole(limit, 1, perMinuteMax))) return 'limit';
   const listed = isObject(prices) ? Object.entries(prices) : undefined;
   return listed?.every(isPrice) && listed.length <= modelsOfProviderMax ? undefined : 'prices';
@@ -86,14 +95,16 @@ export const isUsageRow = (row: unknown): boolean =>
   matches(dayPattern, row.day) &&
   isId(row.agentType) &&
   isText(row.agent, 256) &&
-  [row.requests, row.inputTokens, row.outputTokens, row.usd].every(isAmount);
+  [row.requests, row.inputTokens, row.outputTokens, row.usd, row.unpriced ?? 0].every(isAmount);
 
 export const gatewayChecks: Record<GatewayOperation['type'], Check> = {
   secrets: checkConsistency,
-  putSecret: ({ secret }) =>
-    isObject(secret) && isText(secret.sealed, 2 * secretBytesMax)
-      ? (checkSecretName(secret) ?? checkKey(secret))
-      : 'secret',
+  putSecret({ secret }) {
+    if (!isObject(secret) || !isText(secret.sealed, 2 * secretBytesMax)) return 'secret';
+    if (gatewayAddressNames.includes(secret.name as string))
+      return 'name: this variable is the address of the model gateway, and "conclave provider set" names a provider';
+    return checkSecretName(secret) ?? checkKey(secret);
+  },
   deleteSecret: checkSecretName,
   providers: checkConsistency,
   setProvider: checkProvider,

@@ -1,7 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Operation, Outcome } from '../../core/interface/operation.ts';
 import { hasLimits } from '../../core/model/gateway/loans.ts';
-import { defaultProvider, type Provider, providerOf, withDefault } from '../../core/model/gateway/provider.ts';
+import {
+  defaultProvider,
+  gatewayAddressNames,
+  type Provider,
+  providerOf,
+  withDefault,
+} from '../../core/model/gateway/provider.ts';
 import { putCommand, type Secret } from '../../core/model/gateway/secret.ts';
 import { isLost } from '../../core/state-machine/appliers/gateway-apply.ts';
 import type { BeginModelCall } from '../../flows/model/model-call.ts';
@@ -21,7 +27,7 @@ export interface NodeGatewayInit extends VaultInit {
   beginModelCall: BeginModelCall;
   blobs: Blobs;
   startModelSpan?: GatewayServerInit['startModelSpan'];
-  /** The variables from the operator's file, which come before all others. */
+  /** The variables from the operator's file, which come before secrets. */
   fileVariables: Readonly<Record<string, string>>;
   proxyVariables: Readonly<Record<string, string | undefined>>;
 }
@@ -63,9 +69,18 @@ export class NodeGateway {
       targetOf: (type, model) => this.#targetOf(type, model),
       targetsOf: (type) => this.#targetsOf(type),
       admit: (provider, tokens, waitMs) => this.#admit(provider, tokens, waitMs),
-      count: ({ agent, type: agentType }, { input: inputTokens, output: outputTokens }, { usd }) => {
+      count: ({ agent, type: agentType }, { input: inputTokens, output: outputTokens }, { usd, unpriced }) => {
         const day = new Date().toISOString().slice(0, 10);
-        this.#usage.add({ day, agentType, agent, requests: 1, inputTokens, outputTokens, usd });
+        this.#usage.add({
+          day,
+          agentType,
+          agent,
+          requests: 1,
+          inputTokens,
+          outputTokens,
+          usd,
+          ...(unpriced && { unpriced }),
+        });
       },
       beginModelCall: init.beginModelCall,
       blobs: init.blobs,
@@ -86,7 +101,7 @@ export class NodeGateway {
       await delay(keyPolls.everyMs);
     const address = await this.#addressFor(caller);
     const values = secrets().map((secret) => [secret.name, this.vault.valueOf(secret)]);
-    const given = [...Object.entries(address), ...values].filter(
+    const given = [...values, ...Object.entries(address)].filter(
       ([name = '', value]) => value !== undefined && !Object.hasOwn(fileVariables, name),
     );
     const [missing] = unread();
@@ -110,17 +125,14 @@ export class NodeGateway {
     this.#upstream.close();
   }
 
-  /** An operator's own key is for an address other than the gateway's, and the other way round. */
   async #addressFor(caller: Caller): Promise<Record<string, string>> {
-    if (['OPENAI_API_KEY', 'OPENAI_BASE_URL'].some((name) => Object.hasOwn(this.#init.fileVariables, name))) return {};
     this.#url ??= this.#server.listen().catch((error) => {
       this.#url = undefined;
       throw error;
     });
+    const url = await this.#url;
     return {
-      OPENAI_BASE_URL: await this.#url,
-      // LangChain, LlamaIndex and LiteLLM read this older name.
-      OPENAI_API_BASE: await this.#url,
+      ...Object.fromEntries(gatewayAddressNames.map((name) => [name, url])),
       OPENAI_API_KEY: this.#keys.keyOf(caller),
       // OpenAI's SDK for agents would send every prompt to OpenAI, with a key that is not valid there.
       OPENAI_AGENTS_DISABLE_TRACING: '1',
@@ -143,7 +155,7 @@ export class NodeGateway {
   }
 
   #targetOf(type: string, model: string): Target {
-    const provider = providerOf(this.#init.state().gateway.providers, model);
+    const provider = providerOf(this.#init.state().gateway.providers, type, model);
     const advice = 'name a provider: "conclave provider set <name> --url <url>".';
     if (provider === undefined)
       throw new Refusal(
@@ -175,10 +187,11 @@ export class NodeGateway {
 
   #targetsOf(type: string) {
     const { providers } = this.#init.state().gateway;
-    return withDefault(providers).flatMap((provider) => {
+    const serving = withDefault(providers).filter(({ types = [type] }) => types.includes(type));
+    return serving.flatMap((provider) => {
       const secret = this.vault.secretsOf(type).get(provider.secret ?? '');
       const key = secret && this.vault.valueOf(secret)?.trim();
-      const serves = (model: string): boolean => providerOf(providers, model) === provider;
+      const serves = (model: string): boolean => providerOf(providers, type, model) === provider;
       return provider.secret !== undefined && key === undefined ? [] : [{ provider, key, keyCommand: '', serves }];
     });
   }

@@ -1,4 +1,4 @@
-import { calcPrice, type ModelPrice, type PriceOptions } from '@pydantic/genai-prices';
+import { calcPrice, findProvider, type ModelPrice, type PriceOptions } from '@pydantic/genai-prices';
 import { ownPriceOf, type Price, type Provider, undated } from '../../core/model/gateway/provider.ts';
 import type { Usage } from '../../flows/model/usage.ts';
 import type { Tokens } from './answers.ts';
@@ -83,7 +83,9 @@ export function usageOf(tariff: Tariff | undefined, tokens: Tokens): Usage {
 }
 
 /** Says that `model` has no price at `provider`, with the command that gives it one. */
-export function priceAdvice({ name, url, secret }: Provider, model: string): string {
+export function priceAdvice({ name, url, secret, pricesOf }: Provider, model: string): string {
+  if (pricesOf !== undefined && findProvider({ providerId: pricesOf }) === undefined)
+    return `The model "${model}" has no price, since the table of prices has no provider "${pricesOf}". Run "conclave provider set ${name}" with another --prices-of, such as openai.`;
   const command = `conclave provider set ${name} --url ${url}${secret === undefined ? '' : ` --secret ${secret}`}`;
   return `The model "${model}" has no price at the provider "${name}". Run "${command} --price ${model}=<input>,<output>" with the provider's other settings: US dollars for a million tokens, or 0 for a free model.`;
 }

@@ -102,8 +102,11 @@ export function describeWork(work: SpanWork): SpanDescription {
 
 // ---- generative AI ----
 
-const spent = ({ tokens, usd }: Usage): Attributes =>
-  tokens === 0 && usd === 0 ? {} : { 'conclave.usage.tokens': tokens, 'conclave.usage.usd': usd };
+/** A cost with an unknown part is left out, since a sum over spans would take it for the whole. */
+function spent({ tokens, usd, unpriced }: Usage): Attributes {
+  if (unpriced !== undefined) return { 'conclave.usage.tokens': tokens, 'conclave.usage.unpriced_calls': unpriced };
+  return tokens === 0 && usd === 0 ? {} : { 'conclave.usage.tokens': tokens, 'conclave.usage.usd': usd };
+}
 
 /** A run, from its start or its retry to its end. Its usage includes that of the runs that it called. */
 export function describeRun({

@@ -65,6 +65,15 @@ afterEach(async () => {
 });
 
 describe('a fleet of local processes', { timeout: 60_000 }, () => {
+  it("up starts no node if the agents' variables have a key for models", async () => {
+    const file = join(standIn.directory, 'agents.env');
+    await writeFile(file, 'OPENAI_API_KEY=sk-1\n');
+    vi.stubEnv('CONCLAVE_AGENT_ENV_FILE', file);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await expect(bringUp({ fleet: openProcesses(), home, count: 1 })).rejects.toThrow('sets OPENAI_API_KEY');
+    expect(await openProcesses().list()).toEqual([]);
+  });
+
   it('up starts the nodes and prints a table with next steps, and down leaves no trace', async () => {
     expect(await up(3, options(), console())).toBe(0);
     for (const part of [

@@ -75,9 +75,20 @@ describe('keys', () => {
     expect(Object.values(variables)).not.toContain('hidden');
   });
 
-  test("an operator's own OPENAI_API_KEY is not sent to the gateway", async () => {
-    const { gateway } = await openStage({}, { fileVariables: { OPENAI_API_KEY: 'own' } });
-    expect((await gateway.variablesOf({ agent: 'writer-1', type: 'writer' })).variables).toEqual({});
+  test('a secret does not replace the address of the gateway', async () => {
+    const { gateway, plain, putSecret } = await openStage();
+    putSecret('OPENAI_BASE_URL', 'http://127.0.0.1:1/v1');
+    const { variables } = await gateway.variablesOf({ agent: 'writer-1', type: 'writer' });
+    expect(variables['OPENAI_BASE_URL']).toBe(plain.baseURL);
+  });
+
+  test('a provider for some types serves no others', async () => {
+    const { plain, mock, setProvider } = await openStage();
+    setProvider({ types: ['reader'] });
+    await expect(ask(plain)).rejects.toMatchObject({ code: 'model_not_found' });
+    expect([(await plain.models.list()).data, mock.calls]).toEqual([[], []]);
+    setProvider({ types: ['reader', 'writer'] });
+    expect(await ask(plain)).toBe(answer);
   });
 });
 
@@ -211,6 +222,15 @@ describe('usage', () => {
       (await follow(plain.chat.completions.create({ ...streamed, ...more })).done).filter((part) => 'usage' in part);
     expect(await usages({})).toEqual([]);
     expect(await usages({ stream_options: { include_usage: true } })).toHaveLength(1);
+  });
+
+  test('of a model without a price is reported as unknown', async () => {
+    const { plain, gateway, asked, setProvider } = await openStage();
+    await ask(plain);
+    setProvider({ prices: { '*': { input: 0, output: 0 } } });
+    await ask(plain);
+    gateway.follow();
+    expect(asked).toMatchObject([{ rows: [{ requests: 2, unpriced: 1 }] }]);
   });
 
   test('is priced, and estimated if the provider tells none', async () => {

@@ -1,16 +1,32 @@
 import { type Static, Type } from 'typebox';
-import { type Provider, providerNamePattern } from '../../../core/model/gateway/provider.ts';
+import { type Price, type Provider, providerNamePattern } from '../../../core/model/gateway/provider.ts';
 import { secretNamePattern } from '../../../core/model/gateway/secret.ts';
 import { dayPattern } from '../../../core/model/gateway/usage-ledger.ts';
+import { costFields, costJson } from '../../json/cost-json.ts';
 import { list, mapOf, number, orNull, text } from '../../json/fields.ts';
 import { idPattern } from '../../json/schemas.ts';
 import { perform, type Route, read } from '../route.ts';
 
 const closed = { additionalProperties: false };
-const Prices = mapOf(
-  Type.Object({ input: Type.Number({ minimum: 0 }), output: Type.Number({ minimum: 0 }) }, closed),
-  'US dollars for a million tokens, by patterns as in `models`',
+const Usd = Type.Number({ minimum: 0 });
+const PriceJson = Type.Object(
+  {
+    input: Usd,
+    output: Usd,
+    cached: Type.Optional(Usd),
+    cache_write: Type.Optional(Usd),
+    audio_input: Type.Optional(Usd),
+    audio_output: Type.Optional(Usd),
+  },
+  closed,
 );
+export type PriceJson = Static<typeof PriceJson>;
+const Prices = mapOf(
+  PriceJson,
+  'US dollars for a million tokens, by patterns as in `models`; these override the table',
+);
+const aboutTypes = 'the types of agents that it serves';
+const aboutPricesOf = 'the provider in the table of prices whose prices apply, such as `openai`';
 const aboutModels = 'names, or beginnings with a `*`';
 const Limit = Type.Optional(Type.Integer({ minimum: 1, description: 'for the whole cluster' }));
 
@@ -20,9 +36,11 @@ const ProviderBody = Type.Object(
     url: text('the address before `/chat/completions`'),
     secret: Type.Optional(Type.String({ pattern: secretNamePattern.source, description: 'the name of its key' })),
     models: Type.Optional(Type.Array(text(), { description: `${aboutModels}; all others when omitted` })),
+    types: Type.Optional(Type.Array(text(), { description: `${aboutTypes}; all when omitted` })),
     requests_per_minute: Limit,
     tokens_per_minute: Limit,
     prices: Type.Optional(Prices),
+    prices_of: Type.Optional(text(`${aboutPricesOf}; by \`url\` when omitted`)),
   },
   closed,
 );
@@ -34,9 +52,11 @@ const ProvidersAnswer = Type.Object({
       url: text(),
       secret: orNull(text(), 'the name of its key'),
       models: list(text(), aboutModels),
+      types: orNull(list(text()), `${aboutTypes}; \`null\` for all`),
       requests_per_minute: orNull(number()),
       tokens_per_minute: orNull(number()),
       prices: Prices,
+      prices_of: orNull(text(), aboutPricesOf),
     }),
   ),
 });
@@ -59,21 +79,44 @@ const UsageAnswer = Type.Object({
       input_tokens: number(),
       output_tokens: number(),
       tokens: number(),
-      usd: number('by the prices at the time of each call'),
+      ...costFields,
     }),
   ),
 });
 export type UsageAnswer = Static<typeof UsageAnswer>;
 
+const mapValues = <A, B>(all: Record<string, A>, change: (one: A) => B): Record<string, B> =>
+  Object.fromEntries(Object.entries(all).map(([name, one]) => [name, change(one)]));
+
+const priceJson = ({ input, output, cached, cacheWrite, audioInput, audioOutput }: Price): PriceJson => ({
+  input,
+  output,
+  ...(cached !== undefined && { cached }),
+  ...(cacheWrite !== undefined && { cache_write: cacheWrite }),
+  ...(audioInput !== undefined && { audio_input: audioInput }),
+  ...(audioOutput !== undefined && { audio_output: audioOutput }),
+});
+
+const priceOf = (json: PriceJson): Price => ({
+  input: json.input,
+  output: json.output,
+  cached: json.cached,
+  cacheWrite: json.cache_write,
+  audioInput: json.audio_input,
+  audioOutput: json.audio_output,
+});
+
 const providersJson = (providers: readonly Provider[]): ProvidersAnswer => ({
-  providers: providers.map(({ name, url, secret, models, requestsPerMinute, tokensPerMinute, prices }) => ({
-    name,
-    url,
-    secret: secret ?? null,
-    models: models ?? ['*'],
-    requests_per_minute: requestsPerMinute ?? null,
-    tokens_per_minute: tokensPerMinute ?? null,
-    prices: prices ?? {},
+  providers: providers.map((provider) => ({
+    name: provider.name,
+    url: provider.url,
+    secret: provider.secret ?? null,
+    models: provider.models ?? ['*'],
+    types: provider.types ?? null,
+    requests_per_minute: provider.requestsPerMinute ?? null,
+    tokens_per_minute: provider.tokensPerMinute ?? null,
+    prices: mapValues(provider.prices ?? {}, priceJson),
+    prices_of: provider.pricesOf ?? null,
   })),
 });
 
@@ -99,9 +142,17 @@ export const providerRoutes: readonly Route[] = [
     async handle(api, request) {
       const { name } = request.params as Static<typeof ProviderParams>;
       const body = request.body as Static<typeof ProviderBody>;
-      const { secret, models, requests_per_minute: requestsPerMinute, tokens_per_minute: tokensPerMinute } = body;
-      const url = body.url.replace(/\/$/, '');
-      const provider = { name, url, secret, models, requestsPerMinute, tokensPerMinute, prices: body.prices };
+      const provider: Provider = {
+        name,
+        url: body.url.replace(/\/$/, ''),
+        secret: body.secret,
+        models: body.models,
+        types: body.types,
+        requestsPerMinute: body.requests_per_minute,
+        tokensPerMinute: body.tokens_per_minute,
+        prices: body.prices && mapValues(body.prices, priceOf),
+        pricesOf: body.prices_of,
+      };
       return providersJson(await perform(api, { type: 'setProvider', provider }));
     },
   },
@@ -128,7 +179,7 @@ export const providerRoutes: readonly Route[] = [
       const { from = '0000-00-00', type } = request.query as Static<typeof UsageQuery>;
       const rows = await read(api, { type: 'usage', from, agentType: type, consistency: 'stale' }, reply);
       return {
-        usage: rows.map(({ day, agentType, agent, requests, inputTokens, outputTokens, usd }) => ({
+        usage: rows.map(({ day, agentType, agent, requests, inputTokens, outputTokens, ...cost }) => ({
           day,
           type: agentType,
           agent: agent || null,
@@ -136,7 +187,7 @@ export const providerRoutes: readonly Route[] = [
           input_tokens: inputTokens,
           output_tokens: outputTokens,
           tokens: inputTokens + outputTokens,
-          usd,
+          ...costJson(cost),
         })),
       };
     },

@@ -13,6 +13,7 @@ interface MockBundle {
 interface Provider {
   name: string;
   url: string;
+  types: string[] | null;
 }
 
 type Undo = () => Promise<void>;
@@ -23,9 +24,10 @@ const keyName = 'OPENAI_API_KEY';
 const mockName = /^conclave-dev-(\d+)$/;
 const undoWithinMs = 3_000;
 
-/** Lets calls of models work, without changing what a cluster has. Returns the function that undoes it. */
+/** Lets the models of `type` work, without changing what a cluster has. Returns the function that undoes it. */
 export async function provideModels(
   cluster: Cluster,
+  type: string,
   screen: DevScreen,
   variables: NodeJS.ProcessEnv,
 ): Promise<Undo | undefined> {
@@ -33,27 +35,28 @@ export async function provideModels(
   const key = variables[keyName];
   if (key && isOwn) return giveKey(nodes, screen, key, variables['OPENAI_BASE_URL']);
   try {
-    if (await hasModels(cluster)) return undefined;
+    if (await hasModels(cluster, type)) return undefined;
   } catch (error) {
     // The code may call no model at all.
     if (!(error instanceof ConclaveError) || error.code === 'unreachable') throw error;
     return void screen.problem(`The providers of models cannot be read, and stay as they are: ${error.message}`);
   }
-  if (!key && isOnLoopback) return startMock(nodes, screen);
+  if (!key && isOnLoopback) return startMock(nodes, type, screen);
   const why = key ? `${keyName} is not put into a cluster that "dev" has not started` : 'it cannot reach a mock here';
   return void screen.note(`The cluster has no key for models, and ${why}. Use "conclave secret put ${keyName}".`);
 }
 
 /** A `dev` that was killed has left its provider behind, which is removed here. */
-async function hasModels({ nodes, isOnLoopback }: Cluster): Promise<boolean> {
+async function hasModels({ nodes, isOnLoopback }: Cluster, type: string): Promise<boolean> {
   const { providers } = await nodes.json<{ providers: Provider[] }>({ method: 'GET', path: '/providers' });
   const { secrets } = await nodes.json<{ secrets: { name: string }[] }>({ method: 'GET', path: '/secrets' });
   let hasProvider = false;
   for (const provider of providers) {
     const port = mockName.exec(provider.name)?.[1];
     const isMock = isOnLoopback && port !== undefined && provider.url === `http://127.0.0.1:${port}/v1`;
-    if (!isMock || (await isAnswered(Number(port), '127.0.0.1'))) hasProvider = true;
-    else await nodes.json({ method: 'DELETE', path: `/providers/${provider.name}` });
+    if (isMock && !(await isAnswered(Number(port), '127.0.0.1')))
+      await nodes.json({ method: 'DELETE', path: `/providers/${provider.name}` });
+    else if (provider.types?.includes(type) ?? true) hasProvider = true;
   }
   return hasProvider || secrets.some(({ name }) => name === keyName);
 }
@@ -70,7 +73,7 @@ async function giveKey(nodes: Nodes, screen: DevScreen, value: string, url: stri
   };
 }
 
-async function startMock(nodes: Nodes, screen: DevScreen): Promise<Undo> {
+async function startMock(nodes: Nodes, type: string, screen: DevScreen): Promise<Undo> {
   const { startMockProvider } = await loadBundle<MockBundle>('mock-provider.mjs');
   const mock = await startMockProvider({ pieceDelayMs: 20 });
   const name = `conclave-dev-${new URL(mock.url).port}`;
@@ -79,7 +82,9 @@ async function startMock(nodes: Nodes, screen: DevScreen): Promise<Undo> {
     await mock.close();
   };
   try {
-    await nodes.json({ method: 'PUT', path: `/providers/${name}`, body: { url: mock.url, models: ['*'] } });
+    // With a price, a budget in dollars allows the calls.
+    const body = { url: mock.url, types: [type], prices: { '*': { input: 0, output: 0 } } };
+    await nodes.json({ method: 'PUT', path: `/providers/${name}`, body });
   } catch (error) {
     await undo();
     throw error;

@@ -67,7 +67,7 @@ async function develop(session: Session, folder: string, port: number | undefine
   try {
     cluster = await openDevCluster(session.globals, { port, needsPython: code.isPython }, screen);
     signal.throwIfAborted();
-    removeModels = await provideModels(cluster, screen, process.env);
+    removeModels = await provideModels(cluster, code.type, screen, process.env);
     // A cluster with models of its own may be in real use, and gets no mock.
     if (removeModels !== undefined)
       removeTools = await provideTools(cluster.nodes, { type: code.type, variables: await code.variables() }, screen);

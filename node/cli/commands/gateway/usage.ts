@@ -13,17 +13,29 @@ const labels = {
 };
 const dayMs = 86_400_000;
 
+const sumOf = (rows: readonly Row[], field: 'requests' | 'input_tokens' | 'output_tokens' | 'unpriced_calls'): number =>
+  rows.reduce((total, row) => total + (row[field] ?? 0), 0);
+
+function usdCell(rows: readonly Row[]): string {
+  const usd = rows.reduce((total, row) => total + (row.usd ?? row.priced_usd ?? 0), 0);
+  if (sumOf(rows, 'unpriced_calls') === 0) return usd.toFixed(4);
+  return usd === 0 ? 'unknown' : `${usd.toFixed(4)} + unknown`;
+}
+
 function cellsOf(label: string, rows: readonly Row[]): string[] {
-  const sum = (field: 'requests' | 'input_tokens' | 'output_tokens' | 'usd'): number =>
-    rows.reduce((total, row) => total + row[field], 0);
-  return [label, ...[sum('requests'), sum('input_tokens'), sum('output_tokens')].map(String), sum('usd').toFixed(4)];
+  const counts = (['requests', 'input_tokens', 'output_tokens'] as const).map((field) => String(sumOf(rows, field)));
+  return [label, ...counts, usdCell(rows)];
 }
 
 function usageText({ usage }: UsageAnswer, by: keyof typeof labels, from: string): string {
   if (usage.length === 0) return `No model was called since ${from}.`;
   const rows = [...Map.groupBy(usage, labels[by])].map(([label, some]) => cellsOf(label, some));
   const head = [by.toUpperCase(), 'REQUESTS', 'INPUT TOKENS', 'OUTPUT TOKENS', 'USD'];
-  return tableOf(head, [...rows, cellsOf(`all since ${from}`, usage)]);
+  const table = tableOf(head, [...rows, cellsOf(`all since ${from}`, usage)]);
+  const unpriced = sumOf(usage, 'unpriced_calls');
+  if (unpriced === 0) return table;
+  const calls = unpriced === 1 ? '1 call' : `${unpriced} calls`;
+  return `${table}\n${calls} had no price. "conclave provider set" with --price or --prices-of gives later calls one.`;
 }
 
 export function registerUsage(program: Command, session: Session): void {

@@ -18,6 +18,8 @@ export interface Provider {
   secret?: string | undefined;
   /** Names, or beginnings with a `*`. Without any, it serves the models that no other provider names. */
   models?: string[] | undefined;
+  /** The types of agents that it serves. Without any, it serves all. */
+  types?: string[] | undefined;
   requestsPerMinute?: number | undefined;
   tokensPerMinute?: number | undefined;
   /** By patterns as in `models`. */
@@ -31,6 +33,9 @@ export const modelsOfProviderMax = 100;
 export const perMinuteMax = 10 ** 12;
 export const providerNamePattern = /^[a-z0-9][a-z0-9._-]{0,62}$/;
 export const modelPattern = /^(?:[\w.:/@+-]{1,128}\*?|\*)$/;
+
+/** The variables in which agents find the gateway. LangChain, LlamaIndex and LiteLLM read the older, second name. */
+export const gatewayAddressNames: readonly string[] = ['OPENAI_BASE_URL', 'OPENAI_API_BASE'];
 
 export const defaultProvider = { name: 'openai', url: 'https://api.openai.com/v1', secret: 'OPENAI_API_KEY' } as const;
 
@@ -56,8 +61,12 @@ export const withDefault = (providers: readonly Provider[]): readonly Provider[]
     ? providers
     : [...providers, defaultProvider];
 
-export const providerOf = (providers: readonly Provider[], model: string): Provider | undefined =>
-  closest(withDefault(providers), ({ models = ['*'] }) => models, model);
+/** Among providers that name the model equally closely, one that names the type comes first. */
+export function providerOf(providers: readonly Provider[], type: string, model: string): Provider | undefined {
+  const all = withDefault(providers);
+  const serving = [...all.filter(({ types }) => types?.includes(type)), ...all.filter(({ types }) => !types)];
+  return closest(serving, ({ models = ['*'] }) => models, model);
+}
 
 /** The name of a model without the date of its snapshot: `gpt-5` for `gpt-5-2025-08-07`. */
 export const undated = (model: string): string => model.replace(/[-@]20\d\d-?\d\d-?\d\d$/, '');

@@ -9,7 +9,10 @@ export interface UsageRow {
   requests: number;
   inputTokens: number;
   outputTokens: number;
+  /** The cost of the requests that had a price. */
   usd: number;
+  /** The requests without a price. Absent if there were none. */
+  unpriced?: number;
 }
 
 /** A node sends a batch until it is in the log, and only then the next one. */
@@ -43,6 +46,7 @@ export const addedRows = (row: UsageRow, before: UsageRow | undefined): UsageRow
   inputTokens: row.inputTokens + (before?.inputTokens ?? 0),
   outputTokens: row.outputTokens + (before?.outputTokens ?? 0),
   usd: row.usd + (before?.usd ?? 0),
+  ...((row.unpriced ?? before?.unpriced) !== undefined && { unpriced: (row.unpriced ?? 0) + (before?.unpriced ?? 0) }),
 });
 
 /** What the calls of models have cost, by day, type and agent. */

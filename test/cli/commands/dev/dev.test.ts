@@ -2,6 +2,7 @@ import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { startMockProvider } from '../../../../examples/mock-provider/provider.ts';
 import { provideModels } from '../../../../node/cli/commands/dev/dev-models.ts';
 import { DevScreen } from '../../../../node/cli/commands/dev/dev-screen.ts';
 import { provideTools } from '../../../../node/cli/commands/dev/dev-tools.ts';
@@ -16,7 +17,12 @@ describe('the models of "dev"', () => {
     const { nodes, sent } = scripted(() => Response.json({ providers: [], secrets: [], ...has }));
     const out = new Printed();
     await (
-      await provideModels({ nodes, isOwn: false, isOnLoopback: true, ...cluster }, new DevScreen(out), variables)
+      await provideModels(
+        { nodes, isOwn: false, isOnLoopback: true, ...cluster },
+        'mine',
+        new DevScreen(out),
+        variables,
+      )
     )?.();
     expect(out.text).not.toContain('sk-1');
     return sent.map(({ request }) => request.replace(/\d+$/, 'N')).filter((request) => !request.startsWith('GET'));
@@ -27,6 +33,17 @@ describe('the models of "dev"', () => {
 
   it('a cluster without any gets the mock for as long as "dev" runs', async () => {
     expect(await changes({}, {})).toEqual(mock);
+  });
+
+  it('the mock serves only the type of "dev", at no cost, and beside the mock of another type', async () => {
+    const other = await startMockProvider({});
+    onTestFinished(() => other.close());
+    const providers = [{ name: `conclave-dev-${new URL(other.url).port}`, url: other.url, types: ['other'] }];
+    const { nodes, sent } = scripted(() => Response.json({ providers, secrets: [] }));
+    const cluster = { nodes, isOwn: false, isOnLoopback: true };
+    await (await provideModels(cluster, 'mine', new DevScreen(new Printed()), {}))?.();
+    const body = { types: ['mine'], prices: { '*': { input: 0, output: 0 } } };
+    expect(sent.filter(({ request }) => request.startsWith('PUT'))).toMatchObject([{ body }]);
   });
 
   it('the provider of a "dev" that was killed is removed', async () => {

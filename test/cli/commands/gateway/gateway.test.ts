@@ -44,3 +44,30 @@ test('usage sums up the rows of each type, and all', async () => {
   const { out } = await here.conclave('usage');
   expect(out).toMatch(/ a .* 2 .* 4 .* 6 .* 2\.0000.*\n.* b .* 1 .*\n.*all since .* 3 .* 6 .* 9 .* 3\.0000/);
 });
+
+test('usage calls the cost of a model without a price unknown', async () => {
+  const row = { day: '2026-01-01', agentType: 'a', agent: 'a-1', requests: 2, inputTokens: 2, outputTokens: 3, usd: 1 };
+  here.node.answers.usage = () => [row, { ...row, agentType: 'b', usd: 0, unpriced: 2 }];
+  const { out } = await here.conclave('usage');
+  expect(out).toMatch(/ b .* unknown.*\n.*all since .* 1\.0000 \+ unknown[^]*2 calls had no price.*--price/);
+  const { usage } = JSON.parse((await here.conclave('usage', '--json')).out);
+  expect(usage).toMatchObject([{ usd: 1 }, { usd: null, priced_usd: 0, unpriced_calls: 2 }]);
+});
+
+test('provider set takes types, further prices, and the provider whose prices apply', async () => {
+  const words = '--url http://127.0.0.1:1/v1 --types a,b --prices-of openai --price m=1,2,cached=.5,audio-output=8';
+  const { out } = await here.conclave('provider', 'set', 'p', ...words.split(' '));
+  const prices = { m: { input: 1, output: 2, cached: 0.5, audioOutput: 8 } };
+  expect(here.node.asked).toMatchObject([{ provider: { types: ['a', 'b'], pricesOf: 'openai', prices } }]);
+  expect(out).toContain('m=1,2,cached=0.5,audio-output=8');
+  const refused = await here.conclave(
+    'provider',
+    'set',
+    'p',
+    '--url',
+    'http://127.0.0.1:1',
+    '--price',
+    'm=1,2,cashed=1',
+  );
+  expect(refused.err).toContain('Give a model and two prices');
+});

@@ -11,13 +11,17 @@ const provider = (name: string, more: Partial<Provider> = {}): Provider => ({ na
 
 test('a model goes to the provider that names it most closely', () => {
   const all = [provider('any'), provider('gpt', { models: ['gpt-*'] }), provider('five', { models: ['gpt-5'] })];
-  expect(['gpt-5', 'gpt-5-mini', 'llama'].map((model) => providerOf(all, model)?.name)).toEqual(['five', 'gpt', 'any']);
+  expect(['gpt-5', 'gpt-5-mini', 'llama'].map((model) => providerOf(all, 'writer', model)?.name)).toEqual([
+    'five',
+    'gpt',
+    'any',
+  ]);
 });
 
 test('the default provider gets other models, unless its key is meant for another address', () => {
   const local = provider('local', { models: ['llama'] });
-  expect(providerOf([local], 'gpt-5')?.name).toBe('openai');
-  expect(providerOf([{ ...local, secret: 'OPENAI_API_KEY' }], 'gpt-5')).toBeUndefined();
+  expect(providerOf([local], 'writer', 'gpt-5')?.name).toBe('openai');
+  expect(providerOf([{ ...local, secret: 'OPENAI_API_KEY' }], 'writer', 'gpt-5')).toBeUndefined();
 });
 
 test('the ledger of usage sums up the agents beyond its limit, and forgets the oldest days', () => {
