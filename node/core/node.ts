@@ -602,7 +602,7 @@ export class Node {
         );
       }
     },
-    agentQueried: (event) => this.#queries.onAnswered(event),
+    agentQueried: (event) => (this.#hosting.onQueried(event) ? undefined : this.#queries.onAnswered(event)),
     callServed: ({ request, outcome }) => this.#hub.nodeCalls.onServed(request, outcome),
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
     networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),

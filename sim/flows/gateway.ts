@@ -76,10 +76,9 @@ export class Gateway {
 
   #reserve(exchange: Exchange): void {
     const { caller, call, demand } = exchange;
-    if (call.budget === undefined) return this.#send(exchange, Infinity);
-    this.#noteRisk(exchange, lostTokensOf(demand.outputMax));
-    const cuts = this.#cuts.get(caller.underWay)?.splice(0) ?? [];
-    exchange.release = call.budget.reserve(demand, ({ refusal, outputMax }) => {
+    if (call.isBudgeted) this.#noteRisk(exchange, lostTokensOf(demand.outputMax));
+    const cuts = (call.isBudgeted && this.#cuts.get(caller.underWay)?.splice(0)) || [];
+    exchange.release = call.admit(call.isBudgeted ? demand : undefined, ({ refusal, outputMax = Infinity }) => {
       // The grant is durable, and so is all that the instance has written before.
       if (refusal === undefined) for (const cut of cuts) this.#init.note(cut);
       if (refusal === 'spent') this.#noteRisk(exchange, 0);
@@ -91,7 +90,7 @@ export class Gateway {
     const { random, busyChance, note } = this.#init;
     const { caller, call, action, request, answer } = exchange;
     const lostTokens = lostTokensOf(outputMax);
-    if (call.budget !== undefined) this.#noteRisk(exchange, lostTokens);
+    if (call.isBudgeted) this.#noteRisk(exchange, lostTokens);
     if (random.chance(busyChance)) {
       const busy = { status: 429, headers: { 'retry-after-ms': String(random.pick([20, 200, 1_200])) } };
       return this.#fail(exchange, { error: { name: 'RateLimitError', message: 'Too many requests.', ...busy } });
@@ -105,7 +104,7 @@ export class Gateway {
   #cut(exchange: Exchange, outputTokens: number): void {
     const { caller, call, action, demand, answer } = exchange;
     const tokens = 1 + outputTokens;
-    call.budget?.cut(demand, outputTokens, { tokens, usd: 0 });
+    call.cut(demand, outputTokens, { tokens, usd: 0 });
     const earlier = this.#cuts.get(caller.underWay) ?? [];
     this.#cuts.set(caller.underWay, [...earlier, { type: 'cutCounted', step: action.id, answer, tokens }]);
     this.#fail(exchange, refused);

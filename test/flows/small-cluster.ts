@@ -140,22 +140,22 @@ export class SmallCluster {
     const perToken = { tokens: 1, usd: usage.usd / usage.tokens };
     const demand = { input: { ...usage, tokens: 0, usd: 0 }, perToken, outputMin: 1, outputMax };
     const { promise: verdict, resolve } = Promise.withResolvers<Verdict>();
-    const release = call.budget?.reserve(demand, resolve);
+    const release = call.admit(call.isBudgeted ? demand : undefined, resolve);
     try {
-      const { refusal, outputMax: cap = Infinity } = release ? await verdict : {};
+      const { refusal, outputMax: cap = Infinity } = await verdict;
       if (refusal !== undefined) throw new Error(`the gateway says: ${refusal}`);
       const answer = await ask();
       if (cap < usage.tokens) {
-        call.budget?.cut(demand, cap, costOf(demand, cap));
+        call.cut(demand, cap, costOf(demand, cap));
         throw new Error('the gateway says: cut');
       }
       const kept = new Promise((done) => call.keep(answer, usage, done));
-      release?.();
+      release();
       await kept;
       return answer;
     } catch (error) {
       call.abandon();
-      release?.();
+      release();
       throw error;
     }
   }

@@ -1,10 +1,12 @@
 import { type Context, reportLocally } from '../interface/context.ts';
+import { windDown } from '../model/flows/node-code.ts';
 import { type Migration, targetIsFull } from '../model/migration.ts';
 import type { Replication } from '../replication/replication.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { AgentHistory } from './agent-history.ts';
 import type { InstanceEvents } from './instance-events.ts';
+import type { WindDown } from './wind-down.ts';
 
 export interface HandoverInit {
   context: Context;
@@ -12,6 +14,7 @@ export interface HandoverInit {
   replication: Pick<Replication, 'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'isRefusedBy' | 'durableSequence'>;
   history: Pick<AgentHistory, 'newest'>;
   tasks: Pick<AgentTasks, 'activity' | 'view' | 'pump'>;
+  windDown: Pick<WindDown, 'want' | 'isWaiting'>;
   /** Hears that the target is prepared, or why it cannot be. */
   leader: Pick<InstanceEvents, 'prepared'>;
 }
@@ -30,7 +33,8 @@ const restMsMax = 8_000;
 /**
  * Prepares a planned move on the agent's current host. The target receives the state as an additional replica that does
  * not count towards the majority, while the agent keeps running. Once the target has the state and a runner with the
- * agent's code, the agent pauses: it takes no new task. When its last step is durable and on the target, the leader is
+ * agent's code, and a flow agent has finished its model calls (`WindDown`), the agent pauses: it takes no new task.
+ * When its last step is durable and on the target, the leader is
  * told that it can switch over. The first pause lasts at most `handoverHoldMs`, counted from when the agent is idle. If
  * the leader does not answer, or the target does not get the last steps in time, the agent resumes and the handover is
  * tried again later.
@@ -91,6 +95,7 @@ export class Handover {
 
   /** The task that has to end before the agent can be switched over; undefined when the handover waits for no task. */
   get waitsForTask(): string | undefined {
+    if (this.#migration !== undefined && !this.#holds && this.#init.windDown.isWaiting) return windDown.task;
     return this.#holds && !this.#isIdle ? this.#init.tasks.view().running?.task : undefined;
   }
 
@@ -128,7 +133,9 @@ export class Handover {
     if (!this.#isThere) return;
     const acked = replication.ackedBy(target);
     if (acked < 0) return;
+    this.#init.windDown.want();
     if (!this.#holds) {
+      if (this.#init.windDown.isWaiting) return;
       if (nowMs < this.#notBeforeMs || acked < this.#notBefore) return;
       if (sequence - acked > this.#behindMax) return this.#isTooFar(acked);
       this.#holds = true;

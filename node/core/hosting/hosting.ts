@@ -19,6 +19,7 @@ import { Leftovers } from './leftovers.ts';
 import { MessageSenders } from './message-senders.ts';
 import { Preparations } from './preparations.ts';
 import { ThreadReserve } from './thread-reserve.ts';
+import { agentWindingDown } from './wind-down.ts';
 
 /** Callbacks of the agents that run on this node, or are about to move here. */
 export interface HostingEvents extends InstanceEvents {
@@ -285,6 +286,23 @@ export class Hosting {
   /** A runner was prepared on this node, the target of a move. The agent's host is told. */
   onPrepared(event: EventOf<'agentPrepared'>): void {
     this.#preparations.onPrepared(event);
+  }
+
+  /** Lets the flow agents finish their model calls, since this node stops. Returns true while one has some open. */
+  windDown(deadlineMs: number): boolean {
+    const instances = this.own();
+    for (const { windDown } of instances) windDown.want(deadlineMs);
+    return instances.some(({ windDown }) => windDown.isWaiting);
+  }
+
+  /** Returns false if the answer is not for a wind-down, but for a user's query. */
+  onQueried({ request }: EventOf<'agentQueried'>): boolean {
+    const agent = agentWindingDown(request);
+    if (agent === undefined) return false;
+    const instance = this.#instances.get(agent);
+    instance?.windDown.onAnswered(request);
+    if (instance?.isActive) instance.handover.look();
+    return true;
   }
 
   onStarted({ agent, epoch, state }: EventOf<'agentStarted'>): void {

@@ -39,6 +39,7 @@ import { lengthOfChunks, StateChunks } from './state-chunks.ts';
 import { StateHistory } from './state-history.ts';
 import { type StateRead, StateReads } from './state-reads.ts';
 import { StateSizeWarning, stateBytesMaxOf, whatIsTooLarge } from './state-size.ts';
+import { WindDown } from './wind-down.ts';
 
 const unacknowledgedMax = 256;
 /** A step that ends no task. */
@@ -99,6 +100,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   readonly states: StateHistory;
   /** Stops the agent while it moves to or from another cluster. */
   readonly seal: MoveSeal;
+  readonly windDown: WindDown;
   #epoch: Epoch;
   /** The last epoch of which the leader was told that a majority of its holders has the state. */
   #copiedEpoch: Epoch | undefined;
@@ -134,6 +136,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.merges = new BranchMerges(context, this, this.#history, this.#tasks, this.#mail);
     this.#sizeWarning = new StateSizeWarning(context, agent);
     this.seal = new MoveSeal(context, this, this.#tasks);
+    this.windDown = new WindDown(context, this, this.runner);
     this.#epoch = this.#epochOf(assignment);
   }
 
@@ -220,7 +223,15 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       assignment,
       replication,
       reads: new StateReads(context, holder, { agent, epoch, holders, quorum }),
-      handover: new Handover({ context, agent, replication, history, tasks: this.#tasks, leader: this.#events }),
+      handover: new Handover({
+        context,
+        agent,
+        replication,
+        history,
+        tasks: this.#tasks,
+        windDown: this.windDown,
+        leader: this.#events,
+      }),
       recovery: undefined,
     };
   }

@@ -22,6 +22,8 @@ import { type Ring, ringWith } from './ring.ts';
 const lookIntervalMs = 5_000;
 const startLengthMax = 64;
 const reportIntervalMs = 500;
+/** The part of a stop's drain that is left for the moves of flow agents, after they have waited for their model calls. */
+const moveAfterCallsMs = 1_500;
 /** Number of peers that forward a node's join request to the leader while the node does not know the leader itself. */
 const joinAskedMax = 3;
 /** Interval between the join requests of one node among many, ms. They may wait for a batch. */
@@ -378,16 +380,18 @@ export class Membership {
     // A node that exits while its admission is on its way would be declared dead.
     const mayBeAdmitted = !this.isMember() && nowMs - this.#joinAskedMs < settings.retryIntervalMs;
     if (mayBeAdmitted && (left || others.length === 0)) return;
-    if (others.length === 0) return this.#exit('there are no other nodes');
+    const leavingSinceMs = this.#leavingSinceMs ?? nowMs;
+    const hasOpenCalls = this.#hosting.windDown(leavingSinceMs + settings.stopDrainMs - moveAfterCallsMs);
+    if (others.length === 0) return hasOpenCalls ? undefined : this.#exit('there are no other nodes');
     if (left && this.#hosting.size === 0 && leader !== self) return this.#exit('it left');
-    const leavingMs = nowMs - (this.#leavingSinceMs ?? nowMs);
+    const leavingMs = nowMs - leavingSinceMs;
     if (leavingMs >= settings.leaveTimeoutMs) return this.#exit('it left without waiting longer');
     // A longer timeout is only for the drain. The leader soon sends nothing more to a node that has left and does not
     // vote, so the node may miss the commit of that.
     const isDrained = member?.drain?.stopping === true && member.drain.done && this.#hosting.size === 0;
     if (isDrained && leavingMs >= defaultSettings.leaveTimeoutMs && !this.#decisions.hearsQuorum())
       return this.#exit('it is drained, and hears no leader any more');
-    if (member?.drain?.stopping === true && others.every(({ drain }) => drain?.stopping === true))
+    if (!hasOpenCalls && member?.drain?.stopping === true && others.every(({ drain }) => drain?.stopping === true))
       return this.#exit('all others stop, too');
     if (this.#isUndone()) return this.#stay();
     this.#reportWhatItWaitsFor();

@@ -5,6 +5,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentView, ExplanationView } from '../interface/operation.ts';
 import { isOvertaken } from '../model/agent-loss.ts';
 import { needOf } from '../model/constraints.ts';
+import { windDown } from '../model/flows/node-code.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { limits } from '../model/settings.ts';
@@ -208,7 +209,8 @@ function whyMoves(state: ClusterState, { phase, target, containerName, reason, w
   return `it is being moved to ${name} (${reason}): ${until}`;
 }
 
-export const waitsForTaskText = (task: string): string => `it waits for task "${task}" to end`;
+export const waitsForTaskText = (task: string): string =>
+  task === windDown.task ? 'it waits for its model calls to end' : `it waits for task "${task}" to end`;
 
 /** Why an agent that is to leave a node has to stay there. */
 export function whyNoOther({ rejected, ...decision }: Decision, host: NodeId | undefined): string {

@@ -1,6 +1,7 @@
 import { commandTaskId, isCommandTask } from '../../core/hub/inbox-name.ts';
 import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, errors, toErrorBody } from '../../core/model/errors.ts';
+import { windDown } from '../../core/model/flows/node-code.ts';
 import { agentsIn, answeredLateBy, isReplyTask, readMessageId } from '../../core/model/message-id.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
@@ -140,6 +141,7 @@ export class FlowAgent implements NodeAgent {
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
+    if (question === windDown.question) return this.#modelCalls.windDown(() => answer(toBytes('null')));
     const query = JSON.parse(question) as Query;
     if (query.kind === 'summary' && query.newest !== undefined) this.#fence.raise(query.newest);
     this.#followers.ask(query, answer);

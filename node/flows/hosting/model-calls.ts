@@ -3,10 +3,11 @@ import type { Journal } from '../journal/journal.ts';
 import { endIfTooLarge, keepAnswer, reviewBudget } from '../journal/lifecycle.ts';
 import type { Operation, Reservation, Run } from '../journal/run.ts';
 import type { Demand } from '../model/demand.ts';
-import type { CallBudget, CallDemand, ModelCall, Verdict } from '../model/model-call.ts';
+import type { CallDemand, ModelCall, Verdict } from '../model/model-call.ts';
 import { keyPrefixOf, type Try } from './execution.ts';
 import type { Executions } from './executions.ts';
 import type { Flushes } from './flushes.ts';
+import { OpenCalls } from './open-calls.ts';
 import type { FlowPorts } from './ports.ts';
 
 interface ModelCallsInit {
@@ -29,22 +30,22 @@ const outputTokensMax = { usual: 128_000, afterCut: 2 ** 31 - 1 };
 /** The calls that the steps of one flow agent make through the model gateway: their kept answers and reservations. */
 export class ModelCalls {
   readonly #init: ModelCallsInit;
+  readonly #open: OpenCalls;
   /** The callbacks of the answers that wait to be durable. */
   readonly #keeping = new Set<(isKept: boolean) => void>();
   /** The callbacks of the calls that wait for a grant, by run. */
   readonly #waiting = new Map<Run, Map<Reservation, (verdict: Verdict) => void>>();
-  /** The callbacks of the calls whose grant waits to be durable. */
-  readonly #granting = new Set<(verdict: Verdict) => void>();
   #isStopped = false;
   #wantedUntilMs = Number.POSITIVE_INFINITY;
 
   constructor(init: ModelCallsInit) {
     this.#init = init;
+    this.#open = new OpenCalls(init.ports);
   }
 
   /** A step may ask the same twice, for two opinions. Each try gets the kept answers to equal requests in their order. */
   begin(run: Run, { step, requests }: Try, hash: string): ModelCall {
-    const { journal, flushes, ports } = this.#init;
+    const { journal, flushes, executions, ports } = this.#init;
     let occurrence = 0;
     while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
     const request = `${hash}.${occurrence}`;
@@ -58,7 +59,17 @@ export class ModelCalls {
       key: `${keyPrefixOf(run)}${step.key}:${step.reopenings}:${request}`,
       kept: step.answers?.get(request),
       traceparent: traceparent && (ports.tracer?.below({ ...place, traceparent }) ?? traceparent),
-      budget: run.isBudgeted ? this.#budgetOf(run, step, request) : undefined,
+      isBudgeted: run.isBudgeted,
+      admit: (demand, done) =>
+        this.#open.admit((decide) => this.#reserve(run, step, demand && demandOf(demand, step, request), decide), done),
+      cut: (demand, outputTokens, usage) =>
+        void this.#change(run, () => {
+          addUsage(journal, run, step.key, usage);
+          journal.write(run, { t: 'cut', key: step.key, request, outputTokens });
+          if (!isOpen(run, step)) return;
+          pause(journal, run, this.#ask(run, step, demandOf(demand, step, request)));
+          executions.discardTry(run, step.key);
+        }),
       isWanted: () =>
         ports.nowMs() < this.#wantedUntilMs &&
         run.end === undefined &&
@@ -88,8 +99,7 @@ export class ModelCalls {
       waiting?.delete(reservation);
       if (state === 'granted') {
         // A host that sent the call before this is durable could die, and its successor would not count the call.
-        this.#granting.add(done);
-        this.#init.flushes.whenDurable(() => this.#granting.delete(done) && done({ outputMax: demand.outputMax }));
+        this.#init.flushes.whenDurable(() => done({ outputMax: demand.outputMax }));
         continue;
       }
       if (isPaused) this.#init.executions.discardTry(run, key);
@@ -98,50 +108,40 @@ export class ModelCalls {
     if (waiting?.size === 0) this.#waiting.delete(run);
   }
 
+  /** Sends no further call for a while, and calls `done` when the answers of all open ones are in the agent's state. */
+  windDown(done: () => void): void {
+    const { journal, flushes } = this.#init;
+    this.#open.windDown(() => (journal.log.isWritten ? done() : flushes.whenDurable(done)));
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.#wantedUntilMs = this.#init.ports.nowMs() + takeOverWithinMs;
     for (const done of this.#keeping) done(false);
-    const waiting = this.#waiting.values().flatMap((ofRun) => ofRun.values());
-    for (const done of [...waiting, ...this.#granting]) done({ refusal: 'stopped' });
-    this.#waiting.clear();
-    this.#granting.clear();
+    this.#open.stop();
   }
 
-  #budgetOf(run: Run, step: Operation, request: string): CallBudget {
-    const { journal, executions } = this.#init;
-    const isOpen = (): boolean => run.end === undefined && step.closed === undefined;
-    const ask = (demand: CallDemand): Reservation => {
-      const id = String(run.reservationCount);
-      journal.write(run, { t: 'demanded', id, key: step.key, demand: demandOf(demand, step, request) });
-      return run.reservation(id);
+  /** See `Reserve`. Without a demand there is no budget to ask. */
+  #reserve(run: Run, step: Operation, demand: Demand | undefined, done: (verdict: Verdict) => void): () => void {
+    let reservation: Reservation | undefined;
+    const ask = (asked: Demand): void => {
+      reservation = this.#ask(run, step, asked);
+      this.#waiting.set(run, (this.#waiting.get(run) ?? new Map()).set(reservation, done));
     };
-    return {
-      reserve: (demand, done) => {
-        let reservation: Reservation | undefined;
-        const isAsked =
-          isOpen() &&
-          this.#change(run, () => {
-            reservation = ask(demand);
-            this.#waiting.set(run, (this.#waiting.get(run) ?? new Map()).set(reservation, done));
-          });
-        if (!isAsked) done({ refusal: 'stopped' });
-        return () => {
-          const held = reservation;
-          // A paused reservation no longer belongs to its call: it keeps the step from its next attempt.
-          if (held === undefined || held.isPaused || held.state === 'released') return;
-          this.#change(run, () => release(journal, run, held));
-        };
-      },
-      cut: (demand, outputTokens, usage) =>
-        void this.#change(run, () => {
-          addUsage(journal, run, step.key, usage);
-          journal.write(run, { t: 'cut', key: step.key, request, outputTokens });
-          if (!isOpen()) return;
-          pause(journal, run, ask(demand));
-          executions.discardTry(run, step.key);
-        }),
+    if (demand === undefined) done({});
+    else if (!isOpen(run, step) || !this.#change(run, () => ask(demand))) done({ refusal: 'stopped' });
+    return () => {
+      const held = reservation;
+      // A paused reservation no longer belongs to its call: it keeps the step from its next attempt.
+      if (held === undefined || held.isPaused || held.state === 'released') return;
+      this.#change(run, () => release(this.#init.journal, run, held));
     };
+  }
+
+  #ask(run: Run, { key }: Operation, demand: Demand): Reservation {
+    const id = String(run.reservationCount);
+    this.#init.journal.write(run, { t: 'demanded', id, key, demand });
+    return run.reservation(id);
   }
 
   /** Writes records of the run, and draws the consequences. Returns false if this instance no longer has the run. */
@@ -155,6 +155,8 @@ export class ModelCalls {
     return true;
   }
 }
+
+const isOpen = (run: Run, step: Operation): boolean => run.end === undefined && step.closed === undefined;
 
 /** A request that was cut is not sent again with a cap that has proved too low. */
 function demandOf({ input, perToken, outputMin, outputMax }: CallDemand, { cuts }: Operation, request: string): Demand {

@@ -9,25 +9,11 @@ export interface CallDemand extends CallCost {
 }
 
 /**
- * The request may be sent with this cap on its output, or not at all. `spent`: the run fails, or its step waits for a
+ * The request may be sent, under a budget with this cap on its output, or not at all. `spent`: the run fails, or its step waits for a
  * person. `unpriced`: a budget is in dollars, and the model has no price. `stopped`: the step or the agent has ended.
  */
 export type Verdict =
-  { outputMax: number; refusal?: undefined } | { refusal: 'spent' | 'unpriced' | 'stopped'; outputMax?: undefined };
-
-/** The budgets above a step, as one of its requests sees them. */
-export interface CallBudget {
-  /**
-   * Reserves what the request may cost, which may wait for other calls. `done` is called once, perhaps from within this
-   * call. Returns the release, which has to follow on every end of the request, and after its cost was counted.
-   */
-  reserve(demand: CallDemand, done: (verdict: Verdict) => void): () => void;
-  /**
-   * The cap of `outputTokens` has cut the answer short. Counts its cost and discards the try, whatever that reports. The
-   * step is tried again once the budgets have room for a longer answer; until then the run fails or asks a person.
-   */
-  cut(demand: CallDemand, outputTokens: number, usage: Usage): void;
-}
+  { outputMax?: number; refusal?: undefined } | { refusal: 'spent' | 'unpriced' | 'stopped'; outputMax?: undefined };
 
 /** One request of a step to the model gateway. */
 export interface ModelCall {
@@ -39,8 +25,19 @@ export interface ModelCall {
   kept: Value | undefined;
   /** The span of the step, if the run has a trace. */
   traceparent: string | undefined;
-  /** Undefined if neither the run nor one above it has a budget. */
-  budget?: CallBudget | undefined;
+  /** Whether the run, or one above it, has a budget. */
+  isBudgeted: boolean;
+  /**
+   * Waits until the request may be sent: for a reservation of `demand`, which a call under a budget has to give, and for
+   * the end of a wind-down. `done` is called at most once, perhaps from within this call. Returns the function that ends
+   * the call and frees its reservation. It has to follow on every end of the request, after its cost was counted.
+   */
+  admit(demand: CallDemand | undefined, done: (verdict: Verdict) => void): () => void;
+  /**
+   * The cap of `outputTokens` has cut the answer short. Counts its cost and discards the try, whatever that reports. The
+   * step is tried again once the budgets have room for a longer answer; until then the run fails or asks a person.
+   */
+  cut(demand: CallDemand, outputTokens: number, usage: Usage): void;
   /**
    * Keeps a finished answer beside the run, and counts its cost, also after the try has ended. `done` follows when the
    * answer is durable, or with false when the agent has left this node.

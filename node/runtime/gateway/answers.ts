@@ -69,3 +69,8 @@ export function failureIn(answer: Fields): Fields | undefined {
   if (choice === undefined) return undefined;
   return choice.error ? errorIn(choice) : { message: `its finish_reason is "${choice.finish_reason}"` };
 }
+
+/** Whether a completion, a chunk or a response has stopped at a limit of its output. */
+export const isTruncated = (answer: Fields): boolean =>
+  fieldsOf(answer.incomplete_details).reason === 'max_output_tokens' ||
+  objectsIn(answer.choices).some(({ finish_reason: reason }) => reason === 'length');

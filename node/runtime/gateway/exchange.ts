@@ -1,14 +1,15 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { interrupted } from '../../core/interface/span.ts';
-import { type Fields, isWhole } from '../../core/primitives/plain-json.ts';
+import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';
 import type { Usage } from '../../flows/model/usage.ts';
 import type { Blobs, Value } from '../../flows/model/value.ts';
 import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { ModelOutcome } from '../tracing/model-span.ts';
+import { Admission, budgetExceeded } from './admission.ts';
 import { readAnswerBody, readPieces, sendContent } from './answer-body.ts';
-import { failureIn, type Tokens, tokensOf } from './answers.ts';
+import { failureIn, isTruncated, type Tokens, tokensOf } from './answers.ts';
 import type { Settle } from './limiter.ts';
 import { fieldsIn, type ModelRequest } from './model-request.ts';
 import { headersForClient } from './passed-headers.ts';
@@ -50,6 +51,8 @@ export class Exchange {
   #streamHeaders: OutgoingHttpHeaders | undefined;
   #streamed = '';
   #settle: Settle | undefined;
+  /** Only the request of a step has one. */
+  #admission: Admission | undefined;
   #isPaid = false;
   /** Whether the provider may charge for the request: undefined until it is sent, and false after an error or a reset. */
   #mayCost: boolean | undefined;
@@ -87,23 +90,29 @@ export class Exchange {
 
   /** Resolves when the client has its answer or its error. */
   async run(): Promise<ModelOutcome> {
+    const { provider, request } = this.#init;
     try {
+      this.#admission = this.#call && new Admission(this.#call, provider, request);
+      if (this.#admission !== undefined) await this.#admission.wait(this.#abort.signal);
       const admitted = this.#init.admit();
       if (admitted !== undefined) this.#settle = await admitted;
-      await this.#ask(this.#init.request.bodyWithUsage);
+      await this.#ask(request.bodyWithUsage);
     } catch (error) {
       this.#chargeInput();
-      const { name, url } = this.#init.provider;
+      const { name, url } = provider;
       const message = `The provider "${name}" at ${url} gave no whole answer (${reasonOf(error)}). Try again, or check the address with "conclave provider list".`;
       this.#fail(replyTo(error instanceof Refusal ? error : new Refusal(502, 'provider_unreachable', message)));
     }
     this.#settle?.(0);
+    this.#admission?.end();
     return this.isAborted ? { ...this.#outcome, error: interrupted } : this.#outcome;
   }
 
   async #ask(bodyWithUsage: string | undefined): Promise<void> {
-    const { upstream, provider, request, query, headers, key } = this.#init;
-    const body = bodyWithUsage ?? request.body;
+    const { upstream, provider, request, query, key } = this.#init;
+    const uncapped = bodyWithUsage ?? request.body;
+    const body = this.#admission?.withCap(uncapped) ?? uncapped;
+    const headers = this.#headers();
     const url = provider.url + request.path + query;
     const { signal } = this.#abort;
     const onSent = (): void => void (this.#mayCost ??= true);
@@ -120,10 +129,29 @@ export class Exchange {
       return this.#readStream(answer, passed, new StreamReader(request, bodyWithUsage !== undefined));
     if (status === 200) return this.#readWhole(answer, passed);
     const { json } = await readAnswerBody(answer);
-    // Not every provider knows the field that the gateway has added.
-    if (bodyWithUsage !== undefined && (status === 400 || status === 422) && json.includes('stream_options'))
-      return this.#ask(undefined);
+    const isInvalid = status === 400 || status === 422;
+    // Not every provider knows the fields that the gateway has added.
+    if (isInvalid && bodyWithUsage !== undefined && json.includes('stream_options')) return this.#ask(undefined);
+    if (isInvalid && this.#admission?.correctCap(json)) return this.#ask(bodyWithUsage);
     this.#fail(replyToError(this.#init, { status, headers: passed, body: json }));
+  }
+
+  /** With another cap it is another request, which must not get the answer that an earlier cap has cut. */
+  #headers(): OutgoingHttpHeaders {
+    const { headers } = this.#init;
+    const cap = this.#admission?.cap;
+    return cap === undefined ? headers : { ...headers, 'idempotency-key': `${headers['idempotency-key']}-${cap}` };
+  }
+
+  /** Counts an answer that stopped for its length, if a budget's cap was the cause. Returns the error for its client. */
+  #refuseCut(tokens: Tokens, hasUsage: boolean): Refusal | undefined {
+    const { demand, cap } = this.#admission ?? {};
+    if (demand === undefined || cap === undefined) return undefined;
+    if (!this.#admission?.hasCut(hasUsage ? tokens.output : undefined)) return undefined;
+    const usage = this.#count(tokens);
+    this.#call?.cut(demand, cap, usage);
+    this.#outcome.error = 'budget_exceeded';
+    return budgetExceeded(`The budget had room for ${cap} tokens of output, and the answer is longer.`);
   }
 
   async #readWhole(answer: IncomingMessage, headers: OutgoingHttpHeaders): Promise<void> {
@@ -134,6 +162,8 @@ export class Exchange {
       typeof content === 'string' ? JSON.stringify(fields.choices ?? fields.output ?? '').length : bytes;
     const tokens = tokensOf(fields, this.#init.request, written);
     if (failure === undefined) {
+      const cut = isTruncated(fields) && this.#refuseCut(tokens, isObject(fields.usage));
+      if (cut) return this.#fail(cut.reply);
       await this.#keep({ isStream: false, content }, tokens);
       const client = this.#detach();
       if (client !== undefined) sendContent(client.writeHead(200, headers), content);
@@ -156,7 +186,10 @@ export class Exchange {
     // The reader knows whether a connection broke before the end of the answer or after it.
     await readPieces(answer, (text) => pass(reader.add(text))).catch(() => undefined);
     const rest = reader.end();
+    const isOfResponses = this.#init.request.path === '/responses';
     if (reader.isFinished) {
+      const cut = reader.isTruncated && this.#refuseCut(reader.tokens, reader.hasUsage);
+      if (cut) return void this.#abandon()?.end(errorEvent(cut, isOfResponses));
       await this.#keep({ isStream: true, content: this.#streamed + rest }, reader.tokens);
       return void this.#detach()?.end(rest);
     }
@@ -164,7 +197,7 @@ export class Exchange {
     const { failure } = reader;
     this.#outcome.error = failure === undefined ? 'stream_broken' : 'stream_failed';
     if (failure === undefined) return this.#fail(undefined);
-    this.#abandon()?.end(errorEvent(failedAnswer(this.#init, failure), this.#init.request.path === '/responses'));
+    this.#abandon()?.end(errorEvent(failedAnswer(this.#init, failure), isOfResponses));
   }
 
   /** A provider charges for a request that it has begun to work on, also if nobody gets the answer. */
@@ -198,7 +231,10 @@ export class Exchange {
     // The agent may start again on this node, and its new try then takes the exchange over.
     for (let tried: ModelCall | undefined; tried !== this.#call;) {
       const call: ModelCall = this.#call;
-      if (await new Promise<boolean>((done) => call.keep(value, usage, done))) return;
+      const isKept = new Promise<boolean>((done) => call.keep(value, usage, done));
+      // The cost and the release become durable together, so a crash cannot count the call twice.
+      this.#admission?.end();
+      if (await isKept) return;
       tried = call;
       if (this.#call === call) await this.#waitForNextTry(call);
     }

@@ -12,6 +12,8 @@ export interface ModelRequest {
   /** The body that also asks for the usage of a stream, if the client has not. */
   bodyWithUsage: string | undefined;
   choices: number;
+  /** The limit that the request sets to the output of each choice. */
+  outputMax: number | undefined;
   input: InputEstimate;
   /** Estimates for rate limits; `inputTokens` is `input.likely`. */
   inputTokens: number;
@@ -57,7 +59,9 @@ export function readRequest(path: ModelPath, body: string): ModelRequest {
     const message = `The model gateway cannot fetch a response later, so it refuses "background": true. No provider was asked. Leave the field out: a call may take 30 minutes.`;
     throw new Refusal(400, 'background_unsupported', message);
   }
-  const outputMax = countIn(fields.max_completion_tokens ?? fields.max_output_tokens ?? fields.max_tokens);
+  const outputMax = countIn(
+    path === '/responses' ? fields.max_output_tokens : (fields.max_completion_tokens ?? fields.max_tokens),
+  );
   const input = estimateInput(fields, body.length);
   return {
     path,
@@ -65,6 +69,7 @@ export function readRequest(path: ModelPath, body: string): ModelRequest {
     body,
     bodyWithUsage: path === '/chat/completions' ? withUsage(body, fields) : undefined,
     choices: countIn(fields.n) ?? 1,
+    outputMax,
     input,
     inputTokens: input.likely,
     outputTokens: path === '/embeddings' ? 0 : (outputMax ?? outputTokensDefault),

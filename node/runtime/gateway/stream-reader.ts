@@ -1,5 +1,5 @@
 import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
-import { errorIn, failureIn, objectsIn, type Tokens, tokensOf } from './answers.ts';
+import { errorIn, failureIn, isTruncated, objectsIn, type Tokens, tokensOf } from './answers.ts';
 import { fieldsIn, type ModelRequest } from './model-request.ts';
 
 const eventEnd = /\n\r?\n/g;
@@ -20,6 +20,7 @@ const lengthOf = (value: unknown): number =>
 export class StreamReader {
   /** The error that the provider has sent in place of the end. */
   failure: Fields | undefined;
+  isTruncated = false;
   readonly #request: ModelRequest;
   readonly #hidesUsage: boolean;
   /** The beginning of an event, which is not searched again, and its last two characters. */
@@ -41,6 +42,10 @@ export class StreamReader {
 
   get isFinished(): boolean {
     return this.failure === undefined && (this.#isDone || this.#finishedChoices >= this.#request.choices);
+  }
+
+  get hasUsage(): boolean {
+    return isObject(this.#counted.usage);
   }
 
   get tokens(): Tokens {
@@ -97,6 +102,7 @@ export class StreamReader {
     }
     if (this.#finishedChoices > 0) this.#isHolding = true;
     if (isObject(chunk.usage)) this.#counted = chunk;
+    this.isTruncated ||= isTruncated(chunk);
     this.failure ??= failureIn(chunk);
   }
 
@@ -107,6 +113,7 @@ export class StreamReader {
     if (!responseEnds.includes(type)) return;
     this.#isDone = true;
     this.#counted = isObject(response) ? response : {};
+    this.isTruncated ||= isTruncated(this.#counted);
     this.failure ??= failureIn({ ...this.#counted, status: type === 'response.failed' ? 'failed' : undefined });
   }
 }

@@ -24,6 +24,7 @@ class Stage {
 
   constructor() {
     this.handover = new Handover({
+      windDown: { want() {}, isWaiting: false },
       context: this.context,
       agent: 'a',
       replication: {

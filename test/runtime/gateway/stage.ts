@@ -44,6 +44,12 @@ export class Step {
       key: `r1:${request}`,
       kept: this.answers.get(request)?.answer,
       traceparent: this.traceparent,
+      isBudgeted: false,
+      admit: (_demand, done) => {
+        done({});
+        return () => {};
+      },
+      cut() {},
       isWanted: () => this.isWanted,
       abandon: () => void (this.abandoned += 1),
       charge: (usage) => void this.charged.push(usage),

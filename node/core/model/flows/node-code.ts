@@ -18,3 +18,13 @@ export const nodeCodeSource = (code: NodeCode, settings: object): string =>
 /** The settings in a source from `nodeCodeSource`, not validated. Throws `SyntaxError` if they are no JSON. */
 export const settingsIn = (source: string): unknown =>
   JSON.parse(source.slice(source.indexOf(' ') + 1).split('\n', 1)[0] ?? '');
+
+/** How the core lets a flow agent finish its model calls before a planned move or stop: see `hosting/wind-down.ts`. */
+export const windDown = {
+  question: '{"kind":"windDown"}',
+  /** The code sends no new call for this long after each such query. */
+  leaseMs: 4_000,
+  waitMsMax: 120_000,
+  /** Stands in place of the id of the task that a move waits for. No task has an id with a space. */
+  task: 'model calls',
+} as const;
