@@ -79,6 +79,19 @@ describe('bodies', () => {
     expect([answer.statusCode, answer.json().error.message]).toEqual([400, expect.stringMatching(/encoded as "gzip"/)]);
   });
 
+  it('a body that is not UTF-8 is refused, whatever its length is after decoding', async () => {
+    // The first three bytes of an emoji are as long as the U+FFFD that would take their place.
+    for (const bytes of [[0xe4], [0xf0, 0x9f, 0x98]]) {
+      const body = Buffer.concat([Buffer.from('{"payload":"'), Buffer.from(bytes), Buffer.from('"}')]);
+      const answer = await served.send('POST', '/agents/a/tasks', body, { 'content-type': 'application/json' });
+      expect([answer.statusCode, answer.json().error?.message]).toEqual([
+        400,
+        expect.stringMatching(/not valid UTF-8/),
+      ]);
+    }
+    expect(served.node.asked).toEqual([]);
+  });
+
   it('an optional body may be omitted, whatever its type', async () => {
     for (const headers of [{}, { 'content-type': 'application/json' }]) {
       for (const [method, path] of [

@@ -22,6 +22,11 @@ const beat = (token: string) =>
 afterEach(() => void vi.useRealTimers());
 
 describe('the login', () => {
+  it('a body that is not UTF-8 is refused', async () => {
+    const answer = await logIn(Buffer.from('{"email":"a@b.c","password":"\xf0\x9f\x98"}', 'latin1'));
+    expect([answer.statusCode, answer.body]).toEqual([400, expect.stringMatching(/not valid UTF-8/)]);
+  });
+
   it('accounts that share a login are told apart by their passwords (fault 2)', async () => {
     const admin = accountOf('admin', 'admin@trading.system');
     const verifier = await verifierOf('only for site 1', admin.verifier.salt);

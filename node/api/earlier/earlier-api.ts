@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import project from '../../../package.json' with { type: 'json' };
 import { roles } from '../../core/model/access/listed-token.ts';
@@ -86,7 +87,9 @@ export const earlierApi: Extension = async (server, services) => {
   const routes = [health, ...loginRoutes(), ...clusterRoutes];
   dispatch(server, routes, services.isNative);
   server.removeAllContentTypeParsers();
-  server.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => done(null, body));
+  server.addContentTypeParser<Buffer>('*', { parseAs: 'buffer' }, (_request, bytes, done) =>
+    isUtf8(bytes) ? done(null, bytes.toString()) : done(new Refusal(400, 'The body is not valid UTF-8.')),
+  );
   server.setErrorHandler((error, { method, routeOptions }, reply) => {
     const { status, body, message, retryAfterS } = refusalOf(error);
     if (status === 500 && !(error instanceof Refusal))

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { errors } from '../../core/model/errors.ts';
 import { hasLongNumber, parseExactly } from '../../core/primitives/exact-json.ts';
@@ -21,13 +22,16 @@ export function readJsonBodies(server: FastifyInstance): void {
   server.decorateRequest('bodyText', '');
   const parse = server.getDefaultJsonParser('ignore', 'ignore');
   const isNeeded = ({ routeOptions }: FastifyRequest): boolean => !mayBeLeftOut(routeOptions.schema?.body);
-  server.addContentTypeParser<string>('application/json', { parseAs: 'string' }, (request, text, done) => {
+  server.addContentTypeParser<Buffer>('application/json', { parseAs: 'buffer' }, (request, bytes, done) => {
     // Many HTTP clients send a content type with every request, even without a body.
-    if (text === '' && !isNeeded(request)) return done(null, undefined);
+    if (bytes.length === 0 && !isNeeded(request)) return done(null, undefined);
     const { 'content-encoding': encoding = 'identity' } = request.headers;
     if (encoding.toLowerCase() !== 'identity') {
       return done(errors.bodyMalformed({ reason: `the body is encoded as "${encoding}": send it as it is` }));
     }
+    // Decoding would put U+FFFD in the place of such bytes.
+    if (!isUtf8(bytes)) return done(errors.bodyMalformed({ reason: 'the body is not valid UTF-8' }));
+    const text = bytes.toString();
     if (request.routeOptions.config.keepsText) request.bodyText = text;
     parse(request, text, (error, body: { payload?: unknown } | undefined) => {
       if (typeof body === 'object' && body !== null && 'payload' in body && hasLongNumber(text)) {

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { isIP, type LookupFunction } from 'node:net';
@@ -31,7 +32,7 @@ export interface Answer {
 /** The JSON object in the body of an answer; undefined if it has anything else. */
 export function objectIn(body: Buffer, parse: (text: string) => unknown = JSON.parse): Fields | undefined {
   try {
-    const value = parse(body.toString('utf8'));
+    const value = isUtf8(body) ? parse(body.toString('utf8')) : undefined;
     return isObject(value) ? value : undefined;
   } catch {
     return undefined;
