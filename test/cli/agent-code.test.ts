@@ -1,7 +1,9 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
+import { readDeclaration } from '../../node/cli/commands/declaration.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { largeCodeOf } from '../../node/core/model/flows/blob-references.ts';
 import { agentView } from '../api/fake-node.ts';
@@ -29,6 +31,31 @@ describe('the code of an agent', () => {
     await writeFile(file, asked?.type === 'deploy' ? (asked.source ?? '') : '');
     const module = (await import(pathToFileURL(file).href)) as { default: { init(): string } };
     expect(module.default.init()).toBe('/');
+  });
+
+  it.each(['esm', 'iife'] as const)('classes and functions keep their names (%s)', async (format) => {
+    const path = await folder(`shop-${format}`, {
+      'agent.js': `class OutOfStock extends Error {} function refill() {}
+        export default { init: () => [new OutOfStock().constructor.name, refill.name], handle() {} };`,
+    });
+    const { source = '' } = await readModule(path, format);
+    const module =
+      format === 'esm'
+        ? await import(`data:text/javascript,${encodeURIComponent(source)}`)
+        : runInNewContext(`${source}; conclaveAgent`);
+    expect([...module.default.init()]).toEqual(['OutOfStock', 'refill']);
+  });
+
+  it('names in a file for apply stay as they are written', async () => {
+    const names = ['007', '1.10', '0x1F', '1e3', 'True'];
+    const file = join(here.directory, 'names.yaml');
+    const groups = names.map((name) => `  ${name}: { replicas: 1, type: ${name}, topics: [${name}] }\n`);
+    await writeFile(file, `types:\n  007: 2.50\ngroups:\n${groups.join('')}`);
+    const declared = await readDeclaration(file);
+    expect([...declared.types]).toEqual([['007', join(here.directory, '2.50')]]);
+    for (const name of names)
+      expect(declared.groups.get(name)).toMatchObject({ replicas: 1, type: name, topics: [name] });
+    expect([...declared.groups.keys()].sort()).toEqual(names.toSorted());
   });
 
   it('code above 256 KiB is uploaded as a blob, and the source refers to it', async () => {

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { parse } from 'yaml';
+import { isPair, isScalar, parseDocument, visit } from 'yaml';
 import type { ConstraintsBody } from '../../api/json/constraints-json.ts';
 import { fileText, isGarbled, withLineFeeds } from '../../core/primitives/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
@@ -65,6 +65,23 @@ const fields: {
 const withPlainBlanks = (text: string): string =>
   text.replace(/^[ \u00a0]+|(?<=[:-])\u00a0+/gm, (blanks) => ' '.repeat(blanks.length));
 
+/** The fields whose values are names or lists of names. */
+const nameFields = new Set(['type', 'capabilities', 'topics', 'tolerations', 'to']);
+
+/** Parses YAML, which includes JSON. Keys, names and folders stay as they are written: YAML reads `007` as 7. */
+function parseKeepingNames(text: string): unknown {
+  const document = parseDocument(text, { stringKeys: true });
+  if (document.errors[0] !== undefined) throw document.errors[0];
+  visit(document, {
+    Scalar(_, scalar, path) {
+      const keys = path.filter(isPair).map(({ key }) => (isScalar(key) ? String(key.value) : ''));
+      const isName = keys[0] === 'types' || (keys.length > 2 && nameFields.has(keys.at(-1) ?? ''));
+      if (isName && scalar.value !== null && !keys.includes('resources', 3)) scalar.value = scalar.source;
+    },
+  });
+  return document.toJS({ maxAliasCount });
+}
+
 /** Reads a declaration in YAML or JSON from a file, or from the standard input for `-`. Throws `UsageError`. */
 export async function readDeclaration(file: string): Promise<Declaration> {
   const name = file === '-' ? 'the standard input' : file;
@@ -78,8 +95,7 @@ export async function readDeclaration(file: string): Promise<Declaration> {
   if (text.length > textBytesMax) throw wrong(`it is longer than ${textBytesMax} characters`);
   let value: unknown;
   try {
-    // JSON is valid YAML.
-    value = parse(withPlainBlanks(text), { maxAliasCount });
+    value = parseKeepingNames(withPlainBlanks(text));
   } catch (error) {
     // The other lines are an excerpt of the file.
     throw wrong((error as Error).message.split(/:?\n/, 1)[0] ?? '');

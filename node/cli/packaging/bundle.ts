@@ -155,6 +155,8 @@ export const agentBuildOptions = (file: string) =>
     bundle: true,
     write: false,
     minify: true,
+    // Errors are named after their classes, and libraries look at the names of functions.
+    keepNames: true,
     format: 'esm',
     platform: 'node',
     target: bundleTarget,
@@ -184,6 +186,7 @@ async function asScript(source: string, file: string): Promise<string> {
       format: 'iife',
       globalName,
       minify: true,
+      keepNames: true,
       target: bundleTarget,
       supported,
       platform: 'node',

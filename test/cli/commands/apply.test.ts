@@ -239,7 +239,7 @@ describe('apply', () => {
     ['a: [1\n', 'at line'],
     ['{"groups": ', 'at line 1'],
     ['types:\n  t: nowhere\n', 'There is no folder'],
-    ['types:\n  t: 7\n', 'type t needs the folder'],
+    ['types:\n  t: [a]\n', 'type t needs the folder'],
   ])('apply refuses an invalid file as a whole: %j', async (text, message) => {
     const { code, err } = await apply(text);
     expect([code, changing()]).toEqual([2, []]);
