@@ -60,8 +60,8 @@ class SshConnection extends Duplex {
     process.once('error', (error) => this.destroy(new Error(`"ssh" cannot be started: ${error.message}`)));
     // The exit of the process says more than a broken pipe.
     process.stdin.on('error', () => {});
-    process.stderr.on('data', (data) => {
-      this.#errorText = `${this.#errorText}${String(data)}`.slice(-errorTextMax);
+    process.stderr.setEncoding('utf8').on('data', (text: string) => {
+      this.#errorText = `${this.#errorText}${text}`.slice(-errorTextMax);
     });
     process.stdout.on('data', (data) => {
       if (!this.push(data)) process.stdout.pause();

@@ -18,15 +18,15 @@ _PROGRESS_PER_S_MAX = 100
 # How JSON writes a key that is a number, a bool or None.
 _CONVERTED_KEY = re.compile(r'"(?:[-0-9][-+.e0-9]*|true|false|null)":')
 _CONTAINERS = (dict, list, tuple)
+_RESTORED_TYPES = {dict, list, str, int, float, bool, type(None)}
 
 
 class Agent:
     """One agent. Overwrite `init` and `handle`; keep the state in `self.state`."""
 
-    # "json": the state is what json.dumps takes, with strings as keys. "base64": overwrite `checkpoint` and `restore`.
+    # "json": the state has dicts with strings as keys, lists, strings and numbers. "base64": overwrite `checkpoint` and `restore`.
     state_form = "json"
     _has_parts = False
-    _is_warned_of_keys = False
     _progress_count = 0
     _progress_until_s = float("-inf")
 
@@ -230,41 +230,35 @@ def _common(most, is_same):
 
 
 def _dumps(value):
-    return json.dumps(value, allow_nan=False, separators=(",", ":"))
+    """Raises ValueError for a key that JSON would turn into a string."""
+    text = json.dumps(value, allow_nan=False, separators=(",", ":"))
+    for level in _levels(value) if _CONVERTED_KEY.search(text) else ():
+        keys = list(chain.from_iterable(each for each in level if isinstance(each, dict)))
+        if not all(issubclass(kind, str) for kind in set(map(type, keys))):
+            key = next(key for key in keys if not isinstance(key, str))
+            raise ValueError(f"a dict has the key {key!r}, which JSON would turn into a string. Use strings as keys")
+    return text
 
 
 def _checked(agent, state, text):
     """
-    Returns `text`, JSON that contains `state`. Raises ValueError if two keys of a dict became the same there, since a
-    restore would drop one of their values. The state has no cycle, or there would be no text.
+    Returns `text`, JSON that contains `state`. Raises ValueError for a part that a restore would turn into another type,
+    such as a tuple or a defaultdict, unless the agent has a `restore` of its own.
     """
-    level = [state] if isinstance(state, _CONTAINERS) and _CONVERTED_KEY.search(text) else []
-    # Level by level, so that most loops run in C.
-    while level:
-        dicts = [each for each in level if isinstance(each, dict)]
-        if set(map(type, chain.from_iterable(dicts))) - {str}:
-            _check_keys(agent, dicts)
-        values = chain.from_iterable(each.values() if isinstance(each, dict) else each for each in level)
-        level = [each for each in values if isinstance(each, _CONTAINERS)]
+    for level in _levels(state) if type(agent).restore is Agent.restore else ():
+        for kind in set(map(type, level)) - _RESTORED_TYPES:
+            advice = "Use dicts, lists, strings and numbers, or convert it back in `restore`"
+            raise ValueError(f"the state has a {kind.__name__}, which a restore would turn into another type. {advice}")
     return text
 
 
-def _check_keys(agent, dicts):
-    advice = "Use strings as keys, or convert the keys back in `restore`"
-    for each in dicts:
-        is_text = [issubclass(kind, str) for kind in set(map(type, each))]
-        if all(is_text):
-            continue
-        if not agent._is_warned_of_keys:
-            agent._is_warned_of_keys = True
-            key = next(key for key in each if not isinstance(key, str))
-            print(f"The state has the key {key!r}, which a restore turns into {_dumps(key)!r}. {advice}.", file=sys.stderr)
-        if any(is_text):
-            others = [key for key in each if not isinstance(key, str)]
-            for key, written in zip(others, _dumps(others)[1:-1].split(",")):
-                if written in each:
-                    problem = f"a dict of the state has the keys {key!r} and {written!r}, which are the same in JSON"
-                    raise ValueError(f"{problem}. {advice}")
+def _levels(value):
+    """The parts of a value that has no cycle, level by level, so that most loops run in C."""
+    level = [value]
+    while level:
+        yield level
+        containers = (each for each in level if isinstance(each, _CONTAINERS))
+        level = list(chain.from_iterable(each.values() if isinstance(each, dict) else each for each in containers))
 
 
 def _base64(data):

@@ -20,7 +20,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from conclave_agent import _answer, _checked
+from conclave_agent import _answer, _checked, _dumps
 
 MESSAGE_BYTES_MAX = 8 * 1024 * 1024
 ENDED_SESSIONS_MAX = 10_000
@@ -287,7 +287,7 @@ class Server(http.server.ThreadingHTTPServer):
 
 
 def _encode(message):
-    return json.dumps(message, allow_nan=False, separators=(",", ":")).encode()
+    return _dumps(message).encode()
 
 
 def _options():

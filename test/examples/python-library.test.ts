@@ -68,21 +68,23 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
       'no parts',
       'import conclave_agent as c; a = c._Parts.answer; c._Parts.answer = lambda s, m, p, r: a(s, m, {**p, "parts": 0}, r)',
     ],
-  ])('is warned once of keys that are no strings, and refuses two that collide (%s)', async (_, before) => {
-    await start(before);
-    await run('self.state = {"1": [({7: 100},)]}');
-    expect(await run('self.state["1"][0][0][7] += 100')).toMatchObject({ ok: true });
-    await refuse();
-    expect(await run('self.state["1"][0][0][7] = 1')).toMatchObject({
-      ok: false,
-      value: { reason: expect.stringMatching(/keys 7 and '7'.*Use strings as keys/) },
-      state: '{"1":[[{"7":200}]]}',
-    });
-    await stage.first('printed', ({ line }) => line.includes('keys 7 and'));
-    expect(stage.happened.filter((one) => one.kind === 'printed' && one.line.includes('the key 7'))).toHaveLength(1);
-    for (const keys of ['None: 1, "null": 2', 'True: 1, "true": 2', '-1e-07: 1, "-1e-07": 2']) {
-      expect(await run(`self.state = {${keys}}`)).toMatchObject({ ok: false });
+  ])('refuses at once what a restore would change (%s)', async (_, before) => {
+    await start(`import collections\n${before}`);
+    await run('self.state = {"7": [1]}');
+    for (const [code, reason] of [
+      ['self.state = {"1": [{7: 100}]}', 'the key 7'],
+      ['self.state = {None: 1}', 'the key None'],
+      ['result = [({-1e-07: 1},)]', 'the key -1e-07'],
+      ['self.send("b", {True: 1})', 'the key True'],
+      ['self.progress({7: 1})', 'the key 7'],
+      ['self.state["7"].append((1, 2))', 'a tuple'],
+      ['self.state = collections.Counter("a")', 'a Counter'],
+    ] as const) {
+      const refusal = { ok: false, value: { reason: expect.stringContaining(reason) }, state: '{"7":[1]}' };
+      expect(await run(code)).toMatchObject(refusal);
     }
+    const converts = 'type(self).restore = lambda self, kept: tuple(kept); self.state = (1, 2)';
+    expect(await run(converts)).toMatchObject({ ok: true });
   });
 
   test('keeps the requests of the node from its child processes', async () => {

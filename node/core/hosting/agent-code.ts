@@ -1,6 +1,6 @@
 import { noWayBack, type Versions } from '../model/version-change.ts';
 import { whyNotJson } from '../primitives/plain-json.ts';
-import { fromBytes, reasonBytes, toBytes } from '../primitives/text.ts';
+import { cutText, fromBytes, reasonBytes, toBytes } from '../primitives/text.ts';
 import type { TraceContext } from '../wire/message.ts';
 import { decodeMerge } from './merge-payload.ts';
 
@@ -76,7 +76,7 @@ export const cancelled = { name: 'AbortError', message: 'the task was cancelled'
 export function reasonOf(error: unknown, isError: Surroundings['isError']): string {
   try {
     const text = isError(error) ? `${error.message || error.name}` : String(error);
-    return text.slice(0, reasonLengthMax);
+    return cutText(text, reasonLengthMax);
   } catch {
     return 'it threw something that cannot be shown as text';
   }

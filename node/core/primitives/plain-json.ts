@@ -25,15 +25,20 @@ export function whyNotJson(value: unknown, plain: object = Object.prototype, nes
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : ` is ${value}`;
   if (typeof value !== 'object') return ` is ${value === undefined ? 'undefined' : `a ${typeof value}`}`;
   if (nesting >= nestingMax) throw new TypeError(`it is nested more than ${nestingMax} deep, or in a circle`);
-  if (Array.isArray(value)) {
+  const prototype: object | null = Object.getPrototypeOf(value);
+  const isArray = Array.isArray(value);
+  const root: unknown = isArray && prototype !== null ? Object.getPrototypeOf(prototype) : prototype;
+  if (root !== plain && root !== null) return ` is a ${value.constructor?.name ?? 'class'}`;
+  if (isArray) {
+    if (Object.values(value).length > value.length) return ' is an array with named fields';
     for (let at = 0; at < value.length; at++) {
       const why = whyNotJson(value[at], plain, nesting + 1);
       if (why !== undefined) return `[${at}]${why}`;
     }
     return undefined;
   }
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== plain && prototype !== null) return ` is a ${value.constructor?.name ?? 'class'}`;
+  for (const key of Object.getOwnPropertySymbols(value))
+    if (Object.prototype.propertyIsEnumerable.call(value, key)) return ' has a symbol as a key';
   for (const [key, part] of Object.entries(value)) {
     // JSON omits a field that is undefined, which means the same.
     const why = part === undefined ? undefined : whyNotJson(part, plain, nesting + 1);

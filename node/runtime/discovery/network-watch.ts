@@ -1,5 +1,6 @@
-import { createInterface } from 'node:readline';
+import { finished } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { readLines } from '../../../sdk/flow/line-splitter.ts';
 import { delayAfter } from '../../core/primitives/backoff.ts';
 import type { Fields } from '../../core/primitives/plain-json.ts';
 import { type DockerEngine, EngineError } from '../containers/docker-engine.ts';
@@ -59,10 +60,15 @@ export class NetworkWatch {
         failures = 1;
         this.#ended.clear();
         void this.list();
-        for await (const line of createInterface({ input: events })) {
-          this.#onEvent(fieldsOf(JSON.parse(line)));
-          again.refresh();
-        }
+        readLines(events, (line) => {
+          try {
+            this.#onEvent(fieldsOf(JSON.parse(line)));
+            again.refresh();
+          } catch (error) {
+            events.destroy(error as Error);
+          }
+        });
+        await finished(events);
       } catch (error) {
         this.#engineProblem = (error as Error).message;
       }

@@ -7,9 +7,9 @@ export const jsonBytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(
 export function asLinePart(bytes: Uint8Array): string {
   const text = fromBytes(bytes);
   JSON.parse(text);
-  // Valid JSON has \n and \r only between tokens, and the separators of Unicode only in strings. Node's `readline` ends
-  // a line at those, too.
-  return text.replaceAll(/[\n\r\u2028\u2029]/g, (end) =>
-    end === '\n' || end === '\r' ? ' ' : `\\u${end.charCodeAt(0).toString(16)}`,
+  // Valid JSON has \n and \r only between tokens, and the separators of Unicode only in strings. Node's `readline` and
+  // Python's `splitlines` end a line at those, too.
+  return text.replaceAll(/[\n\r\u0085\u2028\u2029]/g, (end) =>
+    end === '\n' || end === '\r' ? ' ' : `\\u${end.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }

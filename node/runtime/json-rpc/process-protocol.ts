@@ -3,7 +3,7 @@ import { limits } from '../../core/model/settings.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { parseExactly, plainNumber } from '../../core/primitives/exact-json.ts';
 import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
-import { toBytes } from '../../core/primitives/text.ts';
+import { cutText, toBytes } from '../../core/primitives/text.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { asLinePart, jsonBytes } from './json-line.ts';
@@ -131,7 +131,7 @@ export function readMessage(line: string): Answer | Progress | Part | undefined 
   if (typeof id !== 'number' || 'result' in parsed === 'error' in parsed) return undefined;
   if (!('error' in parsed)) return { kind: 'answer', id, ok: true, result, textOf: lazyTexts(line) };
   if (!isObject(error) || typeof error['message'] !== 'string') return undefined;
-  return { kind: 'answer', id, ok: false, message: error['message'].slice(0, messageLengthMax) };
+  return { kind: 'answer', id, ok: false, message: cutText(error['message'], messageLengthMax) };
 }
 
 function lazyTexts(line: string): Success['textOf'] {

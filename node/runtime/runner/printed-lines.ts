@@ -1,3 +1,4 @@
+import { cutText } from '../../core/primitives/text.ts';
 import { RateLimit } from './rate-limit.ts';
 
 export interface PrintedLinesInit {
@@ -42,12 +43,13 @@ export class PrintedLines {
     this.#writeDropped();
   }
 
+  /** One code unit beyond the limit shows whether the cut would split a character. */
   #append(text: string): void {
-    this.#partial += text.slice(0, this.#init.lineLengthMax - this.#partial.length);
+    this.#partial += text.slice(0, this.#init.lineLengthMax + 1 - this.#partial.length);
   }
 
   #write(nowMs: number): void {
-    const line = this.#partial;
+    const line = cutText(this.#partial, this.#init.lineLengthMax);
     this.#partial = '';
     if (line === '') return;
     this.#init.hear?.(line, nowMs);

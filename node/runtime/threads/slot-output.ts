@@ -1,35 +1,37 @@
-import type { Writable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
+import { StringDecoder } from 'node:string_decoder';
+import { readLines } from '../../../sdk/flow/line-splitter.ts';
 
 type Write = (chunk: string | Uint8Array, ...rest: unknown[]) => boolean;
 
-const open = '\u0001';
-const close = '\u0002';
-const mark = new RegExp(`${open}(\\d{0,4})${close}`);
+const mark = /^(\d{1,4}) ([\w-]+)$/;
 
 /**
- * Marks each chunk that is written with the slot of the agent that wrote it, since the agents of a thread share its
- * streams.
+ * The agents of a thread share its streams, so each write becomes a line with the slot of its agent and the text in
+ * base64. A write may end within a character, so each slot has a decoder. What no agent writes is left out.
  */
 export function markOutput(stream: Writable, slotOf: () => number | undefined): void {
   const write = stream.write.bind(stream) as Write;
+  const decoders: StringDecoder[] = [];
+  const lineOf = (slot: number, bytes: Uint8Array): string => {
+    const text = (decoders[slot] ??= new StringDecoder()).write(bytes);
+    return `\n${slot} ${Buffer.from(text).toString('base64url')}\n`;
+  };
   const marked: Write = (chunk, encoding, ...rest) => {
     const isText = typeof encoding === 'string';
     const bytes =
       typeof chunk === 'string' ? Buffer.from(chunk, isText ? (encoding as BufferEncoding) : 'utf8') : chunk;
-    const whole = Buffer.concat([Buffer.from(`${open}${slotOf() ?? ''}${close}`), bytes]);
-    return isText ? write(whole, ...rest) : write(whole, encoding, ...rest);
+    const slot = slotOf();
+    const line = Buffer.from(slot === undefined ? '\n' : lineOf(slot, bytes));
+    return isText ? write(line, ...rest) : write(line, encoding, ...rest);
   };
   Object.defineProperty(stream, 'write', { value: marked, writable: true, configurable: true });
 }
 
-/**
- * Splits the output of a thread into chunks, each with the slot of the agent that wrote it; undefined if no agent did.
- */
-export function piecesOf(text: string): { slot: number | undefined; text: string }[] {
-  // After the text before the first mark, slots and their texts alternate.
-  const [, ...parts] = text.split(mark);
-  return Array.from({ length: parts.length / 2 }, (_, at) => {
-    const slot = parts[2 * at] ?? '';
-    return { slot: slot === '' ? undefined : Number(slot), text: parts[2 * at + 1] ?? '' };
+/** Reads a stream that `markOutput` writes. */
+export function readMarkedOutput(stream: Readable, onText: (slot: number, text: string) => void): void {
+  readLines(stream, (line) => {
+    const [, slot, text = ''] = mark.exec(line) ?? [];
+    if (slot !== undefined) onText(Number(slot), Buffer.from(text, 'base64url').toString());
   });
 }

@@ -8,7 +8,7 @@ import { PrintedLines } from '../runner/printed-lines.ts';
 import { RateLimit } from '../runner/rate-limit.ts';
 import { timeOf, type WaitingTask } from '../runner/runner-instances.ts';
 import { thrownText } from '../runner/thrown-text.ts';
-import { piecesOf } from './slot-output.ts';
+import { readMarkedOutput } from './slot-output.ts';
 import { ThreadBoard } from './thread-board.ts';
 import { checkedMessage } from './thread-message.ts';
 import { ThreadPost } from './thread-post.ts';
@@ -239,13 +239,10 @@ export class AgentThread {
     worker.on('error', (error: unknown) => this.#break(this.#current(), this.#whyEnded(error)));
     worker.on('exit', (code) => this.#break(this.#current(), `its thread ended with code ${code}`));
     for (const [at, stream] of [worker.stdout, worker.stderr].entries()) {
-      stream.setEncoding('utf8');
-      stream.on('data', (text: string) => {
-        for (const piece of this.#isShared ? piecesOf(text) : [{ slot: 0, text }]) {
-          const slot = piece.slot === undefined ? undefined : this.#lastSlots[piece.slot];
-          slot?.printed[at]?.push(piece.text, performance.now());
-        }
-      });
+      const print = (slot: number, text: string): void =>
+        this.#lastSlots[slot]?.printed[at]?.push(text, performance.now());
+      if (this.#isShared) readMarkedOutput(stream, print);
+      else stream.setEncoding('utf8').on('data', (text: string) => print(0, text));
       stream.once('end', () => {
         for (const slot of this.#lastSlots) slot?.printed[at]?.end(performance.now());
       });
