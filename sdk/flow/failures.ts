@@ -40,13 +40,21 @@ export function traceOf(thrown: unknown, executorUrl: string): string {
     .join('\n');
 }
 
-/** The HTTP answer in an error, in the forms of the usual libraries, which may wrap it. */
+/** An error, and those that the usual libraries have wrapped in it. */
+function layersOf(thrown: unknown): Fields[] {
+  const layers: Fields[] = [];
+  for (let error = Object(thrown) as Fields; layers.length < 4;) {
+    layers.push(error);
+    error = Object(error.lastError ?? error.response ?? error.cause) as Fields;
+  }
+  return layers;
+}
+
+/** The HTTP answer in an error. */
 function answerIn(thrown: unknown): { status: number; headers: unknown } | undefined {
-  let error = Object(thrown) as Fields;
-  for (let depth = 0; depth < 4; depth++) {
+  for (const error of layersOf(thrown)) {
     const status = error.status ?? error.statusCode;
     if (typeof status === 'number') return { status, headers: error.headers ?? error.responseHeaders };
-    error = Object(error.lastError ?? error.response ?? error.cause) as Fields;
   }
   return undefined;
 }
@@ -68,9 +76,11 @@ export function nextTry(
   const { status = 0, headers } = answerIn(thrown) ?? {};
   const pauseMs = (count: number): number => Math.min(pauseMsMax, firstPauseMs * 2 ** count);
   if ((Object(thrown) as Fields).retry === false) return undefined;
-  const isBusy = status === 429 || status === 503;
-  if (isBusy && tries < freeTriesMax)
-    return { afterMs: retryAfterMs(headers, nowMs) ?? pauseMs(tries - 1), counts: false };
+  const askedMs = retryAfterMs(headers, nowMs);
+  // No waiting gives an account credit. A provider that uses this code for a rate limit names a time.
+  if (askedMs === undefined && layersOf(thrown).some(({ code }) => code === 'insufficient_quota')) return undefined;
+  const isBusy = status === 429 || status === 503 || status === 529;
+  if (isBusy && tries < freeTriesMax) return { afterMs: askedMs ?? pauseMs(tries - 1), counts: false };
   const isRefused = !isBusy && status >= 400 && status < 500 && status !== 408;
   // Written so that `retries: NaN`, as from an unset variable, allows no retry and not endless ones.
   return !isRefused && failures < retries ? { afterMs: pauseMs(failures), counts: true } : undefined;

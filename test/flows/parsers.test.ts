@@ -43,7 +43,14 @@ test('Retry-After counts as seconds or as a date, also in an error that a librar
   ]);
 });
 
-test.for([429, 503])('from the hundredth try a %i counts as a failure', (status) => {
+test('an account without credit is final, also in a stream, unless the provider names a time to wait', () => {
+  const counts = { tries: 1, failures: 0, retries: 3, nowMs: 0 };
+  const code = 'insufficient_quota';
+  const errors = [{ status: 429, code }, { cause: { code } }, { status: 429, code, headers: { 'retry-after': '5' } }];
+  expect(errors.map((error) => nextTry(error, counts)?.afterMs)).toEqual([undefined, undefined, 5_000]);
+});
+
+test.for([429, 503, 529])('from the hundredth try a %i counts as a failure', (status) => {
   const after = (tries: number, failures: number) => nextTry({ status }, { tries, failures, retries: 1, nowMs: 0 });
   expect([after(99, 0)?.counts, after(100, 0)?.counts, after(101, 1)]).toEqual([false, true, undefined]);
 });

@@ -77,7 +77,8 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
     const failure = fc.record({
       library: fc.constantFrom('urllib', 'httpx', 'openai'),
       isWrapped: fc.boolean(),
-      status: fc.constantFrom(400, 404, 408, 429, 500, 503),
+      status: fc.constantFrom(400, 404, 408, 429, 500, 503, 529),
+      code: fc.constantFrom('rate_limit_exceeded', 'insufficient_quota'),
       headers: fc.record({ 'retry-after': after, 'retry-after-ms': fc.constant('250') }, { requiredKeys: [] }),
       tries: fc.constantFrom(1, 2, 9, 99, 100),
       failures: fc.nat(4),

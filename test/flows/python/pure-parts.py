@@ -28,6 +28,7 @@ def again(case):
         error.response = SimpleNamespace(status_code=case["status"], headers=headers)
     if case["library"] == "openai":
         error.status_code = case["status"]
+    error.code = case["code"]
     if case["isWrapped"]:
         cause, error = error, RuntimeError()
         error.__cause__ = cause

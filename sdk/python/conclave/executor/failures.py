@@ -47,13 +47,20 @@ def _field(holder: object, *names: str) -> Any:
     return None
 
 
+def _layers_of(error: object) -> list[object]:
+    """An error, and the answers and errors that the usual libraries have wrapped in it."""
+    layers = [error]
+    while len(layers) < 4:
+        layers.append(_field(layers[-1], "response", "__cause__"))
+    return layers
+
+
 def _answer_in(error: object) -> tuple[int, Any]:
     """The status and the headers of the HTTP answer in an error of urllib, requests, httpx, aiohttp or openai."""
-    for _depth in range(4):
-        status = _field(error, "status_code", "status")
+    for layer in _layers_of(error):
+        status = _field(layer, "status_code", "status")
         if isinstance(status, int):
-            return status, _field(error, "headers") or _field(_field(error, "response"), "headers")
-        error = _field(error, "response", "__cause__")
+            return status, _field(layer, "headers") or _field(_field(layer, "response"), "headers")
     return 0, None
 
 
@@ -85,8 +92,10 @@ def next_try(error: BaseException, tries: int, failures: int, retries: int, now_
     if _field(error, "retry") is False:
         return None
     status, headers = _answer_in(error)
-    if status in (429, 503) and tries < _FREE_TRIES_MAX:
-        after_ms = _retry_after_ms(headers, now_ms)
+    after_ms = _retry_after_ms(headers, now_ms)
+    if after_ms is None and any(_field(layer, "code") == "insufficient_quota" for layer in _layers_of(error)):
+        return None
+    if status in (429, 503, 529) and tries < _FREE_TRIES_MAX:
         return {"afterMs": _pause_ms(tries - 1) if after_ms is None else after_ms, "counts": False}
     is_refused = 400 <= status < 500 and status not in (408, 429)
     return None if is_refused or failures >= retries else {"afterMs": _pause_ms(failures), "counts": True}
