@@ -42,6 +42,8 @@ const notKept = (): Refusal =>
 
 /** One request to a provider. For a step it goes on without its client, and the step's next try takes it over. */
 export class Exchange {
+  /** The provider has finished the request with the status 200 and an error. */
+  hasFailedAnswer = false;
   readonly #init: ExchangeInit;
   readonly #abort = new AbortController();
   #client: ServerResponse | undefined;
@@ -161,6 +163,7 @@ export class Exchange {
     const written = (): number =>
       typeof content === 'string' ? JSON.stringify(fields.choices ?? fields.output ?? '').length : bytes;
     const tokens = tokensOf(fields, this.#init.request, written);
+    this.hasFailedAnswer = failure !== undefined;
     if (failure === undefined) {
       const cut = isTruncated(fields) && this.#refuseCut(tokens, isObject(fields.usage));
       if (cut) return this.#fail(cut.reply);
@@ -195,6 +198,7 @@ export class Exchange {
     }
     this.#charge(reader.tokens);
     const { failure } = reader;
+    this.hasFailedAnswer = failure !== undefined;
     this.#outcome.error = failure === undefined ? 'stream_broken' : 'stream_failed';
     if (failure === undefined) return this.#fail(undefined);
     this.#abandon()?.end(errorEvent(failedAnswer(this.#init, failure), isOfResponses));

@@ -1,4 +1,5 @@
-import { createHash } from 'node:crypto';
+import { isUtf8 } from 'node:buffer';
+import { createHash, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -67,8 +68,11 @@ function readBody(request: IncomingMessage): Promise<string> {
       if (bytes <= bodyBytesMax) chunks.push(chunk);
     });
     request.on('error', reject).on('end', () => {
-      if (bytes <= bodyBytesMax) return resolve(Buffer.concat(chunks).toString());
-      reject(new Refusal(413, 'request_too_large', 'The request has more than 32 MiB. No provider was asked.'));
+      const body = Buffer.concat(chunks);
+      if (bytes > bodyBytesMax)
+        reject(new Refusal(413, 'request_too_large', 'The request has more than 32 MiB. No provider was asked.'));
+      else if (isUtf8(body)) resolve(body.toString());
+      else reject(new Refusal(400, 'invalid_body', 'The body is not UTF-8. No provider was asked.'));
     });
   });
 }
@@ -78,6 +82,8 @@ export class GatewayServer {
   readonly #init: GatewayServerInit;
   /** The exchanges of steps by the key of their call; each of the others is its own key. */
   readonly #exchanges = new Map<string | Exchange, Exchange>();
+  /** New idempotency keys for the latest calls whose answer failed: a provider would repeat it for the old key. */
+  readonly #renewedKeys = new Map<string, string>();
   readonly #server = createServer({ noDelay: true, keepAliveTimeout }, (request, response) => {
     this.#serve(request, response).catch((error) => {
       const { status, headers, body } = forClient(replyTo(error), stepHeader in request.headers);
@@ -162,7 +168,7 @@ export class GatewayServer {
       headers: {
         ...headersFor(target, incoming),
         'content-type': 'application/json',
-        ...(once && { 'idempotency-key': hashOf(once) }),
+        ...(once && { 'idempotency-key': this.#renewedKeys.get(once) ?? hashOf(once) }),
       },
       upstream,
       blobs,
@@ -175,7 +181,14 @@ export class GatewayServer {
     const endSpan = this.#init.startModelSpan?.(about, call?.traceparent ?? incoming.headers['traceparent']);
     const outcome = await exchange.run();
     endSpan?.(outcome);
+    if (once && exchange.hasFailedAnswer) this.#renewKey(once);
     if (this.#exchanges.get(key ?? exchange) === exchange) this.#exchanges.delete(key ?? exchange);
+  }
+
+  #renewKey(call: string): void {
+    this.#renewedKeys.set(call, randomUUID());
+    const [oldest = ''] = this.#renewedKeys.keys();
+    if (this.#renewedKeys.size > exchangesMax) this.#renewedKeys.delete(oldest);
   }
 
   async #replay(kept: Value, response: ServerResponse): Promise<void> {

@@ -103,7 +103,7 @@ export class StreamReader {
     if (this.#finishedChoices > 0) this.#isHolding = true;
     if (isObject(chunk.usage)) this.#counted = chunk;
     this.isTruncated ||= isTruncated(chunk);
-    this.failure ??= failureIn(chunk);
+    this.failure ??= failureIn({ error: chunk.error, choices: chunk.choices });
   }
 
   #readResponseEvent(type: string, { delta, response }: Fields): void {

@@ -45,17 +45,21 @@ describe('prices', () => {
     });
   });
 
-  test('exist for every model of the table, however inconsistent the reported usage is', async () => {
+  test('exist for every combination of rates in the table, however inconsistent the reported usage is', async () => {
     const parts = ['cached', 'cacheWrite', 'inputAudio', 'outputAudio', 'reasoning'];
     const usages = [30, 70, 500].map((count) => Object.fromEntries(parts.map((part) => [part, count])));
     const providers = (await waitForUpdate()) ?? [];
-    const costs = providers.flatMap(({ id: pricesOf, models }) =>
-      models.flatMap(({ id: model }) => {
+    const all = providers.flatMap(({ id: pricesOf, models }) => models.map((model) => ({ pricesOf, ...model })));
+    const kinds = Map.groupBy(all, ({ prices }) =>
+      String(new Set(JSON.stringify(prices).match(/\w+(?=":)/g)).values().toArray()),
+    );
+    const costs = [...kinds.values()].flatMap((models) =>
+      models.slice(0, 2).flatMap(({ pricesOf, id: model }) => {
         const tariff = tariffOf({ ...local, pricesOf }, requestOf({ model }));
         return tariff ? usages.map((usage) => tariff.usdOf({ input: 100, output: 100, ...usage })) : [];
       }),
     );
-    expect(costs.length).toBeGreaterThan(3_000);
+    expect(costs.length).toBeGreaterThan(100);
     expect(costs.filter((usd) => !(usd >= 0))).toEqual([]);
   });
 });

@@ -54,7 +54,7 @@ async function before(answers: Send[], changes: Partial<NodeGatewayInit> = {}) {
 
 describe('an answer that failed with the status 200 is an error, is charged, and is not stored', () => {
   test.each(['error', 'insufficient_system_resource'])('finish_reason %s', async (reason) => {
-    const { inStep, step } = await before([
+    const { inStep, step, requests } = await before([
       json(completion(reason)),
       events(chunk('half'), chunk('', reason, { usage }), '[DONE]'),
       json(completion('stop')),
@@ -64,6 +64,8 @@ describe('an answer that failed with the status 200 is an error, is charged, and
     await expect(Array.fromAsync(await inStep.chat.completions.create(streamed))).rejects.toMatchObject(error);
     expect([step.answers.size, step.charged]).toMatchObject([0, [{ tokens: 15 }, { tokens: 15 }]]);
     expect((await inStep.chat.completions.create(question)).choices[0]?.finish_reason).toBe('stop');
+    // A provider that knows the key would repeat its failed answer.
+    expect(requests[2]?.headers['idempotency-key']).not.toBe(requests[0]?.headers['idempotency-key']);
   });
 
   test('a failed response, also for the AI SDK', async () => {
@@ -153,6 +155,13 @@ describe('passing through', () => {
     const { plain, requests } = await before([]);
     const asked = plain.responses.create({ model: 'gpt-5', input: 'hi', background: true });
     await expect(asked).rejects.toMatchObject({ status: 400, code: 'background_unsupported' });
+    expect(requests).toEqual([]);
+  });
+
+  test('a request that is not UTF-8 is refused', async () => {
+    const { plain, requests } = await before([]);
+    const body = Buffer.from('{"model":"gpt-5","input":"caf\u00e9"}', 'latin1');
+    await expect(plain.post('/responses', { body })).rejects.toMatchObject({ status: 400, code: 'invalid_body' });
     expect(requests).toEqual([]);
   });
 
