@@ -120,6 +120,8 @@ const piecesOf = (text: string): string[] => text.match(/\s*\S+|\s+/g) ?? [];
 interface Made {
   id: number;
   answer: Answer;
+  /** The request's limit to its output has ended the text. */
+  isCut: boolean;
   /** Tokens of the request and of the answer; undefined if they are not told. */
   used: { input: number; output: number } | undefined;
 }
@@ -132,7 +134,7 @@ interface Wire {
   after: (Json | '[DONE]')[];
 }
 
-function chatWire({ body }: Call, { id, answer, used }: Made): Wire {
+function chatWire({ body }: Call, { id, answer, isCut, used }: Made): Wire {
   const head = { id: `chatcmpl-${id}`, created: 1_700_000_000, model: body['model'] };
   const chunk = (delta: Json, finish: string | null = null): Json => ({
     ...head,
@@ -148,7 +150,7 @@ function chatWire({ body }: Call, { id, answer, used }: Made): Wire {
   const wanted = isText ? undefined : { name: answer.tool, arguments: JSON.stringify(answer.arguments) };
   const toolCall = { id: `call_${id}`, type: 'function', function: wanted };
   const message = { role: 'assistant', ...(isText ? { content: answer } : { content: null, tool_calls: [toolCall] }) };
-  const finish = isText ? 'stop' : 'tool_calls';
+  const finish = isCut ? 'length' : isText ? 'stop' : 'tool_calls';
   const tellsUsage = usage && (body['stream_options'] as Json | undefined)?.['include_usage'] === true;
   const counted = tellsUsage ? [{ ...chunk({}), choices: [], usage }] : [];
   return {
@@ -161,7 +163,7 @@ function chatWire({ body }: Call, { id, answer, used }: Made): Wire {
   };
 }
 
-function responsesWire({ body }: Call, { id, answer, used }: Made): Wire {
+function responsesWire({ body }: Call, { id, answer, isCut, used }: Made): Wire {
   const isText = typeof answer === 'string';
   const text = isText ? answer : JSON.stringify(answer.arguments);
   const part = { type: 'output_text', text, annotations: [] };
@@ -178,7 +180,14 @@ function responsesWire({ body }: Call, { id, answer, used }: Made): Wire {
     total_tokens: used.input + used.output,
   };
   const head = { id: `resp_${id}`, object: 'response', created_at: 1_700_000_000, model: body['model'] };
-  const whole = { ...head, status: 'completed', output: [done], usage };
+  const status = isCut ? 'incomplete' : 'completed';
+  const whole = {
+    ...head,
+    status,
+    ...(isCut && { incomplete_details: { reason: 'max_output_tokens' } }),
+    output: [done],
+    usage,
+  };
   const at = { item_id: item.id, output_index: 0, ...(isText && { content_index: 0 }) };
   const kind = isText ? 'response.output_text' : 'response.function_call_arguments';
   let sequence = 0;
@@ -195,7 +204,7 @@ function responsesWire({ body }: Call, { id, answer, used }: Made): Wire {
       event(`${kind}.done`, { ...at, [isText ? 'text' : 'arguments']: text }),
       ...(isText ? [event('response.content_part.done', { ...at, part })] : []),
       event('response.output_item.done', { output_index: 0, item: done }),
-      event('response.completed', { response: whole }),
+      event(`response.${status}`, { response: whole }),
     ],
   };
 }
@@ -366,11 +375,15 @@ export class MockProvider {
   }
 
   async #make(call: Call): Promise<Made> {
-    const answer = (await this.options.answer?.(call)) ?? defaultAnswer(call);
+    const whole = (await this.options.answer?.(call)) ?? defaultAnswer(call);
+    const { max_tokens: tokens, max_completion_tokens: completion, max_output_tokens: response } = call.body;
+    const outputMax = Number(completion ?? response ?? tokens ?? Infinity);
+    const isCut = typeof whole === 'string' && !call.path.endsWith('/embeddings') && tokensOf(whole) > outputMax;
+    const answer = isCut ? whole.slice(0, 4 * outputMax) : whole;
     const input = tokensOf(call.body['messages'] ?? call.body['input']);
-    const output = call.path.endsWith('/embeddings') ? 0 : tokensOf(answer);
+    const output = call.path.endsWith('/embeddings') ? 0 : Math.min(tokensOf(answer), outputMax);
     call.tokens = input + output;
-    return { id: call.number, answer, used: this.options.withoutUsage ? undefined : { input, output } };
+    return { id: call.number, answer, isCut, used: this.options.withoutUsage ? undefined : { input, output } };
   }
 
   async #pass(call: Call, pieces: number | undefined, delayMs = 0): Promise<void> {

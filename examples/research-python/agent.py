@@ -26,7 +26,8 @@ def publish(text: str, key: str) -> int:
 def researcher(run: Run, topic: str) -> str:
     messages = [{"role": "system", "content": "Find facts."}, {"role": "user", "content": topic}]
     while True:
-        message = run.step("model", lambda: model.ask(messages, tools=TOOLS))
+        # With a limit to their answers, the calls of all researchers fit into the budget at once.
+        message = run.step("model", lambda: model.ask(messages, tools=TOOLS, max_completion_tokens=4_000))
         messages.append(message)
         if not message.get("tool_calls"):
             return message["content"]

@@ -14,7 +14,12 @@ const usdPerOrder = 10_000;
 /** A person has to approve orders that may lose more than this on a bad day. */
 const lossUsdMax = 1_000;
 
-const requestOf = (content: string) => ({ model: 'gpt-5', messages: [{ role: 'user' as const, content }] });
+/** With a limit to their answers, the calls of all analysts fit into the budget at once. */
+const requestOf = (content: string) => ({
+  model: 'gpt-5',
+  max_completion_tokens: 8_000,
+  messages: [{ role: 'user' as const, content }],
+});
 
 async function ask(run: Run, content: string): Promise<string> {
   const said = await run.step('model', ({ signal }) => model.chat.completions.create(requestOf(content), { signal }));

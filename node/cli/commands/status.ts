@@ -1,5 +1,5 @@
 import type { FullAgent, nodeJson, statusJson } from '../../api/json/views.ts';
-import { windDown } from '../../core/model/flows/node-code.ts';
+import type { windDown } from '../../core/model/flows/node-code.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { decisionLines } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
@@ -135,7 +135,8 @@ export function migrationText(agent: string, migration: NonNullable<AgentJson['m
   const { phase, target, target_name: name, bytes_copied: copied, bytes } = migration;
   const to = migration.container_name ?? name ?? target;
   const task = migration.waits_for_task;
-  if (task === windDown.task) return `${agent} keeps running until its model calls end, then it moves to ${to}`;
+  if (task === ('model calls' satisfies typeof windDown.task))
+    return `${agent} keeps running until its model calls end, then it moves to ${to}`;
   if (task !== null)
     return `${agent} keeps running until task "${task}" ends, then it moves to ${to}, which is prepared`;
   if (phase === 'switching') return `${agent} is switching to ${to}; its tasks wait until it answers there`;

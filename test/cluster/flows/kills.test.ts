@@ -16,6 +16,9 @@ const examples = fileURLToPath(new URL('../../../examples/', import.meta.url));
 const python = findPython();
 const inputs = { research: 'tidal power', 'trading-desk': { at: '2009-09-01T10:00-04:00' } };
 
+/** A call that dies with its node counts with its input and a tenth of its cap. The budgets have 70,000 tokens together. */
+const lostTokensMax = 7_000 + 500;
+
 /** A moment of a run: so many requests of a kind are held, and the client has seen so much. */
 interface Moment {
   holds?: Request;
@@ -160,7 +163,9 @@ async function runBoth(victim: FleetNode, at?: [research: Moment, desk: Moment])
     await kill(victim).then(killed.resolve);
   }
   const [research, desk] = await Promise.all(runs.map(({ ended }) => ended));
-  expect(countedTokens).toBe(world.provider.paid.reduce((sum, { tokens }) => sum + tokens, 0));
+  const lostTokens = countedTokens - world.provider.paid.reduce((sum, { tokens }) => sum + tokens, 0);
+  expect(lostTokens).toBeGreaterThanOrEqual(0);
+  expect(lostTokens).toBeLessThanOrEqual(at === undefined ? 0 : lostTokensMax);
   // An outside system applies each key once.
   const effects = [
     ...new Map(world.effects.splice(0).map(({ key, request, body }) => [key, `${request} ${body}`])).values(),

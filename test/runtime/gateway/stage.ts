@@ -7,7 +7,7 @@ import type { Provider } from '../../../node/core/model/gateway/provider.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState, type Member } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Command, Draft } from '../../../node/core/state-machine/command.ts';
-import type { ModelCall } from '../../../node/flows/model/model-call.ts';
+import type { CallDemand, ModelCall, Verdict } from '../../../node/flows/model/model-call.ts';
 import type { Usage } from '../../../node/flows/model/usage.ts';
 import type { Value } from '../../../node/flows/model/value.ts';
 import { NodeGateway, type NodeGatewayInit } from '../../../node/runtime/gateway/node-gateway.ts';
@@ -37,6 +37,13 @@ export class Step {
   /** While it is set, an answer becomes durable only when the test calls what is added here. */
   writes: ((isKept: boolean) => void)[] | undefined;
 
+  /** Set for a step under a budget. A request waits while this is pending. */
+  verdict: Verdict | Promise<Verdict> | undefined;
+  readonly demands: (CallDemand | undefined)[] = [];
+  /** The requests that wait for a verdict or have one, and have not ended. */
+  readonly admitted = new Set<object>();
+  readonly cuts: { outputTokens: number; usage: Usage }[] = [];
+
   call(request: string): ModelCall {
     return {
       run: 'r1',
@@ -44,12 +51,14 @@ export class Step {
       key: `r1:${request}`,
       kept: this.answers.get(request)?.answer,
       traceparent: this.traceparent,
-      isBudgeted: false,
-      admit: (_demand, done) => {
-        done({});
-        return () => {};
+      isBudgeted: this.verdict !== undefined,
+      admit: (demand, done) => {
+        this.demands.push(demand);
+        this.admitted.add(done);
+        void (async () => done((await this.verdict) ?? {}))();
+        return () => void this.admitted.delete(done);
       },
-      cut() {},
+      cut: (_demand, outputTokens, usage) => void this.cuts.push({ outputTokens, usage }),
       isWanted: () => this.isWanted,
       abandon: () => void (this.abandoned += 1),
       charge: (usage) => void this.charged.push(usage),
