@@ -26,6 +26,8 @@ export type Fact =
   | { type: 'grown'; agent: string; state: Uint8Array }
   /** An agent refuses a start with `journalFull`. */
   | { type: 'full'; agent: string; state: Uint8Array }
+  /** A planned move or upgrade stops an instance. `woundDownMs`: the time since it was first asked to wind down, or 0. */
+  | { type: 'switched'; agent: string; node: NodeId; openCalls: number; woundDownMs: number }
   /** An executor gets a run. `flows`: that of each run which the executors of the instance have now. */
   | { type: 'executing'; at: Place; flows: string[] }
   | { type: 'tried'; at: Place; step: string; key: string }

@@ -13,6 +13,7 @@ import { type FlowSettings, gap } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { Approvers } from './approvers.ts';
 import { FlowBackups } from './backups.ts';
+import { AwaitedCalls } from './checkers/awaited-calls.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
 import { BoundedJournal } from './checkers/bounded-journal.ts';
 import { DurableFirst } from './checkers/durable-first.ts';
@@ -120,6 +121,7 @@ export class Flows {
       new DurableFirst(disks),
       new StepOnce(),
       new PaidOnce(),
+      new AwaitedCalls(),
       new BegunOnce(),
       new BoundedJournal({ ...flowLimits, ...settings.limits }, () => this.#scripts.bytesMax),
       new ListedBlobs(),

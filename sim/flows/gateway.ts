@@ -13,6 +13,8 @@ export interface Caller {
   beginModelCall(header: string, request: string): ModelCall | 'over' | undefined;
   /** The tries that wait for a reservation or the provider, by the key of the call. */
   underWay: Map<string, ((reply: Reply) => void)[]>;
+  /** The marks of the calls that are at the provider. */
+  sent: Set<string>;
 }
 
 interface GatewayInit {
@@ -97,8 +99,12 @@ export class Gateway {
     }
     const tokens = Math.min(action.tokens, 1 + outputMax);
     note({ type: 'paid', at: caller.place(), step: action.id, request, answer, tokens, lostTokens });
-    const arrive = (): void => (tokens < action.tokens ? this.#cut(exchange, outputMax) : this.#keep(exchange));
-    caller.later(random.pick([5, 50, 300]), arrive);
+    caller.sent.add(answer);
+    caller.later(random.pick([5, 50, 300]), () => {
+      caller.sent.delete(answer);
+      if (tokens < action.tokens) this.#cut(exchange, outputMax);
+      else this.#keep(exchange);
+    });
   }
 
   #cut(exchange: Exchange, outputTokens: number): void {

@@ -1,5 +1,6 @@
 import type { Outcome } from '../../node/core/interface/operation.ts';
 import type { ErrorBody } from '../../node/core/model/errors.ts';
+import { windDown } from '../../node/core/model/flows/node-code.ts';
 import type { StateChange } from '../../node/core/model/state-change.ts';
 import type { Node } from '../../node/core/node.ts';
 import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
@@ -56,6 +57,8 @@ class FlowInstance implements Running {
   readonly #host: ProgramHost;
   readonly #code: FlowAgent;
   readonly #underWay: Caller['underWay'] = new Map();
+  readonly #sent = new Set<string>();
+  #windsDownSinceMs: number | undefined;
   /** The flows of the runs in executors, by execution. */
   readonly #executed = new Map<number, string>();
   /** The state before `#changes`, which are applied only when a checker needs them. */
@@ -129,6 +132,10 @@ class FlowInstance implements Running {
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
+    if (question === windDown.question) {
+      this.#windsDownSinceMs ??= this.#parts.world.nowMs;
+      return this.#code.query(question, answer);
+    }
     this.#code.query(question, (bytes) => {
       if (fromBytes(bytes) === 'null') this.#deny((JSON.parse(question) as { run: string }).run, 'a user');
       if (this.#heldAnswers === undefined) answer(bytes);
@@ -143,6 +150,12 @@ class FlowInstance implements Running {
   }
 
   stop(): void {
+    const { world } = this.#parts;
+    const [{ agent }, { node }] = [this.#context, this.#host];
+    const { migration } = (world.host(node).node as Node | undefined)?.stateForGateway().agents.get(agent) ?? {};
+    const woundDownMs = world.nowMs - (this.#windsDownSinceMs ?? world.nowMs);
+    if (migration?.epoch !== undefined && migration.epoch > this.#epoch)
+      this.#note({ type: 'switched', agent, node, openCalls: this.#sent.size, woundDownMs });
     this.#code.stop();
   }
 
@@ -210,6 +223,7 @@ class FlowInstance implements Running {
       whenStepKnown: (header, done) => this.#code.whenStepKnown(header, done),
       beginModelCall: (header, request) => this.#code.beginModelCall(header, request),
       underWay: this.#underWay,
+      sent: this.#sent,
     };
     const executor = new SimExecutor({
       realm,

@@ -142,7 +142,7 @@ export class Handover {
     }
     if (!this.#isIdle) return;
     this.#restsSinceMs ??= nowMs;
-    if (acked < sequence || replication.durableSequence() < sequence) return;
+    if (acked < sequence || replication.durableSequence() < sequence || this.#init.windDown.isWaiting) return;
     this.#reportIfDue(since, state.length, '');
   }
 

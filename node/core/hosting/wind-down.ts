@@ -18,17 +18,19 @@ export const agentWindingDown = (request: string): string | undefined =>
 export class WindDown {
   readonly #context: Context;
   readonly #instance: Pick<CodeHost, 'name' | 'assignment'>;
-  readonly #runner: Pick<InstanceRunner, 'epoch' | 'isReady'>;
+  readonly #runner: Pick<InstanceRunner, 'epoch' | 'isReady' | 'starts'>;
   #sinceMs = 0;
   #wantedMs = Number.NEGATIVE_INFINITY;
   #askedMs = Number.NEGATIVE_INFINITY;
   #deadlineMs = 0;
-  #isQuiet = false;
+  /** The latest request that was sent, and the latest that the code has answered. */
+  #asked = '';
+  #answered = '';
 
   constructor(
     context: Context,
     instance: Pick<CodeHost, 'name' | 'assignment'>,
-    runner: Pick<InstanceRunner, 'epoch' | 'isReady'>,
+    runner: Pick<InstanceRunner, 'epoch' | 'isReady' | 'starts'>,
   ) {
     this.#context = context;
     this.#instance = instance;
@@ -37,16 +39,21 @@ export class WindDown {
 
   /** Whether a wind-down is under way, and has neither found the code without open calls nor reached its limit. */
   get isWaiting(): boolean {
-    return this.#isWanted && !this.#isQuiet && this.#runner.isReady && this.#context.nowMs < this.#deadlineMs;
+    return (
+      this.#isWanted &&
+      this.#answered !== this.#request &&
+      this.#runner.isReady &&
+      this.#context.nowMs < this.#deadlineMs
+    );
   }
 
   get #isWanted(): boolean {
     return this.#context.nowMs - this.#wantedMs < windDown.leaseMs / 2;
   }
 
-  /** An answer to an earlier wind-down says nothing about the calls that have begun since. */
+  /** An answer to an earlier wind-down, or of code that has started again, says nothing about the calls that have begun since. */
   get #request(): string {
-    return `${requestPrefix}${this.#instance.name} ${this.#sinceMs}`;
+    return `${requestPrefix}${this.#instance.name} ${this.#sinceMs} ${this.#runner.starts}`;
   }
 
   /** Begins or continues the wind-down. Call it at each tick while the agent is about to leave. */
@@ -57,17 +64,18 @@ export class WindDown {
     if (!this.#isWanted) {
       this.#sinceMs = nowMs;
       this.#deadlineMs = nowMs + windDown.waitMsMax;
-      this.#isQuiet = false;
     }
     this.#wantedMs = nowMs;
     this.#deadlineMs = Math.min(this.#deadlineMs, deadlineMs);
-    if (nowMs - this.#askedMs < windDown.leaseMs / 4 || nowMs > this.#deadlineMs + holdAfterLimitMs) return;
+    const isDue = this.#asked !== this.#request || nowMs - this.#askedMs >= windDown.leaseMs / 4;
+    if (!isDue || !this.#runner.isReady || nowMs > this.#deadlineMs + holdAfterLimitMs) return;
+    this.#asked = this.#request;
     this.#askedMs = nowMs;
     const { question } = windDown;
     out.push({ type: 'queryAgent', agent, epoch: this.#runner.epoch, request: this.#request, question });
   }
 
   onAnswered(request: string): void {
-    if (request === this.#request) this.#isQuiet = true;
+    if (request === this.#request) this.#answered = request;
   }
 }

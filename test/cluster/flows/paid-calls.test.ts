@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { type MockProvider, startMockProvider } from '../../../examples/mock-provider/provider.ts';
 import { connect } from '../../../sdk/client/browser.ts';
 import type { Client } from '../../../sdk/client/client.ts';
@@ -83,12 +83,14 @@ const changes: Record<string, (host: string) => Promise<unknown>> = {
 
 test.for(Object.entries(changes))('%s waits for an open call, and no call is paid twice', async ([, change]) => {
   const gate = mock.hold();
+  onTestFinished(gate.open);
   const run = await client.start('spender', { model: 'cheap', calls: 2 });
   await gate.reached;
   const changed = change((await spender())?.host_name ?? '');
   await testbed.until(
     'the agent waits, or has left its call behind',
     async () => mock.calls.length > 1 || (await spender())?.migration?.waits_for_task === 'model calls',
+    30_000,
   );
   gate.open();
   await changed;
@@ -98,4 +100,31 @@ test.for(Object.entries(changes))('%s waits for an open call, and no call is pai
     ['question 1', true],
   ]);
   expect((await run.get()).usage.usd).toBeCloseTo(0.021, 9);
+});
+
+test('the only node of a cluster keeps the answer of an open call before it stops', async () => {
+  await Testbed.with('processes', async (alone) => {
+    await alone.up(1);
+    await alone.conclave('provider', 'set', 'mock', '--url', mock.url, '--price', 'cheap=0,100');
+    await alone.conclave('deploy', folder, '--count', '1');
+    const [{ name = '', admin = '' } = {}] = alone.nodes;
+    const gate = mock.hold();
+    onTestFinished(gate.open);
+    const run = await (await connect({ nodes: [admin], token: alone.token })).start('spender', {
+      model: 'cheap',
+      calls: 1,
+    });
+    await gate.reached;
+    const stopped = alone.fleet.stop(name);
+    const isStopping = (): Promise<boolean> =>
+      fetch(`${admin}/health/ready`).then(
+        ({ ok }) => !ok,
+        () => true,
+      );
+    await alone.until('the node stops', isStopping);
+    gate.open();
+    await stopped;
+    await alone.fleet.start(name);
+    expect([await run.result(), mock.calls.length]).toEqual([['stop'], 1]);
+  });
 });
