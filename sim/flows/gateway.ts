@@ -1,4 +1,4 @@
-import { lostOutputShare } from '../../node/flows/journal/budget.ts';
+import { lostOutputOf } from '../../node/flows/model/demand.ts';
 import type { CallDemand, ModelCall } from '../../node/flows/model/model-call.ts';
 import type { Random } from '../engine/random.ts';
 import type { Reply, Work } from './border.ts';
@@ -40,7 +40,7 @@ const over: Reply = { error: { name: 'AbortError', message: 'The step is over.' 
 const refused = { error: { name: refusedName, message: 'The budget has no room.', status: 402 } };
 
 /** One token of each call is input. */
-const lostTokensOf = (outputMax = Infinity): number => 1 + Math.ceil(outputMax * lostOutputShare);
+const lostTokensOf = (outputMax = Infinity): number => 1 + lostOutputOf(outputMax);
 
 /**
  * A provider of models behind a gateway. As the production gateway, this asks the journal first, joins a call under way,

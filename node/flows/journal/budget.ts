@@ -1,4 +1,4 @@
-import { costOf, type Demand } from '../model/demand.ts';
+import { costOf, type Demand, lostOutputOf } from '../model/demand.ts';
 import type { Budget } from '../model/manifest.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Journal } from './journal.ts';
@@ -17,11 +17,6 @@ const amounts = ['tokens', 'usd'] as const;
 const raisesMax = 1_000;
 /** Sums of dollars are rounded, which must not refuse a call that fits exactly. */
 const tolerance = 1e-12;
-/**
- * Nobody knows what a call has cost whose node died. Counting nothing would let a run spend without bound, and counting
- * the reservation could take the whole budget. So the call counts with its input and this share of its output.
- */
-export const lostOutputShare = 0.1;
 
 /** The budget with all that persons have added to it. */
 export function limitOf({ start: { budget }, allowance }: Run): Budget | undefined {
@@ -96,7 +91,7 @@ export function deny(journal: Journal, run: Run, reservation: Reservation, denia
 /** Releases a reservation whose call will never report its cost. */
 export function writeOff(journal: Journal, run: Run, reservation: Reservation): void {
   const { key, state, demand } = reservation;
-  if (state === 'granted') addUsage(journal, run, key, costOf(demand, Math.ceil(demand.outputMax * lostOutputShare)));
+  if (state === 'granted') addUsage(journal, run, key, costOf(demand, lostOutputOf(demand.outputMax)));
   release(journal, run, reservation);
 }
 

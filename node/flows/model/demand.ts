@@ -18,3 +18,9 @@ export const costOf = ({ input, perToken }: CallCost, outputTokens: number): Usa
   tokens: input.tokens + outputTokens * perToken.tokens,
   usd: input.usd + outputTokens * perToken.usd,
 });
+
+/**
+ * The output that counts for a call whose answer nobody has seen. Counting none would let a run spend without bound, and
+ * counting the whole cap could take the whole budget.
+ */
+export const lostOutputOf = (outputMax: number): number => Math.ceil(outputMax / 10);

@@ -1,5 +1,6 @@
 import type { Provider } from '../../core/model/gateway/provider.ts';
 import { isObject } from '../../core/primitives/plain-json.ts';
+import { lostOutputOf } from '../../flows/model/demand.ts';
 import type { CallDemand, ModelCall, Verdict } from '../../flows/model/model-call.ts';
 import { errorIn } from './answers.ts';
 import { jsonIn, type ModelRequest } from './model-request.ts';
@@ -42,6 +43,8 @@ export class Admission {
   readonly demand: CallDemand | undefined;
   /** In output tokens for each choice. Undefined if the request's own limit, or that of the model, is within the budgets. */
   cap: number | undefined;
+  /** The output tokens that count if the request is sent and its answer never comes. 0 without a budget. */
+  lostOutput = 0;
   /** Frees the reservation. Call it on every end of the request, after its cost was counted. */
   end = (): void => {};
   readonly #call: ModelCall;
@@ -65,6 +68,7 @@ export class Admission {
     const { refusal, outputMax } = await promise;
     if (refusal !== undefined) throw this.#refusalOf(refusal);
     if (outputMax !== this.demand?.outputMax) this.cap = outputMax;
+    this.lostOutput = this.#request.choices * lostOutputOf(outputMax ?? 0);
   }
 
   withCap(body: string): string {

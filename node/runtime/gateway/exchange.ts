@@ -100,7 +100,7 @@ export class Exchange {
       if (admitted !== undefined) this.#settle = await admitted;
       await this.#ask(request.bodyWithUsage);
     } catch (error) {
-      this.#chargeInput();
+      this.#chargeLost();
       const { name, url } = provider;
       const message = `The provider "${name}" at ${url} gave no whole answer (${reasonOf(error)}). Try again, or check the address with "conclave provider list".`;
       this.#fail(replyTo(error instanceof Refusal ? error : new Refusal(502, 'provider_unreachable', message)));
@@ -205,9 +205,9 @@ export class Exchange {
   }
 
   /** A provider charges for a request that it has begun to work on, also if nobody gets the answer. */
-  #chargeInput(): void {
+  #chargeLost(): void {
     if (!this.#mayCost || this.#outcome.tokens !== undefined) return;
-    this.#charge({ input: this.#init.request.inputTokens, output: 0 });
+    this.#charge({ input: this.#init.request.inputTokens, output: this.#admission?.lostOutput ?? 0 });
   }
 
   /** Counts an answer that is not stored. */

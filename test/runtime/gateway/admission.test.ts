@@ -88,6 +88,20 @@ test('a reservation is released after an error of the provider, and when its ste
   expect(mock.calls).toHaveLength(2);
 });
 
+test('a call that is given up at the provider counts with a tenth of its cap', async () => {
+  const { mock, step, inStep } = await openStage();
+  step.verdict = { outputMax: 10_000 };
+  step.isWanted = false;
+  const gate = mock.hold();
+  const abort = new AbortController();
+  inStep.chat.completions.create(chat, { signal: abort.signal }).catch(() => {});
+  await gate.reached;
+  abort.abort();
+  await vi.waitFor(() => expect(step.admitted.size).toBe(0));
+  const { inputTokens } = readRequest('/chat/completions', JSON.stringify(chat));
+  expect(step.charged).toMatchObject([{ tokens: inputTokens + 1_000 }]);
+});
+
 test('a cap leaves the numbers of a request as they were written, and has the name that the provider knows', async () => {
   const body = '{"model":"gpt-5","seed":12345678901234567890,"top_p":1.0}';
   const admission = await admitted(body, 50);
