@@ -67,9 +67,12 @@ export class RunHandle<Output = unknown> {
     return this.#nodes.json({ method: 'POST', path, body: { value }, id, signal });
   }
 
-  /** Cancels the run, and the runs that it called. */
-  cancel({ signal }: CallOptions = {}): Promise<RunInfo> {
-    return this.#nodes.json({ method: 'POST', path: `${this.#path}/cancel`, signal });
+  /**
+   * Cancels the run, and the runs that it called. Their functions get `Cancelled`, and the status is `cancelling` if they
+   * need more than some seconds to clean up. `kill` ends them at once, and runs none of their code.
+   */
+  cancel({ kill = false, signal }: CallOptions & { kill?: boolean } = {}): Promise<RunInfo> {
+    return this.#nodes.json({ method: 'POST', path: `${this.#path}/cancel`, body: { kill }, signal });
   }
 
   /** Lets a run that failed or was cancelled go on behind its kept steps. */

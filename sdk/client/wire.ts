@@ -2,7 +2,7 @@
 
 export type EndStatus = 'succeeded' | 'failed' | 'cancelled';
 /** `queued`: the flow's `parallel` leaves no room yet. `waiting`: the run only waits. */
-export type RunStatus = 'queued' | 'running' | 'waiting' | EndStatus;
+export type RunStatus = 'queued' | 'running' | 'waiting' | 'cancelling' | EndStatus;
 export type OperationKind = 'step' | 'stream' | 'call' | 'approval' | 'event' | 'sleep';
 
 export interface Failure {

@@ -55,6 +55,7 @@ async function load({ file, variables }: Extract<ToExecutor<string>, { type: 'lo
     nowMs: Date.now,
     inStep: (step, work) => steps.run(step, work),
     currentStep: () => steps.getStore(),
+    racers: new AsyncLocalStorage(),
     onThrown,
     gateway: { baseURL, apiKey },
   });
@@ -78,7 +79,10 @@ function take(order: ToExecutor<string>): void {
 }
 
 // One promise that a library forgets must not end the runs of all others.
-process.on('unhandledRejection', (reason) => onThrown('a promise was rejected and never awaited', reason));
+process.on('unhandledRejection', (reason, promise) => {
+  if (!executor?.onUnhandled(promise, reason)) onThrown('a promise was rejected and never awaited', reason);
+});
+process.on('rejectionHandled', (promise) => executor?.onHandled(promise));
 process.on('SIGTERM', () => {});
 readLines(process.stdin, (line) => take(JSON.parse(line) as ToExecutor<string>));
 process.stdin.on('end', () => setTimeout(() => process.exit(0), lastMs));

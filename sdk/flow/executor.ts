@@ -114,10 +114,20 @@ export class Executor {
     const replay = this.#replays.get(order.execution);
     if (order.type === 'outcome') replay?.onOutcome(order);
     else if (order.type === 'go') replay?.onGo(order);
+    else if (order.type === 'interrupt') replay?.onInterrupt(order.reason);
     else if (order.type === 'drop') {
       this.#replays.delete(order.execution);
       replay?.drop(order.reason);
     } else this.#begin(order);
+  }
+
+  /** A promise was rejected, and nothing waits for it. Returns true if the reason came from an operation of a run. */
+  onUnhandled(promise: object, reason: unknown): boolean {
+    return this.#replays.values().some((replay) => replay.onUnhandled(promise, reason));
+  }
+
+  onHandled(promise: object): void {
+    for (const replay of this.#replays.values()) replay.onHandled(promise);
   }
 
   #begin(order: Replay['begin']): void {

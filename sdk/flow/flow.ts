@@ -48,6 +48,32 @@ export interface StepOptions {
   retries?: number;
 }
 
+const cancelledMark = Symbol.for('conclave.cancelled');
+
+/**
+ * What the open operations of a cancelled run throw, once. The operations that the function asks for afterwards work as
+ * usual, so `catch` and `finally` can clean up with steps.
+ */
+export class Cancelled extends Error {
+  override readonly name = 'Cancelled';
+  /** Of a stream: the pieces that its readers have got. */
+  readonly pieces: readonly string[];
+  /** What a step or a call has returned although the run was cancelled while it worked. */
+  readonly result: unknown;
+
+  constructor(message: string, { pieces = [], result }: { pieces?: readonly string[]; result?: unknown } = {}) {
+    super(message);
+    this.pieces = pieces;
+    this.result = result;
+    Object.defineProperty(this, cancelledMark, { value: true });
+  }
+
+  /** The executor and the deployed code each have a copy of this class. */
+  static override [Symbol.hasInstance](value: unknown): value is Cancelled {
+    return cancelledMark in Object(value);
+  }
+}
+
 export interface Approval {
   approved: boolean;
   /** The name of the token that answered; null after the timeout. */
@@ -78,7 +104,10 @@ export interface Run {
   call<Output = unknown>(flow: string, input?: unknown): Promise<AsJson<Output>>;
   /** Asks a person. All fields of `details` but `timeout` are shown with the question. */
   approval(question: string, details?: { timeout?: Duration; [shown: string]: unknown }): Promise<Approval>;
-  /** Waits for an event that a client sends to the run, or takes one that came earlier. The timeout throws. */
+  /**
+   * Waits for an event that a client sends to the run, or takes one that came earlier. The timeout throws. A wait that
+   * has lost a race takes no event unless it is awaited again.
+   */
   event<T = unknown>(name: string, options?: { timeout?: Duration }): Promise<AsJson<T>>;
   sleep(time: Duration | Date): Promise<void>;
 }

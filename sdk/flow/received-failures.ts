@@ -1,23 +1,6 @@
 import type { EndCause } from '../../node/flows/model/executor-protocol.ts';
 
 /**
- * A promise that reports when code begins to wait for it. `await`, `then` and the combinators of `Promise` all read its
- * `constructor`. They get `Promise`, so they take as many turns as for any other: replays of kept journals need that order.
- */
-export class WatchedPromise extends Promise<unknown> {
-  onAwaited: (() => void) | undefined;
-
-  static {
-    Object.defineProperty(WatchedPromise.prototype, 'constructor', {
-      get(this: WatchedPromise) {
-        this.onAwaited?.();
-        return Promise;
-      },
-    });
-  }
-}
-
-/**
  * Knows which failures of operations can have steered the function. A failure is **received** once the operation has
  * failed and code waits for it. Until then the function takes the same way with it and without it.
  */

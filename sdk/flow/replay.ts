@@ -1,22 +1,28 @@
 import type {
   EndCause,
   Failure,
+  OperationKind,
   OperationSpec,
   Outcome,
   ToExecutor,
 } from '../../node/flows/model/executor-protocol.ts';
+import { type EventWait, EventWaits } from './event-waits.ts';
 import { failureOf } from './failures.ts';
+import { Cancelled } from './flow.ts';
 import { fromJson, jsonOf } from './json.ts';
-import { ReceivedFailures, WatchedPromise } from './received-failures.ts';
+import { holdsRun, isWork } from './open-work.ts';
+import { ReceivedFailures } from './received-failures.ts';
 import { type Step, StepTry, type TryCounts } from './step-try.ts';
 import type { Surroundings } from './surroundings.ts';
+import { Demand, type Racer, watch, watchRaces } from './watched-promise.ts';
 
 type OrderOf<T> = Extract<ToExecutor<string>, { type: T }>;
 type End = Outcome<string> & EndCause;
 export type StepWork = Pick<Step, 'work' | 'timeoutMs' | 'retries'>;
 
-interface Pending {
-  resolve(value: unknown): void;
+/** What the function has asked for. */
+interface Pending extends EventWait {
+  kind: OperationKind;
   reject(error: Error): void;
   step: Step | undefined;
 }
@@ -35,26 +41,46 @@ function errorsIn(error: unknown): unknown[] {
 const nameOf = ({ kind, name }: { kind: string; name: string }): string =>
   name === '' ? `a ${kind}` : `the ${kind} "${name}"`;
 
+const abortError = (reason: string): Error => Object.assign(new Error(reason), { name: 'AbortError' });
+
 /**
  * One call of a run's function. Operations get their keys in the order in which the function asks for them. That order
  * depends on the order of the outcomes, so they are passed on as the journal has them, each after the function has
  * done all that follows from the one before. A first execution is a replay of an empty journal.
  */
-export class Replay {
+export class Replay implements Racer {
   readonly begin: OrderOf<'begin'>;
   readonly #there: Surroundings;
   readonly #known: Map<string, OrderOf<'begin'>['operations'][number]>;
+  /** By the keys of the operations that have no outcome yet. */
   readonly #pending = new Map<string, Pending>();
   readonly #tries = new Map<string, StepTry>();
   /** The steps that have reported their end and wait for their outcome. */
   readonly #reported = new Set<string>();
   /** The errors that operations have thrown, with their keys. */
   readonly #causes = new WeakMap<object, string>();
-  readonly #failures = new ReceivedFailures(() => this.#opened);
+  readonly #failures = new ReceivedFailures(() => this.#opened + this.#resumed);
+  readonly #waits = new EventWaits<Pending>({
+    opened: () => this.#opened + this.#resumed,
+    resume: (wait, key, resumes) => this.#resume(wait, key, resumes),
+  });
+  /** The pending waits for events that the node may still give one to. */
+  readonly #listening = new Set<string>();
+  /** The promises of the function's own code that are in races and not settled. */
+  readonly #helpers = new Set<Demand>();
+  /** The failures that no code has received, by the rejected promise or its `Demand`. */
+  readonly #unhandled = new Map<object, unknown>();
   readonly #outcomes: OrderOf<'outcome'>[] = [];
   #taken = 0;
   #opened = 0;
+  #resumed = 0;
   #seen = 0;
+  /** The reason of the cancellation, until the first outcome that throws it arrives. */
+  #interruption: string | undefined;
+  /** Set when the function first gets `Cancelled`: the operations that have yet to throw it. */
+  #cancelled: Set<string> | undefined;
+  /** How the function has ended, while the run waits for its open work. */
+  #ending: { end: End; how: string } | undefined;
   #isTurnPlanned = false;
   #isOver = false;
   #cancelPatience: (() => void) | undefined;
@@ -62,12 +88,14 @@ export class Replay {
   constructor(begin: OrderOf<'begin'>, there: Surroundings) {
     this.begin = begin;
     this.#there = there;
+    this.#interruption = begin.cancelReason;
+    watchRaces(there.racers);
     this.#known = new Map(begin.operations.map((operation) => [operation.key, operation]));
   }
 
   call(body: (input: unknown) => unknown): void {
     const ended = async (): Promise<string> => jsonOf(await body(fromJson(this.begin.input)), 'The result of the run');
-    ended().then(
+    this.#there.racers.run(this, ended).then(
       (value) => this.#onEnded({ value }, 'returned'),
       (thrown) => this.#onThrown(thrown),
     );
@@ -92,25 +120,78 @@ export class Replay {
       this.#onMismatch(key, `asked for ${nameOf(operation)}`);
     }
     if (this.#isOver) return new Promise(() => {});
-    const { execution, keyPrefix, isBudgeted } = this.begin;
+    const { execution, keyPrefix } = this.begin;
     const { kind, name } = operation;
     const step = work && { ...work, execution, key, kind: kind as Step['kind'], name, idempotencyKey: keyPrefix + key };
-    const promise = new WatchedPromise((resolve, reject) => this.#pending.set(key, { resolve, reject, step }));
+    const { promise, resolve, reject } = Promise.withResolvers();
     // The function may await this later than it fails.
     promise.catch(() => {});
-    promise.onAwaited = () => this.#failures.onAwaited(key);
+    const pending: Pending = { key, kind, name, step, resolve, reject, demand: watch(promise) };
+    pending.demand.onUsed = () => this.#onUsed(pending);
+    this.#pending.set(key, pending);
+    if (kind === 'event') this.#waits.add(pending);
+    if (kind === 'event' && !known?.isClosed) this.#listening.add(key);
     if (known === undefined || (step !== undefined && !known.isClosed))
       this.#there.send({ type: 'open', execution, key, operation });
-    if (step !== undefined && known === undefined && !isBudgeted)
-      this.#try(step, { tries: 1, failures: 0, earlierTries: 0 });
+    if (step !== undefined && known === undefined) this.#try(step, { tries: 1, failures: 0, earlierTries: 0 });
     this.#planTurn();
     return promise;
   }
 
+  #resume(wait: Pending, key: string, resumes: string): void {
+    const known = this.#known.get(key);
+    this.#resumed += 1;
+    this.#pending.set(key, wait);
+    if (!known?.isClosed) this.#listening.add(key);
+    const operation = { kind: 'event', name: wait.name, resumes } as const;
+    if (known === undefined) this.#there.send({ type: 'open', execution: this.begin.execution, key, operation });
+  }
+
+  #onUsed(pending: Pending): void {
+    this.#failures.onAwaited(pending.key);
+    this.#unhandled.delete(pending.demand);
+    if (pending.kind !== 'event') return;
+    this.#waits.onUsed(pending);
+    this.#planTurn();
+  }
+
+  onHelper(demand: Demand): boolean {
+    if (this.#there.currentStep() !== undefined) return false;
+    this.#helpers.add(demand);
+    return true;
+  }
+
+  onHelperSettled(demand: Demand, hasValue: boolean): void {
+    this.#helpers.delete(demand);
+    if (hasValue && demand.isLost) this.#waits.onLoserReturned(demand);
+  }
+
+  /** Returns false if the reason is not that of one of this run's operations. */
+  onUnhandled(promise: object, reason: unknown): boolean {
+    const isOwn = this.#causeOf(reason) !== undefined;
+    if (isOwn) this.#unhandled.set(promise, reason);
+    return isOwn || reason instanceof Cancelled;
+  }
+
+  onHandled(promise: object): void {
+    this.#unhandled.delete(promise);
+  }
+
   onOutcome(outcome: OrderOf<'outcome'>): void {
     this.#seen += 1;
+    if (outcome.cancelled !== undefined) this.#interruption = undefined;
     this.#outcomes.push(outcome);
     if (!this.#isTurnPlanned) this.#turn();
+  }
+
+  onInterrupt(reason: string): void {
+    this.#seen += 1;
+    this.#interruption = reason;
+    for (const [key, working] of this.#tries) {
+      if (this.#pending.get(key)?.kind === 'step') working.interrupt(abortError(reason));
+      else if (this.#tries.delete(key)) working.abort(abortError(reason));
+    }
+    this.#planTurn();
   }
 
   onGo({ key, try: tries, failures, earlierTries = 0 }: OrderOf<'go'>): void {
@@ -122,16 +203,18 @@ export class Replay {
   drop(reason: string): void {
     this.#isOver = true;
     this.#cancelPatience?.();
-    for (const working of this.#tries.values()) working.abort(Object.assign(new Error(reason), { name: 'AbortError' }));
+    for (const working of this.#tries.values()) working.abort(abortError(reason));
   }
 
   #try(step: Step, counts: TryCounts): void {
+    if (this.#interruption !== undefined && step.kind === 'stream') return;
     const working = new StepTry(step, counts, this.#there, (isRetried) => {
       this.#tries.delete(step.key);
-      if (isRetried) this.#planTurn();
+      if (isRetried || this.#interruption !== undefined) this.#planTurn();
       else this.#reported.add(step.key);
     });
     this.#tries.set(step.key, working);
+    if (this.#interruption !== undefined) working.interrupt(abortError(this.#interruption));
     working.begin();
   }
 
@@ -144,16 +227,20 @@ export class Replay {
     });
   }
 
-  /** The function waits. It gets the next outcome, or the node learns that there is nothing to do. */
+  /** The function waits. It gets an event or the next outcome, or the node learns that there is nothing to do. */
   #turn(): void {
     if (this.#isOver) return;
+    if (this.#ending !== undefined && !this.#hasOpenWork()) return this.#finish(this.#ending.end, this.#ending.how);
+    this.#there.racers.run(this, () => (this.#waits.turn() ? this.#planTurn() : this.#takeOutcome()));
+  }
+
+  #takeOutcome(): void {
     const outcome = this.#outcomes[this.#taken];
     if (outcome === undefined) {
       this.#outcomes.length = this.#taken = 0;
-      const isIdle = this.#pending.size > 0 && this.#tries.size + this.#reported.size === 0;
-      return isIdle ? this.#there.send({ type: 'idle', execution: this.begin.execution, seen: this.#seen }) : undefined;
+      return this.#rest();
     }
-    const { key, error, value } = outcome;
+    const { key } = outcome;
     const pending = this.#pending.get(key);
     if (pending === undefined) {
       this.#cancelPatience ??= this.#there.later(patienceMs, () => this.#onMismatch(key, this.#waitsFor()));
@@ -162,11 +249,45 @@ export class Replay {
     this.#cancelPatience?.();
     this.#cancelPatience = undefined;
     this.#taken += 1;
-    this.#pending.delete(key);
-    this.#reported.delete(key);
-    if (error === undefined) pending.resolve(fromJson(value));
-    else pending.reject(this.#errorOf(key, error));
+    if (outcome.cancelled !== undefined) this.#cancelled ??= new Set(this.#pending.keys());
+    for (const keys of [this.#pending, this.#reported, this.#listening, this.#cancelled]) keys?.delete(key);
+    this.#settle(pending, outcome);
     this.#planTurn();
+  }
+
+  #settle(pending: Pending, { key, error, value = '', isShared, isWithdrawn, cancelled }: OrderOf<'outcome'>): void {
+    if (isShared || isWithdrawn) return this.#waits.onClosed(pending, isShared && value);
+    if (pending.kind === 'event' && !this.#waits.remove(pending)) return;
+    if (cancelled !== undefined)
+      return pending.reject(new Cancelled(cancelled.reason, { pieces: cancelled.pieces, result: fromJson(value) }));
+    if (error === undefined) return pending.resolve(fromJson(value));
+    // A wait that is resumed is awaited, under a key that it did not have then.
+    if (key !== pending.key) this.#failures.onAwaited(key);
+    const thrown = this.#errorOf(key, error);
+    if (isWork(pending.kind) && pending.demand.isUnused) this.#unhandled.set(pending.demand, thrown);
+    pending.reject(thrown);
+  }
+
+  #rest(): void {
+    const { execution } = this.begin;
+    if (this.#tries.size > 0 || this.#pending.size === 0) return;
+    if (this.#interruption === undefined) {
+      if (this.#reported.size > 0) return;
+      for (const key of this.#listening) {
+        if (this.#waits.needsEvent(this.#pending.get(key) as Pending)) continue;
+        this.#listening.delete(key);
+        this.#there.send({ type: 'withdraw', execution, key });
+      }
+      // The losers of races would swallow the cancellation.
+    } else if (this.#pending.values().every(({ demand }) => demand.isLost)) return;
+    this.#there.send({ type: 'idle', execution, seen: this.#seen });
+  }
+
+  #hasOpenWork(): boolean {
+    if (this.#cancelled?.size) return true;
+    const hasLostHelper = this.#helpers.values().some(({ isLost }) => isLost);
+    const ending = { isCancelled: this.#cancelled !== undefined, hasLostHelper };
+    return this.#pending.values().some(({ kind, demand }) => holdsRun(kind, demand, ending));
   }
 
   #waitsFor(): string {
@@ -195,17 +316,34 @@ export class Replay {
   }
 
   #onThrown(thrown: unknown): void {
+    const end = this.#endOf(thrown);
+    if (end.cause === undefined && !this.#isOver && !(thrown instanceof Cancelled))
+      this.#there.onThrown(`the run ${this.begin.run} threw`, thrown);
+    const how = `threw "${end.error.message}"`;
+    // A retry lets the open operations of a failed run go on. Those of a cancelled run may be its clean-up.
+    if (this.#cancelled === undefined) this.#finish(end, how);
+    else this.#onEnded(end, how);
+  }
+
+  #endOf(thrown: unknown): { error: Failure } & EndCause {
     const cause = this.#causeOf(thrown);
-    if (cause === undefined && !this.#isOver) this.#there.onThrown(`the run ${this.begin.run} threw`, thrown);
-    const error = failureOf(thrown);
-    const why = cause !== undefined && this.#failures.about(cause);
-    this.#onEnded({ error, ...why }, `threw "${error.message}"`);
+    return { error: failureOf(thrown), ...(cause !== undefined && this.#failures.about(cause)) };
   }
 
   #onEnded(end: End, how: string): void {
+    this.#ending = { end, how };
+    this.#planTurn();
+  }
+
+  #finish(end: End, how: string): void {
     const next = String(this.#opened + 1);
-    if (this.#known.has(next)) this.#onMismatch(next, how);
-    else this.#end(end);
+    if (this.#known.has(next)) return this.#onMismatch(next, how);
+    const [unhandled] = this.#unhandled.values();
+    if (end.error !== undefined || unhandled === undefined) return this.#end(end);
+    const cause = this.#causeOf(unhandled) as string;
+    this.#failures.onAwaited(cause);
+    const { error, ...why } = this.#endOf(unhandled);
+    this.#end({ error: { ...error, message: `${error.message} (The function did not await this failure.)` }, ...why });
   }
 
   #onMismatch(key: string, instead: string): void {

@@ -21,6 +21,9 @@ export interface TryCounts {
   earlierTries: number;
 }
 
+/** After a cancellation, a step that ignores its signal has this long to finish. */
+const graceMs = 5_000;
+
 /** Up to 4,096 characters, without splitting a pair of surrogates. */
 const piece = /[^]{1,4096}/gu;
 
@@ -33,6 +36,7 @@ export class StepTry {
   readonly #cancelTimeout: () => void;
   /** Made on first use, since many steps need none and it is expensive. */
   #controller: AbortController | undefined;
+  #cancelGrace: (() => void) | undefined;
   #isOver = false;
 
   constructor(step: Step, counts: TryCounts, there: Surroundings, onEnd: (isRetried: boolean) => void) {
@@ -57,6 +61,12 @@ export class StepTry {
     };
     const header = `${execution}/${key}/${this.#counts.tries}`;
     this.#there.inStep(header, () => this.#work(header)).then(succeed, (error) => this.#fail(error));
+  }
+
+  /** Aborts the signal. The try still reports its end, so that no clean-up begins while it works. */
+  interrupt(reason: Error): void {
+    this.#cancelGrace ??= this.#there.later(graceMs, () => this.#fail(reason));
+    this.#abortion().abort(reason);
   }
 
   abort(reason: Error): void {
@@ -102,7 +112,8 @@ export class StepTry {
     const { execution, key, name, retries } = this.#step;
     const { tries, failures, earlierTries } = this.#counts;
     const again = nextTry(thrown, { tries: tries - earlierTries, failures, retries, nowMs: this.#there.nowMs() });
-    if (again?.counts !== false) this.#there.onThrown(`try ${tries} of the step "${name}" threw`, thrown);
+    if (again?.counts !== false && this.#cancelGrace === undefined)
+      this.#there.onThrown(`try ${tries} of the step "${name}" threw`, thrown);
     this.#there.send({ type: 'threw', execution, key, error: failureOf(thrown), ...(again && { again }) });
     this.#onEnd(again !== undefined);
   }
@@ -117,6 +128,7 @@ export class StepTry {
     const wasOver = this.#isOver;
     this.#isOver = true;
     this.#cancelTimeout();
+    this.#cancelGrace?.();
     return !wasOver;
   }
 }

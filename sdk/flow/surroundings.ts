@@ -1,4 +1,5 @@
 import type { FromExecutor } from '../../node/flows/model/executor-protocol.ts';
+import type { Racers } from './watched-promise.ts';
 
 /** What an executor needs of the place where it runs: a process of Node, or the simulator. */
 export interface Surroundings {
@@ -11,6 +12,8 @@ export interface Surroundings {
   /** Calls `work` so that `currentStep` returns `step` in it, also after an `await`. */
   inStep<T>(step: string, work: () => T): T;
   currentStep(): string | undefined;
+  /** One for all executors of a realm. */
+  racers: Racers;
   /** Shows the author where the code has thrown. */
   onThrown(what: string, thrown: unknown): void;
   /** The address of the model gateway and the agent's key. The simulator has none. */

@@ -151,6 +151,12 @@ export interface FlowSettings {
   abandonChance?: number;
   /** Probability that a function catches a failure or shares the name of an event, in place of an ordinary action or end. */
   catchChance?: number;
+  /** Probability that a run consists of reservations, which it and the runs that it calls have to release. */
+  holdChance?: number;
+  /** Probability that a run is a loop that races events against sleeps. */
+  chatChance?: number;
+  /** Probability that a user's cancellation is a kill, or is followed by one. */
+  killChance?: number;
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;

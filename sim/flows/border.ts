@@ -9,6 +9,10 @@ export type Told =
   | { type: 'asked'; action: string; key: string }
   /** The function has the outcome of an action, as JSON. */
   | { type: 'saw'; action: string; value: string }
+  /** A chat has its event with this index. */
+  | { type: 'heard'; action: string; index: number; value: string }
+  /** The work of a step has had its effect. */
+  | { type: 'finished'; step: string }
   | { type: 'returned'; run: string };
 
 /** What a step asks of the outside. `header`: as a request to the model gateway has it. */

@@ -1,11 +1,14 @@
 import { Executor } from '../../sdk/flow/executor.ts';
-import { type Flow, flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
+import { Cancelled, type Flow, flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
+import type { Racer, Racers } from '../../sdk/flow/watched-promise.ts';
 import { blobCode } from './blobs/code.ts';
 import { type Border, type CreateExecutor, type Entry, entryName, type Work } from './border.ts';
 import {
   type Action,
   brokenName,
+  type ChatAction,
   exhaustedOptions,
+  type HoldAction,
   refusedName,
   type Script,
   type SingleAction,
@@ -22,6 +25,7 @@ import {
 
 /** Gives the name of an error that the function catches. A timeout becomes the error by which an operator knows a broken step. */
 function onFailed(action: Action, error: Error): string {
+  if (error instanceof Cancelled) throw error;
   if (action.kind === 'call' && action.isCaught && error.name === brokenName) return error.name;
   if (action.kind === 'event' && error.name === 'TimeoutError') return error.name;
   if (action.kind !== 'step') throw error;
@@ -30,6 +34,9 @@ function onFailed(action: Action, error: Error): string {
   if (fails === 'caught') return error.name;
   throw error;
 }
+
+/** A chat whose events are held up by faults would fill its journal with sleeps. */
+const chatSleepsMax = 8;
 
 class ScriptedCode {
   readonly flows = new Map<string, Flow>();
@@ -66,6 +73,8 @@ class ScriptedCode {
   #do(run: Run, action: Action): Promise<unknown> {
     if (action.kind === 'all') return Promise.all(action.branches.map((branch) => this.#follow(run, branch)));
     if (action.kind === 'late') return this.#awaitLate(run, action.early, action.meanwhile);
+    if (action.kind === 'hold') return this.#hold(run, action);
+    if (action.kind === 'chat') return this.#receive(action, this.#chat(run, action));
     if (action.kind === 'undo') return this.#undo(run, ...action.steps);
     if (action.kind !== 'race') return this.#receive(action, this.#ask(run, action));
     const branches = action.branches.map(async (branch, index) => [index, await this.#follow(run, branch)]);
@@ -77,6 +86,43 @@ class ScriptedCode {
     const values = await this.#follow(run, meanwhile);
     for (const { action, outcome } of asked) values.push(await this.#receive(action, outcome));
     return values;
+  }
+
+  /** A `finally` would also release after a failure, and no retry could then mend the run. */
+  async #hold(run: Run, { reserve, body, release }: HoldAction): Promise<unknown[]> {
+    let values: unknown[];
+    try {
+      await this.#do(run, reserve);
+      values = await this.#follow(run, body);
+    } catch (error) {
+      if (error instanceof Cancelled) await this.#do(run, release);
+      throw error;
+    }
+    await this.#do(run, release);
+    return values;
+  }
+
+  async #chat(run: Run, { id, count, sleepMs, way }: ChatAction): Promise<number> {
+    const wait = (): Promise<string> => run.event<string>(id);
+    const entrants = {
+      wait,
+      sameWait: wait,
+      derived: () => wait().then(String),
+      helper: async () => `${await wait()}`,
+    };
+    let next: Promise<string> | undefined;
+    for (let [index, sleeps] = [0, 0]; index < count;) {
+      next = (way === 'sameWait' && next) || entrants[way]();
+      const value = await (sleeps < chatSleepsMax ? Promise.race([next, run.sleep(sleepMs)]) : next);
+      if (value === undefined) {
+        // Events also arrive while no race is open.
+        if (++sleeps % 2 === 0) await run.sleep(sleepMs);
+        continue;
+      }
+      this.#border.tell({ type: 'heard', action: id, index: index++, value });
+      next = undefined;
+    }
+    return count;
   }
 
   async #undo(run: Run, failing: StepAction, undoing: StepAction): Promise<never> {
@@ -129,8 +175,10 @@ class ScriptedCode {
       if ((error as Error).name === refusedName) return 'a result without the answers';
       throw error;
     }
-    if (signal.aborted) throw new Error('aborted');
-    return this.#work({ type: 'finish', step });
+    if (signal.aborted && !action.isSteady) throw new Error('aborted');
+    const value = await this.#work({ type: 'finish', step });
+    this.#border.tell({ type: 'finished', step });
+    return value;
   }
 
   /** Each piece names its try and its place, so that a reader can tell a gap. */
@@ -151,6 +199,15 @@ class ScriptedCode {
   }
 }
 
+/** The realm drains its promises after each piece of work, so they all belong to the function that was entered last. */
+const racers: Racers & { current?: Racer } = {
+  run(racer, work) {
+    racers.current = racer;
+    return work();
+  },
+  getStore: () => racers.current,
+};
+
 const createExecutor: CreateExecutor = (border) => {
   const code = new ScriptedCode(border);
   return new Executor([...code.flows.values()], {
@@ -164,6 +221,7 @@ const createExecutor: CreateExecutor = (border) => {
       }
     },
     currentStep: () => code.currentStep,
+    racers,
     onThrown() {},
   });
 };

@@ -17,12 +17,14 @@ import { AwaitedCalls } from './checkers/awaited-calls.ts';
 import { BegunOnce } from './checkers/begun-once.ts';
 import { BoundedJournal } from './checkers/bounded-journal.ts';
 import { DurableFirst } from './checkers/durable-first.ts';
+import { EveryEvent } from './checkers/every-event.ts';
 import { ExplainedEnds } from './checkers/explained-ends.ts';
 import { FiredOnce } from './checkers/fired-once.ts';
 import { ListedBlobs } from './checkers/listed-blobs.ts';
 import { OneAnswer } from './checkers/one-answer.ts';
 import { PaidOnce } from './checkers/paid-once.ts';
 import { Positions } from './checkers/positions.ts';
+import { ReleasedOnce } from './checkers/released-once.ts';
 import { RightResult } from './checkers/right-result.ts';
 import { StaysForgotten } from './checkers/stays-forgotten.ts';
 import { StepOnce } from './checkers/step-once.ts';
@@ -120,6 +122,8 @@ export class Flows {
     this.#checkers = [
       new DurableFirst(disks),
       new StepOnce(),
+      new ReleasedOnce(scripts),
+      new EveryEvent(),
       new PaidOnce(),
       new AwaitedCalls(),
       new BegunOnce(),
@@ -300,7 +304,7 @@ export class Flows {
 
   /** The users' runs have ended, so the runs that they called have to end too, also those that would wait for ever. */
   #awaitCalledRuns(withinMs: number): void {
-    const filter: RunFilter = { statuses: ['queued', 'running', 'waiting'] };
+    const filter: RunFilter = { statuses: ['queued', 'running', 'waiting', 'cancelling'] };
     const missing = new Map(this.agents.map((agent) => [agent, `${agent} does not list its runs`]));
     const look = (agent: string): void =>
       this.#parts.requests.query(agent, { kind: 'runs', filter, limit: flowLimits.listedMax }, (runs) => {

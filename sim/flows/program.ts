@@ -235,7 +235,8 @@ class FlowInstance implements Running {
       onOrder: (order) => {
         if (order.type === 'drop') this.#executed.delete(order.execution);
         if (order.type !== 'begin') return;
-        this.#executed.set(order.execution, order.flow);
+        // Runs that are being cancelled have places of their own.
+        if (order.cancelReason === undefined) this.#executed.set(order.execution, order.flow);
         this.#note({ type: 'executing', at: caller.place(), flows: [...this.#executed.values()] });
       },
       tell: (told) => this.#note({ ...told, at: caller.place() }),

@@ -5,7 +5,15 @@ import type { FlowSettings } from '../faults/plan.ts';
 import type { World } from '../world/world.ts';
 import { eventValueOf, type Fact } from './facts.ts';
 import type { FlowRequests } from './requests.ts';
-import { brokenName, callTokensMax, type Script, undoneName } from './script.ts';
+import {
+  brokenName,
+  type ChatAction,
+  callTokensMax,
+  cancelledByUser,
+  messageOf,
+  type Script,
+  undoneName,
+} from './script.ts';
 import { actionsIn } from './scripts.ts';
 import type { Services } from './services.ts';
 
@@ -45,6 +53,8 @@ export class RunUser {
   #limitFailures = 0;
   #undoneFailures = 0;
   #isRetried = false;
+  /** Whether a cancellation may have left a called run in the middle of its clean-up. */
+  #isCleanupCut = false;
   #isOver = false;
 
   constructor(parts: UserParts, agent: string, script: Script, done: () => void) {
@@ -73,6 +83,7 @@ export class RunUser {
   /** Takes up a run that a restore has brought back. `isRetried`: it was retried before the backup. */
   resume(isRetried: boolean): void {
     this.#isRetried = isRetried;
+    this.#isCleanupCut = isRetried;
     this.#follow(false);
     this.sendEvents();
     if (this.script.isEndless) this.#cancelSoon();
@@ -88,16 +99,21 @@ export class RunUser {
   }
 
   #cancelSoon(): void {
-    const { world, random } = this.#parts;
-    world.timeline.after(random.between(0, 1_000), () => this.#cancel());
+    const { world, random, settings } = this.#parts;
+    const { killChance = 0 } = settings;
+    const atMs = random.between(0, 1_000);
+    const kills = killChance > 0 && random.chance(killChance);
+    if (kills) world.timeline.after(atMs + random.pick([0, 20, 200]), () => this.#cancel(true));
+    world.timeline.after(atMs, () => this.#cancel());
   }
 
-  #cancel(): void {
+  #cancel(kills = false): void {
     if (this.#isOver) return;
+    this.#isCleanupCut ||= kills;
     const { requests, note } = this.#parts;
     const run = this.script.id;
     note({ type: 'cancelSent', run });
-    requests.command(this.#agent, { kind: 'cancel', run, by: 'user' }, (result) =>
+    requests.command(this.#agent, { kind: 'cancel', run, by: 'user', kills }, (result) =>
       note({ type: 'cancelAnswered', run, result }),
     );
   }
@@ -105,9 +121,21 @@ export class RunUser {
   sendEvents(): void {
     const { world, random } = this.#parts;
     for (const action of actionsIn(this.script.actions)) {
+      if (action.kind === 'chat') this.#chat(action, 0);
       if (action.kind === 'event')
         world.timeline.after(random.pick([0, 300, 1_500]), () => this.#signal(action.id, action.name));
     }
+  }
+
+  /** Sends each message when the one before has been accepted. */
+  #chat(chat: ChatAction, index: number): void {
+    const { world, random, requests } = this.#parts;
+    if (this.#isOver || index >= chat.count) return;
+    const id = messageOf(chat.id, index);
+    const signal = { kind: 'signal', run: this.script.id, name: chat.id, id, value: JSON.stringify(id) } as const;
+    world.timeline.after(random.between(0, 4 * chat.sleepMs), () =>
+      requests.command(this.#agent, signal, ({ ok }) => this.#chat(chat, ok ? index + 1 : index)),
+    );
   }
 
   /** A run that has failed refuses events until it is retried. */
@@ -156,11 +184,16 @@ export class RunUser {
   }
 
   /** Throws if nothing in the simulation explains the failure. */
-  #isWorthRetrying({ id, status, error, usage, budget }: RunDetail): boolean {
+  #isWorthRetrying({ id, status, error, usage, budget, cancelReason }: RunDetail): boolean {
     const { name = '', message } = error ?? {};
     this.lastError = `${name}: ${message}`;
     // `ExplainedEnds` judges cancellations and crashes.
+    this.#isCleanupCut ||= status === 'cancelled' ? message !== cancelledByUser : cancelReason !== undefined;
     if (status === 'cancelled' || [brokenName, 'Crashed'].includes(name)) return true;
+    // A clock may jump by more than the time for a clean-up.
+    if (name === 'CleanupTimeout' && cancelReason !== undefined) return true;
+    // A called run whose clean-up had begun finishes it after a retry, and its call fails for good.
+    if (name === 'Cancelled' && this.#isCleanupCut) return false;
     if (name === 'BudgetExceeded' && usage.tokens + callTokensMax > (budget?.tokens ?? Infinity)) return true;
     // One retry shows that the step which was undone is not repeated.
     if (name === undoneName) return ++this.#undoneFailures === 1;
@@ -191,7 +224,8 @@ export class RunUser {
     world.timeline.after(random.pick([0, 50, 600]), () => {
       // An impatient operator asks twice.
       if (random.chance(0.2)) requests.command(this.#agent, retry);
-      requests.command(this.#agent, retry, () => {
+      requests.command(this.#agent, retry, (result) => {
+        if (!result.ok && result.error.message.includes('it has cleaned up')) return this.#finish();
         this.#follow(false);
         if (this.script.isEndless) this.#cancelSoon();
       });

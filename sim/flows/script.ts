@@ -1,3 +1,4 @@
+import { cancelledBy } from '../../node/flows/model/requests.ts';
 import type { FlowOptions } from '../../sdk/flow/flow.ts';
 
 /** The input of a simulated run: what its function does. Every id occurs once in a simulation. */
@@ -23,6 +24,8 @@ export interface StepAction {
   fails?: 'untilRetry' | 'caught';
   /** How it fails, if not by a final error: each of its tries throws, or hangs until its timeout. */
   exhausts?: 'retries' | 'timeout';
+  /** The step ignores its signal, and its service never fails. */
+  isSteady?: true;
 }
 
 /** The options of a step that `exhausts`. The timeout is well above the time of a healthy try without a model. */
@@ -39,8 +42,33 @@ export type SingleAction =
   | { kind: 'event'; id: string; name?: string; timeoutMs?: number }
   | { kind: 'sleep'; id: string; ms: number };
 
+/** Takes `reserve` and the `body`, and then `release`, also if the run is cancelled. Gives the values of the body. */
+export interface HoldAction {
+  kind: 'hold';
+  id: string;
+  reserve: StepAction;
+  body: Action[];
+  release: StepAction;
+}
+
+/** Races a wait for the event `id` against a sleep until it has `count` events. `way`: what enters the race. */
+export interface ChatAction {
+  kind: 'chat';
+  id: string;
+  count: number;
+  sleepMs: number;
+  way: 'wait' | 'derived' | 'helper' | 'sameWait';
+}
+
+export const messageOf = (chat: string, index: number): string => `message ${index} of ${chat}`;
+
+/** The error of a run that a user has cancelled, and in whose clean-up nothing has failed. */
+export const cancelledByUser = cancelledBy('user');
+
 export type Action =
   | SingleAction
+  | HoldAction
+  | ChatAction
   /** Takes the `steps`, of which the first fails and the second undoes it, and throws the error of the first again. */
   | { kind: 'undo'; id: string; steps: [StepAction, StepAction] }
   | { kind: 'all'; id: string; branches: Action[][] }

@@ -27,12 +27,16 @@ const kinds = ['step', 'step', 'step', 'stream', 'call', 'call', 'all', 'all', '
 const depthMax = 2;
 
 /** A chance that is missing draws nothing, so a stored plan keeps its scripts. */
-type Chances = Pick<FlowSettings, 'raceChance' | 'overlapChance' | 'exhaustChance' | 'abandonChance' | 'catchChance'>;
+type Chances = Pick<
+  FlowSettings,
+  'raceChance' | 'overlapChance' | 'exhaustChance' | 'abandonChance' | 'catchChance' | 'holdChance' | 'chatChance'
+>;
 
 const happens = (random: Random, chance = 0): boolean => chance > 0 && random.chance(chance);
 
 function partsOf(action: Action): Action[] {
   if (action.kind === 'late') return [...action.early, ...action.meanwhile];
+  if (action.kind === 'hold') return [action.reserve, ...action.body, action.release];
   if (action.kind === 'undo') return action.steps;
   return 'branches' in action ? action.branches.flat() : [];
 }
@@ -73,6 +77,8 @@ export class Scripts {
   }
 
   draw(random: Random): Script {
+    if (happens(random, this.#chances.holdChance)) return this.add(this.#holding(random, `run-${++this.#count}`, 0));
+    if (happens(random, this.#chances.chatChance)) return this.add(this.#chatting(random));
     const flow = random.pick(['plain', 'plain', 'narrow', 'thrifty', 'asking'] as const);
     const actions = this.#drawActions(random, 2 + random.below(3), { depth: 0, isRoot: true });
     const id = `run-${++this.#count}`;
@@ -81,6 +87,37 @@ export class Scripts {
     if (!happens(random, this.#chances.abandonChance)) return this.add({ id, flow, actions });
     const branches = [actions, [this.#endlessCall(1 + random.below(depthMax))]];
     return this.add({ id, flow, actions: [{ kind: 'all', id: `all-of-${id}`, branches }], isEndless: true });
+  }
+
+  /** No step of such a run fails for good, since a run that has failed keeps its reservations for the retry. */
+  #holding(random: Random, id: string, depth: number): Script {
+    return { id, flow: random.pick(['plain', 'narrow']), actions: [this.#drawHold(random, depth)] };
+  }
+
+  #drawHold(random: Random, depth: number): Action {
+    const steady = (): StepAction => ({ ...this.#freeStep(), isSteady: true });
+    const part = (): Action => {
+      const kind = depth < depthMax ? random.pick(['call', 'call', 'all', 'free', 'free'] as const) : 'free';
+      const id = `${kind}-${++this.#count}`;
+      if (kind === 'free') return this.#drawFree(random);
+      if (kind === 'call') return { kind, id, script: this.#holding(random, `run-of-${id}`, depth + 1) };
+      return { kind, id, branches: [[this.#drawHold(random, depth + 1)], [part()]] };
+    };
+    const body = Array.from({ length: 1 + random.below(2) }, part);
+    return { kind: 'hold', id: `hold-${++this.#count}`, reserve: steady(), body, release: steady() };
+  }
+
+  #chatting(random: Random): Script {
+    const id = `run-${++this.#count}`;
+    const way = random.pick(['wait', 'derived', 'helper', 'sameWait'] as const);
+    const chat = {
+      kind: 'chat',
+      id: `chat-of-${id}`,
+      count: 2 + random.below(3),
+      sleepMs: random.pick([10, 100, 300]),
+      way,
+    } as const;
+    return { id, flow: 'plain', actions: [chat] };
   }
 
   #undo(run: string): Action {

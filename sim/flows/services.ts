@@ -72,7 +72,8 @@ export class Services {
       return { error };
     }
     // Such a step has too few retries to fail by chance as well.
-    if ('exhausts' in scripts.of(step).action) return undefined;
+    const { action } = scripts.of(step);
+    if ('exhausts' in action || 'isSteady' in action) return undefined;
     const tries = this.#flakyTries.get(step) ?? 0;
     if (tries >= flakyTriesMax || !random.chance(flakyChance)) return undefined;
     this.#flakyTries.set(step, tries + 1);

@@ -240,6 +240,9 @@ const simpler: readonly Candidate[] = [
       'exhaustChance',
       'abandonChance',
       'catchChance',
+      'holdChance',
+      'chatChance',
+      'killChance',
     ] as const
   ).map(
     (setting): Candidate =>

@@ -137,7 +137,7 @@ test('what a called run streams after the end of its caller reaches the readers 
   const texts = async () => (await cluster.events(run)).flatMap((event) => ('text' in event ? event.text : []));
   await cluster.pass(50);
   cluster.loses = (what) => what === 'message';
-  await cluster.settle(cluster.service.cancel(run, 'test'));
+  await cluster.settle(cluster.service.cancel(run, 'test', true));
   await cluster.pass(500);
   cluster.loses = () => false;
   await cluster.pass(5_000);

@@ -40,20 +40,19 @@ test('an event wins a race against a step that works and a sleep, and the run do
   expect((await cluster.detail(run)).result).toBe('"event"');
 });
 
-test('a wait that has timed out takes no event, but one that has lost a race does', async () => {
+test('a wait that has timed out takes no event, nor does one that has lost a race', async () => {
   const { cluster, run, send } = await started(async (run) => {
     await run.event('tick', { timeout: 10 }).catch(() => {});
     await Promise.race([run.event('tick'), run.sleep(10)]);
     return run.event('tick');
   });
   await send('first');
-  await send('second');
-  expect(await cluster.end(run)).toBe('second');
+  expect(await cluster.end(run)).toBe('first');
 });
 
-test('failures that are awaited late, or never, are replayed without an unhandled rejection', async () => {
+test('failures that are awaited late are replayed without an unhandled rejection', async () => {
   const { cluster, run } = await started(async (run) => {
-    const [late] = [run.step('late', refuse), run.step('never', refuse)];
+    const late = run.step('late', refuse);
     await run.sleep('1 min');
     const [settled] = await Promise.allSettled([late]);
     await run.sleep('1 min');

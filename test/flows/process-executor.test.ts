@@ -23,7 +23,7 @@ async function stage(put: Blobs['put'] = undefined as never) {
       };
     },
     blobs: { put, get: async (blob) => toBytes(String(fetched.push(blob))) },
-    events: { report, broken },
+    events: { report, broken, worn() {} },
     print() {},
   });
   const read = async (): Promise<void> => {

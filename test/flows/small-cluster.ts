@@ -21,6 +21,9 @@ import { FlowService } from '../../node/flows/service/flow-service.ts';
 import { readReport } from '../../node/runtime/flows/reports.ts';
 import { Executor } from '../../sdk/flow/executor.ts';
 import type { Flow } from '../../sdk/flow/flow.ts';
+import type { Racer } from '../../sdk/flow/watched-promise.ts';
+
+const racers = new AsyncLocalStorage<Racer>();
 
 interface Hosted {
   id: string;
@@ -331,6 +334,7 @@ export class SmallCluster {
       nowMs: () => this.nowMs,
       inStep: (header, work) => this.#steps.run({ agent, header }, work),
       currentStep: () => this.#steps.getStore()?.header,
+      racers,
       onThrown() {},
     });
     return {

@@ -10,6 +10,7 @@ export const statusTones: Record<Run['status'], Tone> = {
   queued: 'plain',
   running: 'good',
   waiting: 'warn',
+  cancelling: 'warn',
   succeeded: 'good',
   failed: 'bad',
   cancelled: 'plain',

@@ -83,7 +83,8 @@ export const RunAnswer = Type.Object(
     type: text('as `flow` in a path, it finds every run of the type'),
     agent: text('the agent that keeps the run'),
     status: Type.Enum([...runStatuses], {
-      description: "`queued`: the flow's `parallel` leaves no room yet; `waiting`: the run only waits",
+      description:
+        "`queued`: the flow's `parallel` leaves no room yet; `waiting`: the run only waits; `cancelling`: it cleans up",
     }),
     started_at: time(),
     ended_at: orNull(time()),
@@ -153,7 +154,9 @@ export const RunDetailAnswer = Type.Object(
     position: number('that of the latest event'),
     steps: list(StepAnswer, 'the latest 1,000 operations, in their order'),
     input: Type.Unknown(),
-    result: Type.Unknown({ description: '`null` unless the run has succeeded' }),
+    result: Type.Unknown({
+      description: '`null` unless the run has succeeded, or its function has caught `Cancelled` and returned',
+    }),
   },
   { title: 'RunDetail' },
 );

@@ -8,6 +8,7 @@ export const statusTones = {
   queued: 'gray',
   running: 'green',
   waiting: 'yellow',
+  cancelling: 'yellow',
   succeeded: 'green',
   failed: 'red',
   cancelled: 'gray',

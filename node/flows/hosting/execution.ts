@@ -1,4 +1,5 @@
 import { mayBegin } from '../journal/budget.ts';
+import { closeInterrupted, endCancelled, interrupt, throwCancellation } from '../journal/cancellation.ts';
 import type { Journal } from '../journal/journal.ts';
 import {
   addPiece,
@@ -9,7 +10,9 @@ import {
   endRun,
   openOperation,
 } from '../journal/lifecycle.ts';
-import { isStep, type Operation, type Run } from '../journal/run.ts';
+import { isStep, type Operation, type Run, streamOf } from '../journal/run.ts';
+import type { Delivery, Outcome } from '../model/executor-protocol.ts';
+import type { Value } from '../model/value.ts';
 import type { Callees } from './callees.ts';
 import type { Flushes } from './flushes.ts';
 import type { Executor, ExecutorOrder, ExecutorReport } from './ports.ts';
@@ -31,6 +34,23 @@ export interface Try {
 
 /** Begins the idempotency keys of a run's steps. A forgotten run's id may be used again, and its keys may not. */
 export const keyPrefixOf = (run: Run): string => `${run.id}:${codeOf(`${run.agent} ${run.start.atMs}`)}:`;
+
+/** The pieces of the stream's last try. */
+function piecesOf(run: Run, operation: Operation): string[] {
+  if (!operation.hasPieces) return [];
+  const { stream } = streamOf(run, operation);
+  const own = run.events.filter((event) => 'stream' in event && event.stream === stream);
+  return own
+    .slice(own.findLastIndex(({ type }) => type === 'restarted') + 1)
+    .flatMap((event) => ('text' in event ? event.text : []));
+}
+
+function outcomeOf(run: Run, operation: Operation): Outcome<Value> & Delivery {
+  const { error, value = '', result = value, isInterrupted, isShared, isWithdrawn } = operation.closed ?? {};
+  if (isInterrupted)
+    return { value: result, cancelled: { reason: run.cancellation?.reason ?? '', pieces: piecesOf(run, operation) } };
+  return error ? { error } : { value, ...(isShared && { isShared }), ...(isWithdrawn && { isWithdrawn }) };
+}
 
 /**
  * One call of a run's function in an executor. The executor learns only what is durable, so nothing that follows from a
@@ -58,6 +78,9 @@ export class Execution {
   #isIdle = false;
   #hasBegun = false;
   #isDropped = false;
+  #knowsOfCancellation: boolean;
+  /** The function has ended while the runs that it called clean up. A replay ends it again after them. */
+  #hasEndedEarly = false;
   readonly #retries: number;
 
   constructor(number: number, run: Run, executor: Executor, parts: ExecutionParts) {
@@ -66,11 +89,20 @@ export class Execution {
     this.executor = executor;
     this.#parts = parts;
     this.#retries = run.retries;
+    const { cancellation } = run;
+    this.#knowsOfCancellation = cancellation !== undefined;
     const { id, flow, input, atMs: startedMs } = run.start;
     const operations = [...run.operations.values()]
       .filter(({ approval }) => !approval?.isForBudget)
       .map(({ key, kind, name, closed }) => ({ key, kind, name, isClosed: closed !== undefined }));
-    const about = { run: id, flow, input, startedMs, keyPrefix: keyPrefixOf(run), isBudgeted: false };
+    const about = {
+      run: id,
+      flow,
+      input,
+      startedMs,
+      keyPrefix: keyPrefixOf(run),
+      ...(cancellation && { cancelReason: cancellation.reason }),
+    };
     this.#sendWhenDurable({ type: 'begin', execution: number, ...about, operations });
   }
 
@@ -86,7 +118,7 @@ export class Execution {
 
   /** Whether the run has ended. A retry may have followed within the same step of the agent. */
   get isOver(): boolean {
-    return this.run.end !== undefined || this.run.retries !== this.#retries;
+    return this.run.end !== undefined || this.run.retries !== this.#retries || this.#hasEndedEarly;
   }
 
   /**
@@ -111,16 +143,17 @@ export class Execution {
   /** Passes on new outcomes, and lets the steps begin that may. */
   advance(): void {
     const { run, number: execution } = this;
-    for (const { key, closed } of run.outcomes.slice(this.#outcomeCount)) {
-      const outcome = closed?.error ? { error: closed.error } : { value: closed?.value ?? '' };
-      this.#order({ type: 'outcome', execution, key, ...outcome });
+    if (run.isInterrupted) this.#interrupt();
+    for (const operation of run.outcomes.slice(this.#outcomeCount)) {
+      if (run.isInterrupted && operation.closed?.isInterrupted) break;
+      this.#outcomeCount += 1;
+      this.#order({ type: 'outcome', execution, key: operation.key, ...outcomeOf(run, operation) });
     }
-    this.#outcomeCount = run.outcomes.length;
     const steps = this.#wakings === run.wakings ? this.#newlyRequested : this.#requested;
     this.#wakings = run.wakings;
     this.#newlyRequested = [];
     for (const step of steps) {
-      if (!mayBegin(run, step) || !this.#requested.delete(step)) continue;
+      if (step.closed !== undefined || !mayBegin(run, step) || !this.#requested.delete(step)) continue;
       beginTry(this.#parts.journal, run, step);
       this.#discarded.delete(step);
       this.#noteTry(step);
@@ -129,30 +162,56 @@ export class Execution {
     }
   }
 
+  #interrupt(): void {
+    const { run, number: execution } = this;
+    if (!this.#knowsOfCancellation)
+      this.#order({ type: 'interrupt', execution, reason: run.cancellation?.reason ?? '' });
+    this.#knowsOfCancellation = true;
+    for (const [key, { step }] of this.tries) if (step.closed !== undefined) this.tries.delete(key);
+    const hasSeenAll = run.outcomes[this.#outcomeCount]?.closed?.isInterrupted === true;
+    if (this.#isIdle && hasSeenAll) throwCancellation(this.#parts.journal, run);
+  }
+
   onReport(report: ExecutorReport): void {
     const { journal } = this.#parts;
     const { run } = this;
     if (this.isOver) return;
     this.#isIdle = report.type === 'idle' && report.seen === this.#orderCount;
-    if (report.type === 'idle') return;
+    if (report.type === 'idle') return void (run.isInterrupted && journal.changed.add(run));
+    if (report.type === 'withdraw') return this.#onWithdraw(report.key);
     if (report.type === 'open') {
       this.#onOpen(report);
       return this.#endWaitFor(report.key);
     }
-    if (report.type === 'end') {
-      const { error, value = '', cause, isUnhandled, handled } = report;
-      const why = cause && { cause, ...(isUnhandled && { isUnhandled }), ...(handled && { handled }) };
-      return endRun(journal, run, error ? { status: 'failed', error, ...why } : { status: 'succeeded', value });
-    }
+    if (report.type === 'end') return this.#onEnd(report);
     const { step } = this.tries.get(report.key) ?? {};
     if (step === undefined) return report.type === 'piece' ? undefined : this.#onDiscardedEnded(report.key);
     if (report.type === 'piece') return addPiece(journal, run, step, report.text);
     this.tries.delete(step.key);
+    if (run.isInterrupted)
+      return closeInterrupted(journal, run, step, report.type === 'done' ? report.value : undefined);
     if (report.type === 'done') return closeOperation(journal, run, step, { value: report.value });
     const { key, error, again } = report;
     if (again === undefined) return closeOperation(journal, run, step, { error });
     journal.write(run, { t: 'threw', key, error, dueMs: journal.nowMs() + again.afterMs, counts: again.counts });
     if (!endIfTooLarge(journal, run)) this.#request(step);
+  }
+
+  #onEnd({ error, value = '', cause, isUnhandled, handled }: Extract<ExecutorReport, { type: 'end' }>): void {
+    const { journal } = this.#parts;
+    const { run } = this;
+    const why = cause && { cause, ...(isUnhandled && { isUnhandled }), ...(handled && { handled }) };
+    const end = error ? { error, ...why } : { value };
+    this.#hasEndedEarly = run.isInterrupted && run.open().some(({ child }) => child !== undefined);
+    if (this.#hasEndedEarly) journal.write(run, { t: 'suspended' });
+    else if (run.cancellation !== undefined) endCancelled(journal, run, end);
+    else endRun(journal, run, { status: error ? 'failed' : 'succeeded', ...end });
+  }
+
+  #onWithdraw(key: string): void {
+    const wait = this.run.operations.get(key);
+    if (wait?.kind === 'event' || wait?.kind === 'sleep')
+      closeOperation(this.#parts.journal, this.run, wait, { value: '', isWithdrawn: true });
   }
 
   #onDiscardedEnded(key: string): void {
@@ -168,6 +227,7 @@ export class Execution {
     const isNew = !run.operations.has(key);
     if (isNew) openOperation(journal, run, key, spec, (call) => callees.choose(run, call));
     const step = run.operations.get(key);
+    if (isNew && step !== undefined) interrupt(journal, run, step);
     if (step === undefined || !isStep(step) || step.closed !== undefined) return;
     if (isNew && step.isBegun) return this.#noteTry(step);
     this.#request(step);

@@ -24,12 +24,14 @@ interface OpenExecutor {
   key: string;
   /** Whether the executor is for one suspect. */
   isPrivate: boolean;
+  /** Whether the executor gets no further executions, and its own leave it between their steps. */
+  isWorn?: true;
   executor: Executor;
   executions: Set<Execution>;
   cancelTimer: (() => void) | undefined;
 }
 
-/** The runs of one flow. */
+/** The runs of one flow. Those that are being cancelled have a lane of their own, so that they wait for no others. */
 interface Lane {
   queued: Set<Run>;
   /** The queued runs that need an executor of their own. There may be thousands, so they are not searched for others. */
@@ -49,13 +51,17 @@ const restartMs = 200;
 
 const isSuspect = ({ crashes }: Run): boolean => crashes >= flowLimits.crashesBeforeAlone;
 
+const laneKeyOf = ({ start }: Run, isCancelled: boolean): string => `${isCancelled} ${start.flow}`;
+
 /** Decides which runs are in executors: those that have something to do, as many of a flow as its `parallel` allows. */
 export class Executions {
   readonly #init: ExecutionsInit;
   readonly #byRun = new Map<Run, Execution>();
-  readonly #byNumber = new Map<number, { execution: Execution; open: OpenExecutor }>();
+  readonly #byNumber = new Map<number, { execution: Execution; open: OpenExecutor; lane: Lane }>();
   readonly #executors = new Map<string, OpenExecutor>();
   readonly #lanes = new Map<string, Lane>();
+  /** The runs that have left a worn executor since they were stuck, with the number of their outcomes then. */
+  readonly #unstuck = new WeakMap<Run, number>();
   #count = 0;
   /** Set during the pause after a crash. */
   #cancelPause: (() => void) | undefined;
@@ -97,12 +103,13 @@ export class Executions {
       execution.advance();
       return this.#noteIdle(execution);
     }
-    const lane = run.isRunnable ? this.#laneOf(run) : this.#lanes.get(run.start.flow);
+    const lane = run.isRunnable ? this.#laneOf(run) : undefined;
     const queue = isSuspect(run) ? lane?.suspects : lane?.queued;
-    for (const each of [lane?.suspects, lane?.queued]) {
-      if (run.isRunnable && each === queue) each?.add(run);
-      else each?.delete(run);
+    for (const isCancelled of [false, true]) {
+      const { suspects, queued } = this.#lanes.get(laneKeyOf(run, isCancelled)) ?? {};
+      for (const each of [suspects, queued]) if (each !== queue) each?.delete(run);
     }
+    queue?.add(run);
   }
 
   /** Begins the queued runs that have room. A run that only waits gives its place up. */
@@ -138,14 +145,15 @@ export class Executions {
     return count < privateExecutorsMax;
   }
 
-  #laneOf({ start: { flow } }: Run): Lane {
-    const lane = this.#lanes.get(flow) ?? {
+  #laneOf(run: Run): Lane {
+    const key = laneKeyOf(run, run.cancellation !== undefined);
+    const lane = this.#lanes.get(key) ?? {
       queued: new Set<Run>(),
       suspects: new Set<Run>(),
       count: 0,
       idle: new Map(),
     };
-    this.#lanes.set(flow, lane);
+    this.#lanes.set(key, lane);
     return lane;
   }
 
@@ -154,13 +162,14 @@ export class Executions {
     if (open === undefined) return false;
     open.cancelTimer?.();
     open.cancelTimer = undefined;
+    if (!run.hasBegun) this.#init.journal.write(run, { t: 'began' });
     const execution = new Execution(++this.#count, run, open.executor, this.#init);
     open.executions.add(execution);
     lane.queued.delete(run);
     lane.suspects.delete(run);
     lane.count += 1;
     this.#byRun.set(run, execution);
-    this.#byNumber.set(execution.number, { execution, open });
+    this.#byNumber.set(execution.number, { execution, open, lane });
     execution.advance();
     return true;
   }
@@ -181,6 +190,7 @@ export class Executions {
       this.#init.ports.openExecutor(code, {
         report: (report) => this.#onReport(open, report),
         broken: (reason) => this.#onBroken(open, reason),
+        worn: (stuck) => this.#onWorn(open, stuck),
       }),
     );
     const open: OpenExecutor = { key, isPrivate, executor, executions: new Set(), cancelTimer: undefined };
@@ -193,12 +203,39 @@ export class Executions {
     if (execution === undefined || open !== from) return;
     execution.onReport(report);
     this.#noteIdle(execution);
+    if (from.isWorn && report.type === 'done' && execution.tries.size === 0) this.#move(execution);
     // Most steps are short, and then need one flush and not two.
     this.#init.settle(!(report.type === 'open' && execution.tries.has(report.key)));
   }
 
+  #onWorn(open: OpenExecutor, stuck: readonly number[]): void {
+    if (!open.isWorn) {
+      this.#executors.delete(open.key);
+      Object.assign(open, { key: `${open.key} worn ${++this.#count}`, isWorn: true });
+      this.#executors.set(open.key, open);
+    }
+    for (const execution of open.executions) {
+      const { number, tries, run } = execution;
+      // A function that only computes for long looks the same, and has to get its time in the next executor.
+      if (!stuck.includes(number) || tries.size > 0 || this.#unstuck.get(run) === run.outcomes.length) continue;
+      this.#unstuck.set(run, run.outcomes.length);
+      this.#move(execution);
+    }
+    this.#init.settle(false);
+  }
+
+  /** The run is replayed in another executor. */
+  #move(execution: Execution): void {
+    this.#drop(execution, 'The run goes on in another process.');
+    this.#init.journal.changed.add(execution.run);
+  }
+
+  #placeOf({ number }: Execution): { open: OpenExecutor; lane: Lane } {
+    return this.#byNumber.get(number) as { open: OpenExecutor; lane: Lane };
+  }
+
   #noteIdle(execution: Execution): void {
-    const { idle } = this.#laneOf(execution.run);
+    const { idle } = this.#placeOf(execution).lane;
     if (execution.isIdle === idle.has(execution)) return;
     idle.get(execution)?.();
     idle.delete(execution);
@@ -217,16 +254,15 @@ export class Executions {
   }
 
   #drop(execution: Execution, reason: string): void {
-    const { open } = this.#byNumber.get(execution.number) ?? {};
-    const lane = this.#laneOf(execution.run);
+    const { open, lane } = this.#placeOf(execution);
     lane.idle.get(execution)?.();
     lane.idle.delete(execution);
     lane.count -= 1;
     this.#byRun.delete(execution.run);
     this.#byNumber.delete(execution.number);
     execution.drop(reason);
-    open?.executions.delete(execution);
-    if (open?.executions.size !== 0) return;
+    open.executions.delete(execution);
+    if (open.executions.size !== 0) return;
     open.cancelTimer = this.#init.ports.later(this.#init.times.executorIdleMs, () => this.#close(open));
   }
 

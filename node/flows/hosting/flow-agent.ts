@@ -257,8 +257,8 @@ export class FlowAgent implements NodeAgent {
 
   #tellApproval(code: string): void {
     const { asked } = this.#ports;
-    const run = this.#journal.approvals.get(code)?.run;
-    if (asked === undefined || run === undefined) return;
+    const { run, operation } = this.#journal.approvals.get(code) ?? {};
+    if (asked === undefined || run === undefined || operation?.closed?.isInterrupted) return;
     const approval = approvalIdOf(run.agent, code);
     this.#flushes.whenDurable(() => asked({ approval, flow: run.start.flow, run: run.id }));
   }
@@ -326,6 +326,8 @@ export class FlowAgent implements NodeAgent {
     const working = execution?.tries.get(key);
     // The code of a failed try may go on. Its requests would count as further ones of the present try, and be paid again.
     const isPresent = working !== undefined && (tries === undefined || Number(tries) === working.step.tries);
-    return execution && isPresent ? this.#modelCalls.begin(execution.run, working, request) : 'over';
+    return execution && isPresent && !execution.run.isInterrupted
+      ? this.#modelCalls.begin(execution.run, working, request)
+      : 'over';
   }
 }

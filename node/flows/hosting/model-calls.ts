@@ -73,6 +73,7 @@ export class ModelCalls {
       isWanted: () =>
         ports.nowMs() < this.#wantedUntilMs &&
         run.end === undefined &&
+        !run.isInterrupted &&
         step.closed === undefined &&
         step.failures === failures &&
         step.reopenings === reopenings,
@@ -156,7 +157,8 @@ export class ModelCalls {
   }
 }
 
-const isOpen = (run: Run, step: Operation): boolean => run.end === undefined && step.closed === undefined;
+const isOpen = (run: Run, step: Operation): boolean =>
+  run.end === undefined && !run.isInterrupted && step.closed === undefined;
 
 /** A request that was cut is not sent again with a cap that has proved too low. */
 function demandOf({ input, perToken, outputMin, outputMax }: CallDemand, { cuts }: Operation, request: string): Demand {

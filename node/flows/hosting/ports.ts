@@ -7,7 +7,7 @@ import type { Value } from '../model/value.ts';
 
 /** What a flow agent tells an executor, which has loaded its code by itself. */
 export type ExecutorOrder = Exclude<ToExecutor<Value>, { type: 'load' | 'ping' }>;
-export type ExecutorReport = Exclude<FromExecutor<Value>, { type: 'loaded' | 'unloadable' | 'pong' }>;
+export type ExecutorReport = Exclude<FromExecutor<Value>, { type: 'loaded' | 'unloadable' | 'pong' | 'worn' }>;
 
 /** A process that calls the functions of one version of the code. Messages keep their order for each execution. */
 export interface Executor {
@@ -16,11 +16,13 @@ export interface Executor {
   close(): void;
 }
 
-/** Neither is called from within a call of the executor. */
+/** None is called from within a call of the executor. */
 export interface ExecutorEvents {
   report(report: ExecutorReport): void;
   /** The executor has ended by itself. */
   broken(reason: string): void;
+  /** See the report `worn`. */
+  worn(stuck: number[]): void;
 }
 
 /** What a flow agent needs of its host: the live node, or the simulator. */

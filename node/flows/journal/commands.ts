@@ -3,16 +3,10 @@ import { flowLimits } from '../model/limits.ts';
 import { type Manifest, settingsOf } from '../model/manifest.ts';
 import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';
 import { isSameValue } from '../model/value.ts';
+import { cancelRun } from './cancellation.ts';
 import type { Journal } from './journal.ts';
-import {
-  type ApprovalAnswer,
-  answerApproval,
-  cancelRun,
-  endIfTooLarge,
-  retryRun,
-  takeSignal,
-  waitFor,
-} from './lifecycle.ts';
+import { type ApprovalAnswer, answerApproval, endIfTooLarge, killRun, takeSignal, waitFor } from './lifecycle.ts';
+import { retryRun } from './retry.ts';
 import type { Run } from './run.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { kind: K }>;
@@ -55,6 +49,8 @@ function answer(journal: Journal, { approval, approved, by, comment, request }: 
   const asked = journal.approvals.get(readApprovalId(approval).code);
   if (asked === undefined) return errors.approvalUnknown({ approval });
   const { run, operation } = asked;
+  if (operation.closed?.error !== undefined)
+    return errors.approvalAnswered({ approval, answer: 'is not needed: its run was cancelled' });
   if (operation.closed !== undefined) {
     const before = JSON.parse(operation.closed.value as string) as ApprovalAnswer;
     if (before.approved === approved && before.by === by) return { run, isNew: false };
@@ -84,10 +80,11 @@ function signal(journal: Journal, run: Run, { name, id, value }: CommandOf<'sign
   return true;
 }
 
-function cancel(journal: Journal, run: Run, { by }: CommandOf<'cancel'>): boolean | ConclaveError {
+function cancel(journal: Journal, run: Run, { by, kills }: CommandOf<'cancel'>): boolean | ConclaveError {
   if (run.end?.status === 'cancelled') return false;
   if (run.end !== undefined) return errors.runRefuses({ run: run.id, reason: `it ${hasEnded(run)} already` });
-  cancelRun(journal, run, cancelledBy(by));
+  if (!kills) return cancelRun(journal, run, cancelledBy(by));
+  killRun(journal, run, cancelledBy(by, kills));
   return true;
 }
 
@@ -99,6 +96,8 @@ function retry(journal: Journal, run: Run, { endedMs }: CommandOf<'retry'>): boo
   if (run.end?.atMs !== endedMs)
     return run.retries > 0 ? false : refuse('it has not ended. Only a run that failed or was cancelled can be retried');
   if (run.end.status === 'succeeded') return refuse('it has succeeded. Start a new run');
+  if (run.end.status === 'cancelled' && !run.end.isKilled && run.hasCleanedUp)
+    return refuse('it has cleaned up, which may have undone its kept steps. Start a new run');
   retryRun(journal, run);
   return true;
 }

@@ -21,7 +21,7 @@ export interface JournalInit {
   limits?: Partial<RecordLogLimits & JournalLimits & SendWindowLimits> | undefined;
 }
 
-/** The time of an operation, or the end of a link's pause. It names the run, so that it keeps none in memory. */
+/** The time of an operation or, without a key, of a clean-up, or the end of a link's pause. It names the run, so that it keeps none in memory. */
 interface Due extends Timed {
   run: string;
   key: string;
@@ -179,7 +179,9 @@ export class Journal {
         this.#finished.delete(run);
         for (const operation of run.open()) this.#countCall(operation, 1);
         for (const operation of run.open()) this.#plan(run, operation);
-        return;
+        return this.#planCleanup(run);
+      case 'thrown':
+        return this.#planCleanup(run);
       case 'demanded':
       case 'unreserved':
         return void (run.reservations?.size ? this.reserving.add(run) : this.reserving.delete(run));
@@ -215,6 +217,10 @@ export class Journal {
     if (dueMs !== undefined) this.#push({ atMs: dueMs, run: run.id, key });
   }
 
+  #planCleanup({ id, cancellation }: Run): void {
+    if (cancellation?.dueMs !== undefined) this.#push({ atMs: cancellation.dueMs, run: id, key: '' });
+  }
+
   /** Keeps a link from sending for a while. A restore ends the pause. */
   pause(link: Link, forMs: number): void {
     this.window.withdraw(link);
@@ -234,6 +240,7 @@ export class Journal {
   #stands({ atMs, run: id, key, isLink }: Due): boolean {
     const run = this.runs.get(id);
     if (isLink || run === undefined) return run?.links.has(key) === true;
+    if (key === '') return run.end === undefined && run.cancellation?.dueMs === atMs;
     const operation = run.operations.get(key);
     return run.end === undefined && operation?.dueMs === atMs && operation.closed === undefined;
   }
@@ -253,12 +260,12 @@ export class Journal {
     return Math.min(this.#nextDue()?.atMs ?? Number.POSITIVE_INFINITY, forgetMs);
   }
 
-  /** The next operation whose time has come. Links whose pause is over may send again. */
-  takeDue(): { run: Run; operation: Operation } | undefined {
+  /** The next operation whose time has come, or the run whose time to clean up is over. Links whose pause is over may send again. */
+  takeDue(): { run: Run; operation: Operation | undefined } | undefined {
     for (let due = this.#nextDue(); due !== undefined && due.atMs <= this.nowMs(); due = this.#nextDue()) {
       this.#dues.pop();
       const run = this.runs.get(due.run) as Run;
-      if (!due.isLink) return { run, operation: run.operation(due.key) };
+      if (!due.isLink) return { run, operation: due.key === '' ? undefined : run.operation(due.key) };
       this.#offer(run.link(due.key));
     }
     return undefined;

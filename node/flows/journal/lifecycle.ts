@@ -1,23 +1,28 @@
 import { textHash } from '../../core/primitives/text-hash.ts';
-import type { Failure, OperationSpec, Outcome } from '../model/executor-protocol.ts';
+import type { Failure, OperationSpec } from '../model/executor-protocol.ts';
+import { flowLimits } from '../model/limits.ts';
 import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { StreamEvent } from '../model/views.ts';
 import { deny, passReservations, pauseAsked, raiseBudget, shortageText, tellParent, withdraw } from './budget.ts';
 import type { Journal } from './journal.ts';
-import type { Child, Opening, RunEnd } from './records.ts';
-import { isStep, isTimedWait, type Operation, type Run, streamOf } from './run.ts';
+import type { Child, Closing, Opening, RunEnd } from './records.ts';
+import { isStep, type Operation, type Run, streamOf } from './run.ts';
 
 /** The decisions about a run, from its first operation to its end. */
 
 /** The flow that a call means, and the agent that is to run it. */
 export type Callee = Omit<Child, 'run'> & { flow: string; code: Code; settings: RunSettings };
 
-const budgetExceeded = 'BudgetExceeded';
+export const budgetExceeded = 'BudgetExceeded';
 const askForMore = ' Allow as much again?';
 /** The most operations that one step of the agent closes because their time has come. */
 const dueMax = 1_000;
+const cleanupTimeout: Failure = {
+  name: 'CleanupTimeout',
+  message: `The run has not ended within ${flowLimits.cleanupMs / 60_000} minutes after its function got Cancelled. A retry gives its clean-up as much time again.`,
+};
 
 /** A hash of 64 bits, in base 36. */
 export const codeOf = (text: string): string =>
@@ -40,15 +45,19 @@ export function openOperation(
 ): void {
   if (endIfTooLarge(journal, run, 1)) return;
   const { kind, name } = spec;
-  const timeoutMs = 'timeoutMs' in spec ? spec.timeoutMs : undefined;
-  const dueMs =
-    timeoutMs === undefined ? (spec.kind === 'sleep' ? spec.untilMs : undefined) : journal.nowMs() + timeoutMs;
+  const dueMs = dueMsOf(journal, run, spec);
   const opening = { key, kind, name, ...(dueMs !== undefined && { dueMs }) };
   if (spec.kind === 'call') openCall(journal, run, opening, spec.input, calleeOf(spec));
   else if (spec.kind === 'approval')
     write(journal, run, { ...opening, approval: { code: codeIn(run, key), details: spec.details } });
   else write(journal, run, { ...opening, ...(isStep(spec) && { isBegun: true }) });
   if (kind === 'event') takeSignal(journal, run, name);
+}
+
+function dueMsOf(journal: Journal, run: Run, spec: OperationSpec<Value>): number | undefined {
+  if (spec.kind === 'event' && spec.resumes !== undefined) return run.operations.get(spec.resumes)?.dueMs;
+  if ('timeoutMs' in spec && spec.timeoutMs !== undefined) return journal.nowMs() + spec.timeoutMs;
+  return spec.kind === 'sleep' ? spec.untilMs : undefined;
 }
 
 function openCall(journal: Journal, run: Run, opening: Opening, input: Value, callee: Callee | Failure): void {
@@ -79,12 +88,7 @@ export function endIfTooLarge(journal: Journal, run: Run, opened = 0): boolean {
   return message !== undefined;
 }
 
-export function closeOperation(
-  journal: Journal,
-  run: Run,
-  operation: Operation,
-  outcome: Outcome<Value> & { request?: string },
-): void {
+export function closeOperation(journal: Journal, run: Run, operation: Operation, outcome: Closing): void {
   if (operation.closed !== undefined) return;
   journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: operation.key, ...outcome });
   withdraw(journal, run, operation.key);
@@ -129,10 +133,17 @@ export const waitFor = (run: Run, name: string): Operation | undefined =>
 /** Gives the oldest event of this name to the oldest operation that waits for one. */
 export function takeSignal(journal: Journal, run: Run, name: string): void {
   const [signal, sent] = run.signals?.entries().find(([, each]) => each?.name === name) ?? [];
-  if (signal === undefined || sent === undefined) return;
+  if (signal === undefined || sent === undefined || run.isInterrupted) return;
   const waiting = waitFor(run, name);
   if (waiting === undefined) return;
-  journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: waiting.key, signal, value: sent.value });
+  journal.write(run, {
+    t: 'closed',
+    atMs: journal.nowMs(),
+    key: waiting.key,
+    signal,
+    value: sent.value,
+    isShared: true,
+  });
 }
 
 export interface ApprovalAnswer {
@@ -192,7 +203,8 @@ export function fireDue(journal: Journal): void {
     const due = journal.takeDue();
     if (due === undefined) return;
     const { run, operation } = due;
-    if (isStep(operation)) journal.write(run, { t: 'woke', key: operation.key });
+    if (operation === undefined) failRun(journal, run, cleanupTimeout);
+    else if (isStep(operation)) journal.write(run, { t: 'woke', key: operation.key });
     else if (operation.kind === 'approval') answerApproval(journal, run, operation, { approved: false, by: null });
     else if (operation.kind === 'sleep') closeOperation(journal, run, operation, { value: '' });
     else {
@@ -202,68 +214,34 @@ export function fireDue(journal: Journal): void {
   }
 }
 
-/** The runs that this one called and still waits for are cancelled. */
+/**
+ * The runs that this one called and still waits for are cancelled. After a failure they do not clean up, as the run's own
+ * branches do not: a retry lets them all go on.
+ */
 export function endRun(journal: Journal, run: Run, end: RunEnd): void {
   if (run.end !== undefined) return;
   journal.write(run, { t: 'ended', atMs: journal.nowMs(), ...end });
   const reason = `The run that called it has ${end.status === 'cancelled' ? 'been cancelled' : 'ended'}.`;
+  const note = {
+    kind: 'cancel',
+    reason,
+    ...(end.status !== 'failed' && !end.isKilled && { cleansUp: true as const }),
+  } as const;
   for (const { key, child } of run.open()) {
-    if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'cancel', reason } });
+    if (child !== undefined) journal.write(run, { t: 'noted', link: key, note });
   }
   withdraw(journal, run);
   reviewBudget(journal, run);
   const outcome = end.error === undefined ? { value: end.value } : { error: end.error };
-  tellParent(journal, run, { kind: 'end', round: run.round, ...outcome });
+  const { round, hasCleanedUp } = run;
+  tellParent(journal, run, { kind: 'end', round, ...outcome, ...(hasCleanedUp && { hasCleanedUp }) });
 }
 
 export const failRun = (journal: Journal, run: Run, error: Failure): void =>
   endRun(journal, run, { status: 'failed', error });
 
-export const cancelRun = (journal: Journal, run: Run, message: string): void =>
-  endRun(journal, run, { status: 'cancelled', error: { name: 'Cancelled', message } });
+export const cancelledError = (message: string): Failure => ({ name: 'Cancelled', message });
 
-/**
- * The outcomes that cannot have steered the function, with the failure that ended it. There are none if the function has
- * done something about that failure. Only the executor knows when the function received a failure, so the journal's order
- * serves only for the reports of earlier executors.
- */
-function outcomesWithoutEffect({ end, outcomes, operations }: Run): Operation[] {
-  if (end?.handled !== undefined) {
-    const handled = new Set(end.handled);
-    return outcomes.filter(({ key }) => !handled.has(key));
-  }
-  const at = outcomes.findIndex(({ key }) => key === end?.cause);
-  const isUnhandled = at >= 0 && (end?.isUnhandled || outcomes[at]?.closed?.operations === operations.size);
-  return isUnhandled ? outcomes.slice(at) : [];
-}
-
-/** The failed operations that a retry opens again. A replay has to take the same way without their failures. */
-function failuresToRepeat(run: Run): string[] {
-  // A call that found no flow has no run to retry, so only a new run of the caller can make it.
-  const canRepeat = (operation: Operation): boolean =>
-    isStep(operation) ||
-    operation.child !== undefined ||
-    (operation.key === run.end?.cause && operation.kind === 'event');
-  const failed = outcomesWithoutEffect(run).filter(({ closed }) => closed?.error !== undefined);
-  return failed.filter(canRepeat).map(({ key }) => key);
-}
-
-/** Lets a run that failed or was cancelled go on. */
-export function retryRun(journal: Journal, run: Run): void {
-  const reopened = failuresToRepeat(run);
-  if (run.end?.error?.name === budgetExceeded && run.end.cause === undefined) raiseBudget(journal, run);
-  const atMs = journal.nowMs();
-  // A run that has ended takes no answers and no events, so that time does not count against their timeouts.
-  const postponedMs = run.open().some(isTimedWait) ? atMs - (run.end?.atMs ?? atMs) : 0;
-  journal.write(run, {
-    t: 'retried',
-    atMs,
-    ...(reopened.length > 0 && { reopened }),
-    ...(postponedMs > 0 && { postponedMs }),
-  });
-  if (endIfTooLarge(journal, run)) return;
-  for (const { key, kind, name, child } of run.open()) {
-    if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'retry', round: run.retries } });
-    if (kind === 'event') takeSignal(journal, run, name);
-  }
-}
+/** Ends the run as cancelled where it is. None of its code runs. */
+export const killRun = (journal: Journal, run: Run, reason: string): void =>
+  endRun(journal, run, { status: 'cancelled', error: cancelledError(reason), isKilled: true });

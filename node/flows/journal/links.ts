@@ -2,18 +2,11 @@ import { isObject } from '../../core/primitives/plain-json.ts';
 import type { Sending } from '../../core/tasks/agent-outputs.ts';
 import { bytesOf } from '../model/value.ts';
 import { addUsage, deny, grant, idVia, pause as pauseReservation, release, writeOff } from './budget.ts';
+import { cancelRun } from './cancellation.ts';
 import type { Journal } from './journal.ts';
-import {
-  addStreamEvent,
-  cancelRun,
-  closeOperation,
-  endIfTooLarge,
-  endRun,
-  failRun,
-  retryRun,
-  reviewBudget,
-} from './lifecycle.ts';
+import { addStreamEvent, closeOperation, endIfTooLarge, failRun, killRun, reviewBudget } from './lifecycle.ts';
 import { type Denial, type Note, toParent } from './records.ts';
+import { retryRun } from './retry.ts';
 import { isStep, type Link, peerOf, type Reservation, type Run } from './run.ts';
 
 /**
@@ -82,11 +75,21 @@ export function onReply(journal: Journal, answer: Reply): Link | undefined {
   else journal.pause(link, Math.min(pause.msMax, pause.msMin * pause.growth ** link.fruitless++));
   if (receipt !== 'gone') return link;
   if (run.end === undefined) {
-    if (link.name === toParent) cancelRun(journal, run, 'The run that called it no longer exists.');
+    if (link.name === toParent) loseCaller(journal, run, !answer.ok);
     else loseCall(journal, run, link.name, `The agent ${peerOf(link)?.agent} no longer has the run that was called.`);
   }
   loseReservations(journal, run, link.name);
   return link;
+}
+
+/**
+ * A caller whose agent exists may still have a run that does this one's work: this one is then a restored copy, and its
+ * clean-up would undo that work.
+ */
+function loseCaller(journal: Journal, run: Run, isDeleted: boolean): void {
+  const reason = 'The run that called it no longer exists.';
+  if (isDeleted || run.cancellation !== undefined) cancelRun(journal, run, reason);
+  else killRun(journal, run, reason);
 }
 
 /** No grant comes from a caller that is gone, and no release from such a called run. */
@@ -102,8 +105,7 @@ function loseReservations(journal: Journal, run: Run, link: string): void {
 function onDenied(journal: Journal, run: Run, reservation: Reservation, denial: Denial): void {
   deny(journal, run, reservation, denial);
   if (denial !== 'spent' || !isStep(run.operation(reservation.key))) return;
-  const message = 'The budget of a run that called it has no room for a model call.';
-  endRun(journal, run, { status: 'cancelled', error: { name: 'Cancelled', message } });
+  killRun(journal, run, 'The budget of a run that called it has no room for a model call.');
 }
 
 const loseCall = (journal: Journal, run: Run, key: string, message: string): void =>
@@ -177,7 +179,7 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
     case 'release':
       return;
     case 'cancel':
-      return cancelRun(journal, run, note.reason);
+      return void (note.cleansUp ? cancelRun : killRun)(journal, run, note.reason);
     case 'retry':
       journal.write(run, { t: 'round', round: note.round });
       return run.end?.error === undefined ? undefined : retryRun(journal, run);
@@ -215,7 +217,8 @@ function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Not
   // No retry lets such a run go on, and the results of its calls would fill the agent.
   if (run.end !== undefined && run.bytes > journal.limits.runBytesMax) return;
   if (end.error === undefined) closeOperation(journal, run, call, { value: end.value });
-  else if (run.end === undefined && end.round >= call.round) closeOperation(journal, run, call, { error: end.error });
+  else if (run.end === undefined && end.round >= call.round)
+    closeOperation(journal, run, call, { error: end.error, ...(end.hasCleanedUp && { hasCleanedUp: true }) });
 }
 
 /**

@@ -28,7 +28,22 @@ export interface Child extends RunAddress {
   created: number;
 }
 
-export type RunEnd = { status: EndStatus } & EndCause & Outcome<Value>;
+/** `result`: what the function of a cancelled run has returned. `isKilled`: the function had no say in the end. */
+export type RunEnd = { status: EndStatus; result?: Value; isKilled?: true } & EndCause & Outcome<Value>;
+
+/** How an operation has ended. */
+export type Closing = Outcome<Value> & {
+  /** The id that came with the answer to an approval. */
+  request?: string;
+  /** The value is an event that any wait of its name may take. Earlier releases gave it to this wait, even a lost one. */
+  isShared?: true;
+  /** The function no longer waited for the operation. */
+  isWithdrawn?: true;
+  /** What an interrupted step has returned. */
+  result?: Value;
+  /** Of a call: see `Run.hasCleanedUp`. */
+  hasCleanedUp?: true;
+};
 
 /** Why a reservation is never granted. `spent`: the run with the budget has ended, or no longer exists. */
 export type Denial = 'spent' | 'unpriced';
@@ -36,7 +51,8 @@ export type Denial = 'spent' | 'unpriced';
 /** What a run tells the run that called it, or one that it called. */
 export type Note =
   | { kind: 'start'; start: RunStart }
-  | { kind: 'cancel'; reason: string }
+  /** Without `cleansUp`, the run is killed. */
+  | { kind: 'cancel'; reason: string; cleansUp?: true }
   /** An operator has retried the parent. `round` tells the ends before that from the next one. */
   | { kind: 'retry'; round: number }
   /** `id`: that of the reservation in the called run, here and below. */
@@ -51,7 +67,7 @@ export type Note =
   | { kind: 'unreserve'; id: string }
   /** Earlier releases sent these for the permits of steps. They have no effect. */
   | { kind: 'permit' | 'grant' | 'release' }
-  | ({ kind: 'end'; round: number } & Outcome<Value>);
+  | ({ kind: 'end'; round: number; hasCleanedUp?: true } & Outcome<Value>);
 
 /** The name of a run's link to its parent. A link to a child has the key of the call as its name. */
 export const toParent = 'parent';
@@ -69,6 +85,8 @@ export interface Opening {
 
 export type RunRecord =
   | ({ t: 'started'; atMs: number } & RunStart)
+  /** An executor may have the function, and steps may have begun that the journal does not have yet. */
+  | { t: 'began' }
   | ({ t: 'opened'; atMs: number } & Opening)
   | { t: 'tried'; key: string }
   | { t: 'piece'; key: string; text: string }
@@ -77,8 +95,8 @@ export type RunRecord =
   | { t: 'threw'; key: string; error: Failure; dueMs: number; counts: boolean }
   /** The pause of a step between two tries is over. */
   | { t: 'woke'; key: string }
-  /** `signal`: the id of the event that the operation has taken. `request`: that of the answer to an approval. */
-  | ({ t: 'closed'; atMs: number; key: string; signal?: string; request?: string } & Outcome<Value>)
+  /** `signal`: the id of the event that the operation has taken. */
+  | ({ t: 'closed'; atMs: number; key: string; signal?: string } & Closing)
   | { t: 'answered'; key: string; request: string; answer: Value; usage: Usage }
   /** A run below this one has called a model, or a step has paid for an answer that did not finish. */
   | { t: 'used'; key: string; usage: Usage }
@@ -99,12 +117,22 @@ export type RunRecord =
   /** The function waits and no executor has it. */
   | { t: 'suspended' }
   | { t: 'crashed' }
+  /** The two phases of `cancellation.ts`. `dueMs`: the end of the time for the clean-up. */
+  | { t: 'cancelling'; atMs: number; reason: string }
+  | { t: 'thrown'; dueMs: number }
   | ({ t: 'ended'; atMs: number } & RunEnd)
   /**
    * `reopened`: the failed operations that are tried again. `postponedMs`: how much later the open approvals and events
-   * time out. Earlier programs ignore it, and close those at the original time.
+   * time out. `isUncancelled`: the cancellation is taken back. `dueMs`: the new end of the time for the clean-up.
    */
-  | { t: 'retried'; atMs: number; reopened?: string | string[]; postponedMs?: number }
+  | {
+      t: 'retried';
+      atMs: number;
+      reopened?: string | string[];
+      postponedMs?: number;
+      isUncancelled?: true;
+      dueMs?: number;
+    }
   | { t: 'round'; round: number }
   | { t: 'noted'; link: string; note: Note }
   /** The first `count` notes of the link are in a message. */

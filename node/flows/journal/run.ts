@@ -1,10 +1,11 @@
 import type { Demand } from '../model/demand.ts';
-import type { Failure, Outcome } from '../model/executor-protocol.ts';
+import type { Failure } from '../model/executor-protocol.ts';
 import { approvalIdOf } from '../model/requests.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { RunEvent } from '../model/views.ts';
 import {
+  type Closing,
   type Denial,
   type Note,
   type Opening,
@@ -36,8 +37,18 @@ export interface Operation extends Omit<Opening, 'dueMs'> {
   answers?: Map<string, Value> | undefined;
   /** The caps that have cut answers short, in output tokens, by request. */
   cuts?: Map<string, number>;
-  /** `operations`: how many the run had by then. */
-  closed?: ({ atMs: number; operations: number } & Outcome<Value>) | undefined;
+  /** The function asked for it after it had got `Cancelled`. */
+  isCleanup?: true;
+  /** `operations`: how many the run had by then. `isInterrupted`: the function gets `Cancelled` instead of the outcome. */
+  closed?: ({ atMs: number; operations: number; isInterrupted?: boolean } & Closing) | undefined;
+}
+
+/** See `cancellation.ts`. */
+export interface Cancellation {
+  reason: string;
+  atMs: number;
+  /** Set once the cancellation is thrown: the end of the time for the clean-up. */
+  dueMs?: number;
 }
 
 /** What one model call of the run, or of a run below it, holds of the run's budget or waits for. */
@@ -102,6 +113,8 @@ export class Run {
   usage = noUsage;
   /** How many times the run may spend its budget. */
   allowance = 1;
+  hasBegun = false;
+  cancellation: Cancellation | undefined;
   isSuspended = false;
   /** How often a step has found room in a budget or ended its pause. */
   wakings = 0;
@@ -132,6 +145,24 @@ export class Run {
   /** Whether the function has something to do. */
   get isRunnable(): boolean {
     return this.end === undefined && !this.isSuspended;
+  }
+
+  /** Whether the run is being cancelled, and the function does not know that yet. */
+  get isInterrupted(): boolean {
+    return this.end === undefined && this.cancellation !== undefined && this.cancellation.dueMs === undefined;
+  }
+
+  /** Whether the run, or one that it called, has begun a clean-up for this cancellation. */
+  get hasCleanedUp(): boolean {
+    if (this.cancellation === undefined) return false;
+    return this.operations
+      .values()
+      .some(({ isCleanup, closed }) => isCleanup || (closed?.isInterrupted && closed.hasCleanedUp));
+  }
+
+  /** The open operations that the function has asked for. */
+  awaited(): Operation[] {
+    return this.open().filter(({ approval }) => !approval?.isForBudget);
   }
 
   /** The operations that are not closed. */
@@ -179,8 +210,20 @@ function wake(run: Run): void {
   run.wakings += 1;
 }
 
+/** The interrupted operations go on, but for the calls that have their result or have found no flow. */
+function uncancel(run: Run): void {
+  run.cancellation = undefined;
+  for (const operation of run.outcomes) {
+    const { closed, kind, child } = operation;
+    if (!closed?.isInterrupted) continue;
+    closed.isInterrupted = false;
+    if (closed.error !== undefined && (kind !== 'call' || child !== undefined)) operation.closed = undefined;
+  }
+}
+
 const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void } = {
   started: () => {},
+  began: (run) => void (run.hasBegun = true),
   opened(run, opening) {
     const { atMs, key, kind, name, approval, isBegun } = opening;
     run.operations.set(key, {
@@ -190,7 +233,9 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
       round: 0,
       reopenings: 0,
       usage: noUsage,
+      ...(run.cancellation?.dueMs !== undefined && { isCleanup: true }),
     });
+    run.hasBegun = true;
     const id = approval && { approval: approvalIdOf(run.agent, approval.code) };
     run.events.push({ type: 'opened', atMs, key, kind, name, ...id });
   },
@@ -220,7 +265,9 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     const operation = run.operation(key);
     const { kind, name } = operation;
     const { atMs, error } = outcome;
-    operation.closed = { ...outcome, operations: run.operations.size };
+    // The result of a call may arrive after the run was killed.
+    const isInterrupted = run.cancellation !== undefined && run.cancellation.dueMs === undefined;
+    operation.closed = { ...outcome, operations: run.operations.size, ...(isInterrupted && { isInterrupted }) };
     run.events.push({ type: 'closed', atMs, key, kind, name, ...(error && { error }), ...(request && { request }) });
     if (signal !== undefined) run.signals?.set(signal, undefined);
     if (operation.approval?.isForBudget) return;
@@ -263,11 +310,18 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
   raised: (run) => void (run.allowance += 1),
   suspended: (run) => void (run.isSuspended = true),
   crashed: (run) => void (run.crashes += 1),
+  cancelling(run, { atMs, reason }) {
+    run.cancellation = { atMs, reason };
+    run.isSuspended = false;
+  },
+  thrown: (run, { dueMs }) => void ((run.cancellation as Cancellation).dueMs = dueMs),
   ended(run, end) {
     run.end = end;
     run.events.push({ type: 'ended', atMs: end.atMs, status: end.status, ...(end.error && { error: end.error }) });
   },
-  retried(run, { atMs, reopened = [], postponedMs = 0 }) {
+  retried(run, { atMs, reopened = [], postponedMs = 0, isUncancelled, dueMs }) {
+    if (isUncancelled) uncancel(run);
+    if (dueMs !== undefined) (run.cancellation as Cancellation).dueMs = dueMs;
     run.end = undefined;
     run.isSuspended = false;
     run.crashes = 0;

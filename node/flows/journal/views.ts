@@ -71,6 +71,7 @@ export class Views {
       ...(run.retries > 0 && { retries: run.retries }),
       ...(end && { endedMs: end.atMs }),
       ...(end?.error && { error: end.error }),
+      ...(run.cancellation && { cancelReason: run.cancellation.reason }),
       ...(by !== undefined && { startedBy: by }),
       ...(parent && { parent: { agent: parent.agent, run: parent.run } }),
       ...(current && { current: { kind: current.kind, name: current.name } }),
@@ -81,6 +82,7 @@ export class Views {
   detail(run: Run): RunDetail {
     const { input, traceparent } = run.start;
     const budget = limitOf(run);
+    const result = run.end?.value ?? run.end?.result;
     const latest = [...run.operations.values()].reverse().values();
     return {
       ...this.summary(run),
@@ -90,13 +92,14 @@ export class Views {
         latest.map((operation) => operationView(run, operation)),
         flowLimits.listedMax,
       ).reverse(),
-      ...(run.end?.value !== undefined && { result: run.end.value }),
+      ...(result !== undefined && { result }),
       ...(budget && { budget }),
       ...(traceparent && { traceparent }),
     };
   }
 
   #statusOf(run: Run): RunStatus {
+    if (run.end === undefined && run.cancellation !== undefined) return 'cancelling';
     return run.end?.status ?? this.#activityOf(run) ?? (run.isRunnable ? 'queued' : 'waiting');
   }
 

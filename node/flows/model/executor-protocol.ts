@@ -21,7 +21,8 @@ export type OperationSpec<V> =
   /** `settings`: present if the flow is in the caller's own code; otherwise `name` is that of a deployed flow. */
   | { kind: 'call'; name: string; input: V; settings?: RunSettings }
   | { kind: 'approval'; name: string; details: V; timeoutMs?: number }
-  | { kind: 'event'; name: string; timeoutMs?: number }
+  /** `resumes`: the key of an earlier operation of the same wait, whose time limit this one takes over. */
+  | { kind: 'event'; name: string; timeoutMs?: number; resumes?: string }
   /** Has `timeoutMs`, or `untilMs` since 1970. */
   | { kind: 'sleep'; name: string; timeoutMs?: number; untilMs?: number };
 
@@ -43,6 +44,16 @@ export interface EndCause {
   handled?: string[];
 }
 
+/** What an outcome means, if it is more than the value or the error of its operation. */
+export interface Delivery {
+  /** The value is an event, which goes to another wait of its name if this one has lost a race. */
+  isShared?: true;
+  /** The answer to `withdraw`. There is no value. */
+  isWithdrawn?: true;
+  /** The operation throws `Cancelled`. `value` is what a step or a call has returned nonetheless, or empty. */
+  cancelled?: { reason: string; pieces: string[] };
+}
+
 /** `execution` numbers one call of a run's function. */
 export type ToExecutor<V> =
   /** Comes first. The executor sets the variables, and then loads the code in `file`. */
@@ -56,13 +67,18 @@ export type ToExecutor<V> =
       startedMs: number;
       /** With an operation's key behind it, this is the idempotency key of a step. */
       keyPrefix: string;
-      /** Whether even the first try of a new step has to wait for `go`. */
-      isBudgeted: boolean;
+      /** The run is being cancelled for this reason, as if `interrupt` followed. */
+      cancelReason?: string;
       /** The operations that earlier executions have opened. The outcomes that they have follow, in their order. */
       operations: { key: string; kind: OperationKind; name: string; isClosed: boolean }[];
     }
   /** The operation is over, durably. The executor lets the function go on until it waits, and then takes the next. */
-  | ({ type: 'outcome'; execution: number; key: string } & Outcome<V>)
+  | ({ type: 'outcome'; execution: number; key: string } & Outcome<V> & Delivery)
+  /**
+   * The run is being cancelled. Until an outcome with `cancelled` arrives, streams are aborted, each try of a step has its
+   * signal aborted and five seconds to end, and `idle` does not wait for the outcomes of steps.
+   */
+  | { type: 'interrupt'; execution: number; reason: string }
   /**
    * The step may begin its try with this number. `failures`: the tries so far that count against its retries.
    * `earlierTries`: the tries before an operator's retry, which count against no limit.
@@ -79,16 +95,23 @@ export type FromExecutor<V> =
   | { type: 'unloadable'; reason: string }
   | { type: 'pong' }
   /**
-   * Sent for each new operation, and for each step that `begin` listed as not closed. A new step of a run without a
-   * budget begins its first try at once; every other try waits for `go`.
+   * The process holds so many dropped functions that further executions should get a new one. `stuck`: the executions that
+   * may be waiting for a lock which one of those functions holds.
+   */
+  | { type: 'worn'; stuck: number[] }
+  /**
+   * Sent for each new operation, and for each step that `begin` listed as not closed. A new step
+   * begins its first try at once; every other try waits for `go`.
    */
   | { type: 'open'; execution: number; key: string; operation: OperationSpec<V> }
+  /** The function no longer waits for this event or timer. An `outcome` follows, which may still be an ordinary one. */
+  | { type: 'withdraw'; execution: number; key: string }
   | { type: 'piece'; execution: number; key: string; text: string }
   /** A step has its result. The function goes on only after the `outcome`. */
   | { type: 'done'; execution: number; key: string; value: V }
   /** A try has failed. With `again`, a `go` follows after that time; otherwise an `outcome`. */
   | { type: 'threw'; execution: number; key: string; error: Failure; again?: { afterMs: number; counts: boolean } }
-  /** No step works, and the function waits for its operations. `seen`: the number of `outcome` and `go` so far. */
+  /** No step works, and the function waits for its operations. `seen`: the number of `outcome`, `go` and `interrupt` so far. */
   | { type: 'idle'; execution: number; seen: number }
   /** The function has ended. */
   | ({ type: 'end'; execution: number } & EndCause & Outcome<V>);

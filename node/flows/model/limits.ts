@@ -24,6 +24,8 @@ export const flowLimits = {
   unfinishedBytesHardMax: 42 * mib,
   finishedBytesMax: 12 * mib,
   finishedKeptMs: 7 * 86_400_000,
+  /** From the moment at which a function gets `Cancelled`. */
+  cleanupMs: 600_000,
   parallelDefault: 100,
   parallelMax: 10_000,
   /** A run that was in this many crashed executors in a row gets one of its own; after the second number it fails. */

@@ -22,7 +22,8 @@ export type Command =
   | { kind: 'signal'; run: string; name: string; id: string; value: Value }
   /** `request`: an id that the run's event keeps, by which a client's repeated message is recognised. */
   | { kind: 'answer'; approval: string; approved: boolean; by: string; comment?: string; request?: string }
-  | { kind: 'cancel'; run: string; by: string }
+  /** `kills`: the run ends at once, without its clean-up. */
+  | { kind: 'cancel'; run: string; by: string; kills?: boolean }
   /** `endedMs`: the end that the user saw, so that a repeated request does not retry a later failure. */
   | { kind: 'retry'; run: string; endedMs: number };
 
@@ -46,7 +47,8 @@ export interface ApprovalFilter {
 }
 
 /** The error of a run that a user has cancelled. */
-export const cancelledBy = (by: string): string => `The run was cancelled by ${by}.`;
+export const cancelledBy = (by: string, kills = false): string =>
+  `The run was cancelled by ${by}${kills ? ', without its clean-up' : ''}.`;
 
 /** `waitMs`: how long the agent may wait for the end of the run, or for an event. */
 export type Query =

@@ -5,8 +5,11 @@ import type { Value } from './value.ts';
 
 export const endStatuses = ['succeeded', 'failed', 'cancelled'] as const;
 export type EndStatus = (typeof endStatuses)[number];
-/** `queued`: the flow's `parallel` leaves no room yet. `waiting`: the run only waits for its operations. */
-export const runStatuses = ['queued', 'running', 'waiting', ...endStatuses] as const;
+/**
+ * `queued`: the flow's `parallel` leaves no room yet. `waiting`: the run only waits for its operations. `cancelling`: the
+ * run or one that it called cleans up.
+ */
+export const runStatuses = ['queued', 'running', 'waiting', 'cancelling', ...endStatuses] as const;
 export type RunStatus = (typeof runStatuses)[number];
 
 export interface RunAddress {
@@ -35,6 +38,8 @@ export interface RunSummary {
   current?: { kind: OperationKind; name: string };
   labels?: Record<string, string>;
   error?: Failure;
+  /** Why the run was asked to clean up. */
+  cancelReason?: string;
 }
 
 export interface OperationView {

@@ -62,6 +62,8 @@ export type TypeFilter = (type: FlowType) => boolean;
 
 const ttlMs = 30_000;
 /** A list does not wait long for an agent that is being recovered. */
+/** Longer than a step may ignore its signal after a cancellation, and shorter than clients wait for an answer. */
+const cleanupWaitMs = 8_000;
 const listTtlMs = 3_000;
 /** Queries that wait for news leave the rest of a node's room to other requests, such as the one that ends their run. */
 const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
@@ -213,11 +215,15 @@ export class FlowService {
     return this.#command(agent, { kind: 'signal', run, name, id, value: await this.#valueOf(value) });
   }
 
-  async cancel({ agent, run }: RunAddress, by: string): Promise<Changed> {
-    const changed = await this.#command(agent, { kind: 'cancel', run, by });
+  /** Waits some seconds for the run's clean-up, so that most answers show the end. `kills`: the run gets no clean-up. */
+  async cancel({ agent, run }: RunAddress, by: string, kills = false): Promise<Changed> {
+    const changed = await this.#command(agent, { kind: 'cancel', run, by, kills });
     // Another user, or the run that called this one, may have been first.
-    if (changed.isNew || changed.run.error?.message === cancelledBy(by)) await this.#note(cancelNote(changed.run, by));
-    return changed;
+    const isOwn = [changed.run.cancelReason, changed.run.error?.message].includes(cancelledBy(by, kills));
+    if (changed.isNew || isOwn) await this.#note(cancelNote(changed.run, by, kills));
+    if (changed.run.endedMs !== undefined) return changed;
+    // The cancellation has taken effect, whether or not the agent answers again.
+    return { ...changed, run: await this.detail({ agent, run }, cleanupWaitMs).catch(() => changed.run) };
   }
 
   /** Lets a run that failed or was cancelled go on behind its kept steps. */

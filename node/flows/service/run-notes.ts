@@ -13,10 +13,10 @@ export const answerNote = (run: RunSummary, approval: string, approved: boolean,
   details: { ...detailsOf(run, by), approval },
 });
 
-export const cancelNote = (run: RunSummary, by: string): RunNote => ({
+export const cancelNote = (run: RunSummary, by: string, kills: boolean): RunNote => ({
   event: 'runCancelled',
-  key: roundOf(run),
-  text: `${by} cancelled ${nameOf(run)}`,
+  key: kills ? `${roundOf(run)} killed` : roundOf(run),
+  text: `${by} cancelled ${nameOf(run)}${kills ? ' without its clean-up' : ''}`,
   details: detailsOf(run, by),
 });
 

@@ -159,6 +159,7 @@ export class ProcessExecutor implements Executor {
     }
     if (report === undefined) this.#init.print(line.slice(0, 2_000));
     else if (report.type === 'unloadable') this.#break(`its code cannot be loaded: ${report.reason}`);
+    else if (report.type === 'worn') void (this.#isOver || this.#init.events.worn(report.stuck));
     else if (report.type === 'loaded') {
       this.#isLoaded = true;
       clearTimeout(this.#loadTimer);

@@ -45,13 +45,13 @@ function failureOf(value: unknown): Failure {
 
 function operationOf(value: unknown): OperationSpec<string> {
   need(isObject(value), 'operation');
-  const { kind, settings, timeoutMs, untilMs } = value;
+  const { kind, settings, timeoutMs, untilMs, resumes } = value;
   // A replay compares the whole name.
   const name = text(value.name, 'name');
   need(name.length <= textLengthMax, `name, which has more than ${textLengthMax} characters,`);
   const timeout = timeoutMs !== undefined && { timeoutMs: count(timeoutMs, 'timeout') };
   if (kind === 'step' || kind === 'stream') return { kind, name };
-  if (kind === 'event') return { kind, name, ...timeout };
+  if (kind === 'event') return { kind, name, ...timeout, ...(resumes !== undefined && { resumes: keyOf(resumes) }) };
   if (kind === 'approval') return { kind, name, details: text(value.details, 'details'), ...timeout };
   if (kind === 'sleep') return { kind, name, ...(timeout || { untilMs: count(untilMs, 'time') }) };
   need(kind === 'call', 'kind');
@@ -75,6 +75,8 @@ export function readReport(line: string): FromExecutor<string> | undefined {
   if (type === 'pong') return { type };
   if (type === 'loaded') return { type, flows: [] };
   if (type === 'unloadable') return { type, reason: text(given.reason, 'reason') };
+  if (type === 'worn' && Array.isArray(given.stuck))
+    return { type, stuck: given.stuck.map((execution) => count(execution, 'execution')) };
   if (given.execution === undefined) return undefined;
   const execution = count(given.execution, 'execution');
   if (type === 'idle') return { type, execution, seen: count(given.seen, 'count') };
@@ -89,6 +91,7 @@ export function readReport(line: string): FromExecutor<string> | undefined {
   }
   const key = keyOf(given.key);
   if (type === 'open') return { type, execution, key, operation: operationOf(given.operation) };
+  if (type === 'withdraw') return { type, execution, key };
   if (type === 'done') return { type, execution, key, value: text(given.value, 'value') };
   if (type === 'piece') {
     need(text(given.text, 'piece').length <= pieceLengthMax, 'piece');

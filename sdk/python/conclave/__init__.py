@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING, Any
 
 from .durations import Duration
-from .errors import ClusterUnreachable, ConclaveError, FinalError, OperationError, RunFailed, StreamRestarted
+from .errors import Cancelled, ClusterUnreachable, ConclaveError, FinalError, OperationError, RunFailed, StreamRestarted
 from .flows import Budget, Flow, Schedule, flow
 from .run import Approval, AsyncRun, Run, Signal, StepContext
 
@@ -11,6 +11,7 @@ __all__ = [
     "Approval",
     "AsyncRun",
     "Budget",
+    "Cancelled",
     "Client",
     "ClusterUnreachable",
     "ConclaveError",

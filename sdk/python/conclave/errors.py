@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Sequence
 
 
 class FinalError(Exception):
@@ -23,6 +23,19 @@ class OperationError(Exception):
 
     def __str__(self) -> str:
         return f"{self.name}: {self.message}"
+
+
+class Cancelled(BaseException):
+    """What the open operations of a cancelled run raise, once. Later operations work as usual, so steps can clean up.
+
+    As with `asyncio.CancelledError`, `except Exception` lets it pass. `pieces` are those that the readers of a stream have
+    got, and `result` is what a step or a call has returned although the run was cancelled while it worked.
+    """
+
+    def __init__(self, message: str, pieces: Sequence[str] = (), result: Any = None) -> None:
+        super().__init__(message)
+        self.pieces = list(pieces)
+        self.result = result
 
 
 class ConclaveError(Exception):

@@ -45,7 +45,7 @@ class StepContext(NamedTuple):
     attempt: int
     """The number of this try, from 1."""
     signal: Signal
-    """Python cannot stop a thread, so long work should watch this. A coroutine is also cancelled."""
+    """Python cannot stop a thread, so long work should watch this. A coroutine is cancelled when its try is over."""
     base_url: str
     """The address of the model gateway."""
     api_key: str

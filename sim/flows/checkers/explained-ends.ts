@@ -27,7 +27,7 @@ export class ExplainedEnds implements FlowChecker {
   cancelAnswered({ run, result }: FactOf<'cancelAnswered'>): void {
     const answer = result.ok ? result.run.status : result.error.code;
     // The run may have ended otherwise, and may be forgotten since.
-    if (!['cancelled', 'runRefuses', 'runUnknown'].includes(answer))
+    if (!['cancelled', 'cancelling', 'runRefuses', 'runUnknown'].includes(answer))
       throw new Violation(this.name, `the answer to the cancellation of ${run} is "${answer}"`);
   }
 

@@ -97,6 +97,8 @@ export class RightResult implements FlowChecker {
       case 'race':
         return action.branches.some((branch, index) => value === `[${index},${this.#resultOf(branch)}]`);
       case 'all':
+      case 'hold':
+      case 'chat':
       case 'late':
       case 'undo':
         return true;
@@ -124,6 +126,7 @@ export class RightResult implements FlowChecker {
   #resultOf(actions: readonly Action[]): string {
     const valueOf = (action: Action): string | undefined => {
       if (action.kind === 'all') return `[${action.branches.map((branch) => this.#resultOf(branch))}]`;
+      if (action.kind === 'hold') return this.#resultOf(action.body);
       if (action.kind === 'late') return this.#resultOf([...action.meanwhile, ...action.early]);
       return this.#values.get(action.id);
     };

@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest';
 import { errors } from '../../../node/core/model/errors.ts';
-import { flow } from '../../../sdk/flow/flow.ts';
+import { flow, type Run } from '../../../sdk/flow/flow.ts';
 import { makeToken } from '../../api/fake-node.ts';
 import { hostFlows } from '../../api/flows/flow-node.ts';
 import { atNode, run, serve } from '../run.ts';
@@ -73,12 +73,15 @@ it('a cancelled run ends its follower with the code 1, and goes on after a retry
   expect([code, JSON.parse(out.trimEnd().split('\n').at(-1) ?? '').result]).toEqual([0, 'a=b']);
 });
 
-it('run names an operation that the function did not await, and no other', async () => {
-  const cluster = hostFlows(here.node);
-  cluster.deploy('hasty', [flow('hasty', (run) => void run.approval('Pay?'))]);
-  cluster.deploy('calm', [flow('calm', (run) => run.step('pay', () => 1))]);
-  expect((await here.conclave('run', 'hasty')).err).toContain('before the approval "Pay?" was over');
-  expect((await here.conclave('run', 'calm')).err).not.toContain('await');
+it('--cancel lets the run clean up, and --kill runs none of its code', async () => {
+  const released: string[] = [];
+  const release = (run: Run) => run.step('release', () => released.push(run.id));
+  hostFlows(here.node).deploy('hold', [flow('hold', (run) => run.approval('Pay?').finally(() => release(run)))]);
+  for (const id of ['soft', 'hard']) await here.conclave('run', 'hold', '--id', id, '--detach');
+  expect((await here.conclave('runs', 'hold', 'hard', '--kill')).err).toContain('--kill needs --cancel');
+  expect((await here.conclave('runs', 'hold', 'soft', '--cancel')).out).toBe('The run soft is cancelled.\n');
+  expect((await here.conclave('runs', 'hold', 'hard', '--cancel', '--kill')).out).toBe('The run hard is cancelled.\n');
+  expect(released).toEqual(['soft']);
 });
 
 it('run fails when the text in its pipe has become void, and --follow prints only the present try', async () => {

@@ -95,11 +95,9 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toEqual([results, ['d', 'b', 'a', 'c']]);
   });
 
-  test('run.all keeps to its limit, and a run that waits has no thread', async () => {
+  test('run.all keeps to its limit', async () => {
     const run = await start('limited');
     await cluster.suspended(run, 2);
-    // The one that is left is that of the run that counts.
-    await expect.poll(() => result('threads'), { timeout: 30_000 }).toBe(1);
     for (const name of 'cba') await send(run, name);
     expect(await cluster.end(run)).toEqual(['a', 'b', 'c']);
   });

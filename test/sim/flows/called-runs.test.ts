@@ -7,7 +7,17 @@ import { flowsCode } from './flows-code.ts';
 
 const code = await flowsCode();
 const { limits: _, blobs: __, ...drawn } = drawFlowsPlan('called', { faults: [] }).flows ?? {};
-const flows = { ...drawn, agents: 1, users: 2, lingerMs: 5, abandonChance: 1, catchChance: 0 };
+const flows = {
+  ...drawn,
+  agents: 1,
+  users: 2,
+  lingerMs: 5,
+  abandonChance: 1,
+  catchChance: 0,
+  holdChance: 0,
+  chatChance: 0,
+  killChance: 1,
+};
 const plan = calmPlan('called', { nodes: 1, workload: { agents: 1, clients: 0 }, flows } as Partial<Plan>);
 
 test('eventually-cancelled reports a called run that outlives its caller', () => {

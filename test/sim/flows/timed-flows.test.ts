@@ -31,7 +31,7 @@ test.each([
 });
 
 test('a step that needs a second try is a violation', () => {
-  const from = 'if (signal.aborted) throw';
+  const from = 'if (signal.aborted && !action.isSteady) throw';
   expect(code).toContain(from);
   const planted = code.replace(from, 'if (header.endsWith("/1")) throw');
   expect(() => time('s0', 0, planted)).toThrow(/a step and a stream took \d{3} ms/);

@@ -58,6 +58,11 @@ export const SignalBody = Type.Object(
   closed,
 );
 
+export const CancelBody = Type.Object(
+  { kill: Type.Optional(Type.Boolean({ description: 'ends the run at once, and runs none of its code' })) },
+  closed,
+);
+
 export const RetryBody = Type.Object(
   {
     ended_at: Type.Optional(

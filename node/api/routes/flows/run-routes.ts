@@ -18,6 +18,7 @@ import {
 import { withRaw } from '../../json/views.ts';
 import { idempotencyKey, nameOfCaller, type Route } from '../route.ts';
 import {
+  CancelBody,
   FlowParams,
   flowErrors,
   flowIn,
@@ -159,13 +160,18 @@ export const runRoutes: readonly Route[] = [
     method: 'POST',
     url: `${url}/:run/cancel`,
     summary: 'Cancels a run, and the runs that it called',
-    description: 'Steps that work get the abort of their `signal`. A repeated request changes nothing.',
+    description:
+      'The functions get `Cancelled`, and may clean up. The answer waits up to 8 s for that, and otherwise has the ' +
+      'status `cancelling`. A repeated request changes nothing.',
     answer: RunAnswer,
     errors: [...runErrors, 'runRefuses', 'auditMissing', 'outcomeUnknown'],
     isForFlowScope: true,
     params: RunParams,
-    handle: async (api, request) =>
-      runJson((await api.flows.cancel(await runIn(api, request), nameOfCaller(request))).run),
+    body: CancelBody,
+    async handle(api, request) {
+      const { kill } = request.body as Static<typeof CancelBody>;
+      return runJson((await api.flows.cancel(await runIn(api, request), nameOfCaller(request), kill)).run);
+    },
   },
   {
     method: 'POST',

@@ -130,12 +130,7 @@ export async function followRun(
   }
   const run = await client.api<RunDetailAnswer>('GET', path);
   if (globals.json || run.status === 'succeeded') print(console, globals.json, run, () => printableJson(run.result, 2));
-  if (run.status === 'succeeded') {
-    const open = run.steps.find(({ closed_at }) => closed_at === null);
-    if (open === undefined || globals.json) return;
-    const what = `the ${open.kind}${open.name === '' ? '' : ` "${open.name}"`}`;
-    return printer.note(`The run returned before ${what} was over. Unless that lost a race, an await is missing.`);
-  }
+  if (run.status === 'succeeded') return;
   const why = run.error === null ? 'It was retried meanwhile.' : printable(`${run.error.name}: ${run.error.message}`);
   const next =
     `"conclave runs ${flow} ${id}" shows its steps, and "conclave logs ${run.agent}" what its code printed and threw.\n` +

@@ -30,6 +30,7 @@ interface RunsOptions {
   limit: number;
   follow?: boolean;
   cancel?: boolean;
+  kill?: boolean;
   retry?: boolean;
   event?: string;
 }
@@ -113,9 +114,18 @@ async function showRun(session: Session, client: Client, path: string): Promise<
 }
 
 /** Carries out `--cancel`, `--retry` or `--event`. Returns the run, and what has happened to it. */
-async function change(client: Client, path: string, { cancel, retry, event }: RunsOptions) {
+async function change(client: Client, path: string, { cancel, kill, retry, event }: RunsOptions) {
   const post = (part: string, body?: object) => client.api<RunAnswer>('POST', path + part, body);
-  if (cancel) return { run: await post('/cancel'), done: 'is cancelled' };
+  if (cancel) {
+    const run = await post('/cancel', { ...(kill && { kill }) });
+    if (run.status === 'cancelling')
+      return { run, done: 'is still cleaning up. --follow waits for that, and --cancel --kill ends it' };
+    return {
+      run,
+      done:
+        run.status === 'failed' ? `has failed in its clean-up: ${printable(run.error?.message ?? '')}` : 'is cancelled',
+    };
+  }
   if (retry) {
     const { ended_at: endedAt } = await client.api<RunAnswer>('GET', `${path}?values=false`);
     const done = endedAt === null ? 'has not ended since its last retry' : 'goes on after its kept steps';
@@ -130,6 +140,7 @@ async function change(client: Client, path: string, { cancel, retry, event }: Ru
 
 function runs(session: Session, flow: string | undefined, id: string | undefined, options: RunsOptions) {
   return session.withClient(async (client, { json }) => {
+    if (options.kill && !options.cancel) throw new UsageError('--kill needs --cancel. Nothing was changed.');
     if (flow === undefined || id === undefined) {
       const given = (['follow', 'cancel', 'retry', 'event'] as const).find((name) => options[name] !== undefined);
       if (given === undefined) return listRuns(session, client, flow, options);
@@ -155,7 +166,13 @@ export function registerRuns(program: Command, session: Session): void {
     .option('--all', 'also the runs that other runs called')
     .option('--limit <n>', 'number of runs, from the newest', whole(1, 1_000), 30)
     .option('--follow', "print the run's stream from its beginning, and its result; with --json, each event")
-    .addOption(new Option('--cancel', 'cancel the run, and those that it called').conflicts(['retry', 'event']))
+    .addOption(
+      new Option('--cancel', 'cancel the run, and those that it called; their code may clean up').conflicts([
+        'retry',
+        'event',
+      ]),
+    )
+    .option('--kill', 'with --cancel: end them at once, and run none of their code')
     .addOption(new Option('--retry', 'let a failed or cancelled run go on after its kept steps').conflicts('event'))
     .option('--event <name[=json]>', 'send the run an event')
     .addHelpText('after', examples)

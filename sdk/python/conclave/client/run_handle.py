@@ -96,8 +96,9 @@ class RunHandle(Generic[Output]):
         with naming(id):
             return self._call("POST", self._path("events", name), body)
 
-    def cancel(self) -> dict[str, Any]:
-        return self._call("POST", self._path("cancel"), "{}")
+    def cancel(self, *, kill: bool = False) -> dict[str, Any]:
+        """The run and those that it called get `Cancelled`, and may clean up. `kill` ends them without running code."""
+        return self._call("POST", self._path("cancel"), json_of({"kill": kill}, "The cancellation"))
 
     def retry(self) -> dict[str, Any]:
         """Lets a run that failed or was cancelled go on after its kept steps."""

@@ -4,31 +4,55 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from contextvars import ContextVar, copy_context
-from typing import Any, Callable, Coroutine
+from contextvars import Context, ContextVar, copy_context
+from typing import Any, Callable, Coroutine, Protocol
 
 from .surroundings import current_step, show_error, start_thread
 
 
-class Activity:
-    """Counts the callbacks that are scheduled for the tasks of one function."""
+class LoopUser(Protocol):
+    """An `async def` flow, which owns the tasks and timers that its code makes outside of steps."""
 
-    count = 0
+    activity: int
+    """Counts the callbacks that are scheduled for its tasks."""
+
+    def create_task(self, work: Any, **options: Any) -> asyncio.Task[Any]: ...
+    def keep_timer(self, timer: asyncio.TimerHandle, callback: Any, args: Any, context: Context) -> bool:
+        """Returns false if the timer is to be an ordinary one."""
 
 
-current_activity: ContextVar[Activity | None] = ContextVar("conclave_activity", default=None)
+current_function: ContextVar[LoopUser | None] = ContextVar("conclave_function", default=None)
 
 
-class _CountingLoop(asyncio.SelectorEventLoop):
+def _function_in(variables: Context) -> LoopUser | None:
+    return variables.get(current_function) if variables.get(current_step) is None else None
+
+
+class _FlowLoop(asyncio.SelectorEventLoop):
     def call_soon(self, callback: Any, *args: Any, context: Any = None) -> asyncio.Handle:  # type: ignore[override]
         variables = copy_context() if context is None else context
-        activity = variables.get(current_activity)
-        if activity is not None and variables.get(current_step) is None:
-            activity.count += 1
+        function = _function_in(variables)
+        if function is not None:
+            function.activity += 1
         return super().call_soon(callback, *args, context=variables)
 
+    def call_at(self, when: float, callback: Any, *args: Any, context: Any = None) -> Any:  # type: ignore[override]
+        variables = copy_context() if context is None else context
+        function = _function_in(variables)
+        if function is not None:
+            timer = asyncio.TimerHandle(when, callback, args, self, variables)
+            if function.keep_timer(timer, callback, args, variables):
+                return timer
+        return super().call_at(when, callback, *args, context=variables)
 
-loop = _CountingLoop()
+
+def _create_task(event_loop: Any, work: Any, **options: Any) -> asyncio.Task[Any]:
+    function = _function_in(copy_context())
+    return (asyncio.Task if function is None else function.create_task)(work, loop=event_loop, **options)
+
+
+loop = _FlowLoop()
+loop.set_task_factory(_create_task)
 _has_turned = threading.Event()
 _blocked_rounds = 0
 

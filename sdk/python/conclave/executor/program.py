@@ -16,10 +16,12 @@ from .. import flows
 from ..flows import Flow
 from ..run import Run
 from ..values import from_json
+from . import abandoned
 from .attribution import attribute_requests
 from .failures import failure_of
 from .loader import add_deployed_code
-from .replay import Message, Replay
+from .pending import Message
+from .replay import Replay
 from .surroundings import Surroundings, positional_parameters, show_error, start_thread
 from .threaded_function import ThreadedFunction
 
@@ -29,6 +31,8 @@ _LAST_S = 0.2
 """The steps have this long to see their signal when the input has ended."""
 _BLOCKED_ROUNDS_MAX = 30
 """The node sends a ping every two seconds."""
+_STUCK_ROUNDS_MAX = 2
+"""A function that is stuck for longer may wait for a lock that an abandoned one holds."""
 _COROUTINE_FLAG = 0x80
 
 
@@ -73,6 +77,7 @@ class _Executor:
         self.loads: SimpleQueue[Message] = SimpleQueue()
         self._there = there
         self._replays: dict[int, Replay] = {}
+        self._is_worn = False
 
     def read(self, orders: BinaryIO) -> NoReturn:
         try:
@@ -101,8 +106,16 @@ class _Executor:
             replay.on_outcome(order)
         elif kind == "go":
             replay.on_go(order)
+        elif kind == "interrupt":
+            replay.on_interrupt(order["reason"])
         elif kind == "drop":
             self._replays.pop(order["execution"]).drop(order["reason"])
+            self._report_wear([])
+
+    def _report_wear(self, stuck: list[int]) -> None:
+        if stuck or (not self._is_worn and abandoned.are_too_many()):
+            self._is_worn = True
+            self._there.send({"type": "worn", "stuck": stuck})
 
     def _on_ping(self) -> None:
         for replay in self._replays.values():
@@ -110,6 +123,8 @@ class _Executor:
             if replay.patience_ms == 0 and replay.count_busy_round() > _BLOCKED_ROUNDS_MAX:
                 message = "The function has worked or waited for a minute outside a step. Move that into a step."
                 replay.fail("Blocked", f"{message} Instead of a lock or a semaphore, give run.all the option parallel.")
+        stuck = [number for number, replay in self._replays.items() if replay.count_stuck_round() > _STUCK_ROUNDS_MAX]
+        self._report_wear(stuck if abandoned.has_any() else [])
         count_blocked_round = getattr(sys.modules.get(f"{__package__}.event_loop"), "count_blocked_round", lambda: 0)
         # Only a new process mends a loop that stays blocked, and the node ends one that does not answer.
         if count_blocked_round() <= _BLOCKED_ROUNDS_MAX:

@@ -15,6 +15,8 @@ from .failures import failure_of, next_try
 from .surroundings import Surroundings, current_step, positional_parameters, show_error, start_thread
 
 _PIECE_LENGTH_MAX = 4_096
+_GRACE_MS = 5_000
+"""After a cancellation, a step that ignores its signal has this long to finish."""
 
 
 class Step(NamedTuple):
@@ -52,6 +54,7 @@ class StepTry:
         self._pieces: list[str] = []
         self._length = 0
         self._cancel_task: Callable[[], object] = lambda: None
+        self._cancel_grace: Callable[[], None] | None = None
         self._cancel_timeout = there.later(step.given.timeout_ms, self._time_out)
 
     def begin(self) -> None:
@@ -59,6 +62,12 @@ class StepTry:
             start_thread(lambda: self._step.context.copy().run(self._work))
         except RuntimeError as error:
             self._fail(error)
+
+    def interrupt(self, reason: str) -> None:
+        """Sets the signal. The try still reports its end, so that no clean-up begins while it works."""
+        self._cancel_grace = self._there.later(_GRACE_MS, lambda: self._give_up(reason))
+        self._signal.reason = reason
+        self._signal.set()
 
     def abort(self, reason: str) -> None:
         with self._lock:
@@ -136,6 +145,9 @@ class StepTry:
 
     def _time_out(self) -> None:
         message = f'The step "{self._step.name}" took longer than its timeout of {self._step.given.timeout_ms} ms.'
+        self._give_up(message)
+
+    def _give_up(self, message: str) -> None:
         with self._lock:
             if not self._is_over:
                 self._fail(TimeoutError(message))
@@ -145,7 +157,7 @@ class StepTry:
         tries = self._tries - self._earlier_tries
         again = next_try(error, tries, self._failures, self._step.given.retries, time.time() * 1_000)
         failure = failure_of(error)
-        if not self._is_over and (again is None or again["counts"]):
+        if not self._is_over and self._cancel_grace is None and (again is None or again["counts"]):
             show_error(f'try {self._tries} of the step "{self._step.name}" raised', error)
         with self._lock:
             if self._end():
@@ -159,4 +171,6 @@ class StepTry:
         """Returns false if the try was over already."""
         was_over, self._is_over = self._is_over, True
         self._cancel_timeout()
+        if self._cancel_grace is not None:
+            self._cancel_grace()
         return not was_over

@@ -11,7 +11,9 @@ from typing import Any, Callable
 
 from ..errors import FinalError
 from ..run import StepWork
-from .replay import UNWINDINGS_MAX, Dropped, Message, Replay, value_of
+from . import abandoned
+from .pending import Message, Pending, value_of
+from .replay import UNWINDINGS_MAX, Dropped, Replay
 from .surroundings import current_step, start_thread
 
 
@@ -28,7 +30,7 @@ class ThreadedFunction:
         """By thread: what wakes it."""
         self._ready: deque[Callable[[], None]] = deque()
         self._own = threading.local()
-        replay.on_dropped = self._wake_all
+        replay.on_dropped = self._on_dropped
 
     def start(self, body: Callable[[], Any]) -> None:
         def call() -> None:
@@ -42,10 +44,12 @@ class ThreadedFunction:
     def perform(self, operation: Message, work: StepWork | None, read: Callable[[Any], Any]) -> Any:
         # Inside a step, `ask` has the better explanation.
         inbox = self._own_inbox() if current_step.get() is None else SimpleQueue()
+        pending = Pending(operation, inbox.put, lambda: False)
         try:
-            self._replay.on_awaited(self._replay.ask(operation, work, inbox.put))
+            self._replay.ask(operation, work, pending)
         except Dropped:
             self._unwind()
+        self._replay.on_awaited(pending.key)
         return read(value_of(self._wait(inbox)))
 
     def all(self, branches: list[Any], parallel: int) -> list[Any]:
@@ -122,12 +126,15 @@ class ThreadedFunction:
 
     def _unwind(self) -> None:
         self._own.unwindings = getattr(self._own, "unwindings", 0) + 1
-        if self._own.unwindings > UNWINDINGS_MAX:
+        if not self._replay.has_ended or self._own.unwindings > UNWINDINGS_MAX:
             threading.Event().wait()
         raise Dropped from None
 
-    def _wake_all(self) -> None:
-        for inbox in self._inboxes.copy().values():
+    def _on_dropped(self) -> None:
+        inboxes = self._inboxes.copy().values()
+        if not self._replay.has_ended:
+            return abandoned.keep(*inboxes)
+        for inbox in inboxes:
             inbox.put(None)
 
 

@@ -73,20 +73,6 @@ def limited(run):
     return run.all(lambda name: run.event(name), "abc", parallel=2)
 
 
-@flow
-def threads(run):
-    return run.step("count", lambda: sum("conclave/executor/threaded" in str(names) for names in stacks()))
-
-
-def stacks():
-    for frame in sys._current_frames().values():
-        names = []
-        while frame is not None:
-            names.append(frame.f_code.co_filename)
-            frame = frame.f_back
-        yield names
-
-
 ways = {}
 
 
