@@ -31,9 +31,9 @@ class Spending extends SmallCluster {
     await this.settle(this.service.retry(await this.settle(this.service.locate(flowName, 'r'))));
   }
 
-  /** Lets a day pass, and answers the one open question. */
+  /** Lets two hours pass, longer than a try may take, and answers the one open question. */
   async answer(approved: boolean): Promise<string | undefined> {
-    await this.pass(86_400_000);
+    await this.pass(7_200_000);
     const { items } = await this.settle(this.service.approvals(10));
     assert.deepEqual({ questions: items.length, executors: this.executors.size }, { questions: 1, executors: 0 });
     await this.settle(this.service.answer(items[0]?.id ?? '', { approved, by: 'owner' }));
@@ -53,17 +53,20 @@ function team(budget: Budget, partBudget?: Budget): Spending {
   return cluster;
 }
 
-test.for(['one after the other', 'at once'])('20 calls of $1.05 in a step, %s, cost at most $2', async (order) => {
-  const cluster = new Spending();
-  // As a framework that swallows errors does.
-  const ask = (index: number) => cluster.spend(`question ${index}`, 105).catch(() => 'nothing');
-  const work = () => (order === 'at once' ? Promise.all(many(20, ask)) : Array.fromAsync(many(20, Number), ask));
-  cluster.deploy('work', [flow('work', (run) => run.step('framework', work), { budget: { usd: 2 } })]);
-  const run = await cluster.start('work');
-  expect(await cluster.end(run)).toContain('has used 2 USD of its budget of 2, and a model call needs at least');
-  const { error, usage } = await cluster.detail(run);
-  expect([error?.name, usage.tokens, cluster.sent]).toEqual(['BudgetExceeded', 200, 2]);
-});
+test.for(['one after the other', 'at once'])(
+  '20 calls of 1.05 USD in a step, %s, cost at most 2 USD',
+  async (order) => {
+    const cluster = new Spending();
+    // As a framework that swallows errors does.
+    const ask = (index: number) => cluster.spend(`question ${index}`, 105).catch(() => 'nothing');
+    const work = () => (order === 'at once' ? Promise.all(many(20, ask)) : Array.fromAsync(many(20, Number), ask));
+    cluster.deploy('work', [flow('work', (run) => run.step('framework', work), { budget: { usd: 2 } })]);
+    const run = await cluster.start('work');
+    expect(await cluster.end(run)).toContain('has used 2 USD of its budget of 2, and a model call needs at least');
+    const { error, usage } = await cluster.detail(run);
+    expect([error?.name, usage.tokens, cluster.sent]).toEqual(['BudgetExceeded', 200, 2]);
+  },
+);
 
 test('called runs share the budget and work at once, and a retry allows as much again', async () => {
   const cluster = team({ tokens: 800 });
@@ -224,6 +227,40 @@ test.for([
   const part = flow('part', (run) => run.step('model', ask, { retries: 0 }));
   cluster.deploy('work', [flow('work', (run) => run.call(part, null), { budget }), part], 2);
   expect(await cluster.end(await cluster.start('work'))).toBe(result);
+});
+
+test.for([
+  ['the cancelled run', false],
+  ['a run that it has called', true],
+] as const)('the clean-up of %s stays within the budget', async ([, isCalled]) => {
+  const cluster = new Spending();
+  const tidy = async (run: Run): Promise<void> => {
+    try {
+      await run.event('never');
+    } finally {
+      for (let step = 0; step < 5; step++) await run.step('apologise', () => cluster.spend('sorry', 100));
+    }
+  };
+  const part = flow('part', tidy);
+  const work = (run: Run) => (isCalled ? run.call(part, null) : tidy(run));
+  cluster.deploy('work', [flow('work', work, { budget: { tokens: 200 } }), part], 2);
+  const run = await cluster.start('work');
+  await cluster.pass(5_000);
+  await cluster.settle(cluster.service.cancel(run, 'test'));
+  expect(await cluster.end(run)).toContain('has used 200 tokens of its budget of 200');
+  await cluster.pass(60_000);
+  expect(cluster.sent).toBe(2);
+});
+
+test('a run that asks for more budget can be cancelled, cleans up, and no longer asks', async () => {
+  const cluster = team({ tokens: 500, onLimit: 'ask' });
+  const run = await cluster.start('team');
+  await cluster.pass(60_000);
+  await cluster.settle(cluster.service.cancel(run, 'test'));
+  await cluster.pass(5_000);
+  const { items } = await cluster.settle(cluster.service.runs({}, 10));
+  expect(items.map(({ status }) => status)).toEqual(many(4, () => 'cancelled'));
+  expect([(await cluster.settle(cluster.service.approvals(10))).items, cluster.sent]).toEqual([[], 5]);
 });
 
 test('runs finish whose stored journals and notes have the permits of an earlier release', async () => {
