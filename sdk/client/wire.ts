@@ -113,6 +113,8 @@ export type RunEvent =
   | { type: 'piece'; stream: string; name: string; text: string }
   /** A new try begins: the earlier pieces of this stream are void. */
   | { type: 'restarted'; stream: string; name: string }
+  /** A step of this run or of one that it called has failed for a new reason, and is tried again at `due_at`. */
+  | { type: 'delayed'; at: string; run: string; name: string; due_at: string; error: Failure }
   | { type: 'started'; at: string }
   | { type: 'retried'; at: string }
   | { type: 'opened'; at: string; key: string; kind: OperationKind; name: string; approval: string | null }

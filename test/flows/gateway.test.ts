@@ -115,3 +115,25 @@ test('an answer that is too large to keep counts for the run in each try that pa
   await cluster.end(run);
   expect((await cluster.detail(run)).usage.tokens).toBe(120);
 });
+
+test('the readers of a run and of its caller learn why a step waits, once for each reason', async () => {
+  const cluster = new SmallCluster();
+  const reasons = ['Limit reached, wait 20 s', 'Limit reached, wait 7.5 s', 'Overloaded'];
+  const ask = (): string => {
+    const message = reasons.shift();
+    if (message === undefined) return 'answer';
+    throw Object.assign(new Error(message), { status: 429, headers: { 'retry-after': '20' } });
+  };
+  const child = flow('child', (run) => run.step('model', ask));
+  cluster.deploy('work', [flow('work', (run) => run.call(child, null)), child]);
+  const run = await cluster.start('work');
+  expect(await cluster.end(run)).toBe('answer');
+  const [call] = (await cluster.detail(run)).steps;
+  for (const address of [run, call?.child ?? run]) {
+    const delays = (await cluster.events(address)).filter((event) => event.type === 'delayed');
+    expect(delays.map(({ name, error, atMs, dueMs }) => [name, error.message, dueMs - atMs])).toEqual([
+      ['model', 'Limit reached, wait 20 s', 20_000],
+      ['model', 'Overloaded', 20_000],
+    ]);
+  }
+});

@@ -224,6 +224,11 @@ export const RunEventAnswer = Type.Union(
   [
     event('piece', { ...ofStream, text: text() }, 'the next text of a stream'),
     event('restarted', ofStream, 'a new try begins: the earlier pieces of this stream are void'),
+    event(
+      'delayed',
+      { at: time(), run: text('this run or one that it called'), name: text(), due_at: time(), error: RunFailure },
+      'a step has failed, as at a busy provider, and is tried again at `due_at`; sent once for each new reason',
+    ),
     event('started', { at: time() }, 'the first event of each run'),
     event('retried', { at: time() }, 'an operator lets the run go on after its end'),
     event('opened', { ...ofOperation, approval: orNull(text(), 'the id of an approval') }, 'an operation begins'),
@@ -238,6 +243,8 @@ export function runEventJson(event: RunEvent): RunEventAnswer {
   if (!('atMs' in event)) return event;
   const at = timeJson(event.atMs);
   if (event.type === 'ended') return { type: 'ended', at, status: event.status, error: failureJson(event.error) };
+  if (event.type === 'delayed')
+    return { type: 'delayed', at, run: event.run, name: event.name, due_at: timeJson(event.dueMs), error: event.error };
   if (!('key' in event)) return { type: event.type, at };
   const operation = { at, key: event.key, kind: event.kind, name: event.name };
   return event.type === 'opened'

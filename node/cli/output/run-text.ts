@@ -1,5 +1,5 @@
 import type { ChartRow, RunChartAnswer } from '../../api/json/run-chart-json.ts';
-import type { RunAnswer } from '../../api/json/run-json.ts';
+import type { RunAnswer, RunEventAnswer } from '../../api/json/run-json.ts';
 import { colors } from './output.ts';
 import { printable, printableJson } from './printable.ts';
 import { clipped, columnsOf } from './terminal-text.ts';
@@ -36,6 +36,9 @@ export function valueText(value: unknown, lengthMax: number): string {
 
 /** A time in UTC, as `conclave events` writes it. */
 export const momentText = (at: string): string => at.slice(0, 19).replace('T', ' ');
+
+export const delayText = ({ name, at, due_at: due, error }: Extract<RunEventAnswer, { type: 'delayed' }>): string =>
+  `step ${name} is tried again in ${spanText(Date.parse(due) - Date.parse(at))}, after ${error.name}: ${error.message}`;
 
 export const runSpanMs = ({ started_at: started, ended_at: ended }: RunAnswer, nowMs: number): number =>
   (ended === null ? nowMs : Date.parse(ended)) - Date.parse(started);

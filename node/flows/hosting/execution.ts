@@ -6,6 +6,7 @@ import {
   beginTry,
   closeOperation,
   codeOf,
+  delayStep,
   endIfTooLarge,
   endRun,
   openOperation,
@@ -191,9 +192,9 @@ export class Execution {
     if (run.isInterrupted)
       return closeInterrupted(journal, run, step, report.type === 'done' ? report.value : undefined);
     if (report.type === 'done') return closeOperation(journal, run, step, { value: report.value });
-    const { key, error, again } = report;
+    const { error, again } = report;
     if (again === undefined) return closeOperation(journal, run, step, { error });
-    journal.write(run, { t: 'threw', key, error, dueMs: journal.nowMs() + again.afterMs, counts: again.counts });
+    delayStep(journal, run, step, error, again);
     if (!endIfTooLarge(journal, run)) this.#request(step);
   }
 

@@ -109,10 +109,30 @@ export function addPiece(journal: Journal, run: Run, step: Operation, text: stri
   tellParent(journal, run, { kind: 'stream', event: { type: 'piece', ...streamOf(run, step), text } });
 }
 
+/** The message of a rate limit differs in its numbers from attempt to attempt. */
+const reasonOf = ({ name, message }: Failure): string => `${name} ${message.replace(/[\d.]+/g, '')}`;
+
+/** Records a failed attempt that another one follows. Readers learn of each new reason for the wait. */
+export function delayStep(
+  journal: Journal,
+  run: Run,
+  step: Operation,
+  error: Failure,
+  { afterMs, counts }: { afterMs: number; counts: boolean },
+): void {
+  const isNew = step.lastFailure === undefined || reasonOf(step.lastFailure) !== reasonOf(error);
+  const atMs = journal.nowMs();
+  const dueMs = atMs + afterMs;
+  journal.write(run, { t: 'threw', key: step.key, error, dueMs, counts });
+  if (isNew) addStreamEvent(journal, run, { type: 'delayed', atMs, run: run.id, name: step.name, dueMs, error });
+}
+
 export function addStreamEvent(journal: Journal, run: Run, event: StreamEvent): void {
   // After a retry the readers need what a called run has streamed before it learned of the failure. That holds for a
   // failure at a full agent, too. Only a run that is too large by itself never goes on.
   if (run.end?.status === 'succeeded' || run.bytes > journal.limits.runBytesMax) return;
+  // The waits of many called runs must not fill the journal of their caller.
+  if (event.type === 'delayed' && run.bytes > journal.limits.runBytesMax / 2) return;
   journal.write(run, { t: 'streamed', event });
   tellParent(journal, run, { kind: 'stream', event });
 }

@@ -15,6 +15,7 @@ import type { Journal } from './journal.ts';
 import type { Operation, Run } from './run.ts';
 
 const blobsListedMax = 10_000;
+const answeredLine = /^\d+ \{"t":"answered"/;
 const blobInLine = /(?<!\\)"blob":"([^"]+)"/g;
 
 /** The first items, as many as fit into an answer. */
@@ -144,11 +145,16 @@ export class Views {
     return counts;
   }
 
-  /** Reads the stored lines, since an earlier program restores every run that they still have. */
+  /** The answers of models are needed only while their step is open, and a week of embeddings would fill the store. */
   #blobs(after: string): Answers['blobs'] {
     const all = new Set<string>();
-    for (const line of this.#journal.log.linesWith('"blob":"')) {
-      for (const [, blob = ''] of line.matchAll(blobInLine)) if (blob > after) all.add(blob);
+    const add = (json: string): void => {
+      for (const [, blob = ''] of json.matchAll(blobInLine)) if (blob > after) all.add(blob);
+    };
+    for (const line of this.#journal.log.linesWith('"blob":"')) if (!answeredLine.test(line)) add(line);
+    for (const run of this.#journal.runs.values()) {
+      const answers = run.open().flatMap((step) => [...(step.answers?.values() ?? [])]);
+      for (const answer of answers) if (typeof answer !== 'string') add(JSON.stringify(answer));
     }
     return { blobs: [...all].sort().slice(0, blobsListedMax), isLast: all.size <= blobsListedMax };
   }

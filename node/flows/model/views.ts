@@ -83,11 +83,13 @@ export interface ApprovalView {
   dueMs?: number;
 }
 
-/** `stream` names one `run.stream`, of this run or of one that it called. */
+/** The events that the readers of a run's callers get too. `stream` names one `run.stream`. */
 export type StreamEvent =
   | { type: 'piece'; stream: string; name: string; text: string }
   /** A new try begins: the earlier pieces of this stream are void. */
-  | { type: 'restarted'; stream: string; name: string };
+  | { type: 'restarted'; stream: string; name: string }
+  /** An attempt of the step `name` in `run` has failed for a new reason, and the next one begins at `dueMs`. */
+  | { type: 'delayed'; atMs: number; run: string; name: string; dueMs: number; error: Failure };
 
 export type RunEvent =
   | StreamEvent

@@ -142,3 +142,12 @@ it('top lists what waits for a person, and state shows counts in place of a jour
     open_approvals: 1,
   });
 });
+
+it('run says why a step waits', async () => {
+  const busy = [Object.assign(new Error('529 Overloaded'), { status: 529, headers: { 'retry-after-ms': '5' } })];
+  const ask = () => (busy.length > 0 ? Promise.reject(busy.pop()) : 'answer');
+  hostFlows(here.node).deploy('ask', [flow('ask', (run) => run.step('model', ask))]);
+  expect((await here.conclave('run', 'ask')).err).toContain(
+    'step model is tried again in 5ms, after Error: 529 Overloaded',
+  );
+});

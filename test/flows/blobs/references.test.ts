@@ -66,12 +66,15 @@ describe('the references of a journal', () => {
     });
   }
 
-  it("are those of all its records, also after a restore, and none in users' JSON", async () => {
+  it("are those of all its records, also after a restore, and none in users' JSON or of a closed step's models", async () => {
     const { journal, run } = started();
     const approval = { code: 'x', details: { blob: 'details' } };
     journal.write(run, { t: 'opened', atMs: 0, key: '1', kind: 'step', name: 'work' });
-    journal.write(run, { t: 'answered', key: '1', request: 'q', answer: { blob: 'model' }, usage: run.usage });
-    journal.write(run, { t: 'closed', atMs: 0, key: '1', value: { blob: 'step' } });
+    const answer = { blob: 'model', rest: [{ blob: 'part' }] };
+    journal.write(run, { t: 'answered', key: '1', request: 'q', answer, usage: run.usage });
+    journal.write(run, { t: 'opened', atMs: 0, key: '4', kind: 'step', name: 'done' });
+    journal.write(run, { t: 'answered', key: '4', request: 'q', answer: { blob: 'used' }, usage: run.usage });
+    journal.write(run, { t: 'closed', atMs: 0, key: '4', value: { blob: 'step' } });
     journal.write(run, { t: 'opened', atMs: 0, key: '2', kind: 'approval', name: 'Publish?', approval });
     journal.write(run, { t: 'signalled', name: 'go', id: 'a', value: { blob: 'event' } });
     journal.write(run, { t: 'signalled', name: 'go', id: 'b', value: '{"blob":"text"}' });
@@ -81,7 +84,7 @@ describe('the references of a journal', () => {
     const restored = new Journal(init);
     restored.restore(journal.log.take()?.inserted ?? toBytes(''));
     restored.endRestore();
-    const all = ['code', 'details', 'event', 'input', 'model', 'note', 'result', 'step'];
+    const all = ['code', 'details', 'event', 'input', 'model', 'note', 'part', 'result', 'step'];
     expect([await referencesOf(journal), await referencesOf(restored)]).toEqual([all, all]);
   });
 

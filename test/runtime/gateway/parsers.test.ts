@@ -14,7 +14,7 @@ function* cuts(length: number, pieceSizes: number[]): Generator<[number, number]
   for (let from = 0, turn = 0; from < length; turn++) yield [from, (from += pieceSizes[turn % pieceSizes.length] ?? 1)];
 }
 
-test('a stream that is cut anywhere passes unchanged, and only its end is held back', () => {
+test('a stream that is cut anywhere passes unchanged, and only its end is held back', async () => {
   const ends = fc.constantFrom('\n\n', '\r\n\r\n', '\n\n\n');
   const property = fc.property(fc.array(fc.string({ unit: 'binary' })), ends, sizes, (texts, end, pieceSizes) => {
     const head = `: hello${end}${texts.map((text) => eventOf(text, null, end)).join('')}`;
@@ -23,7 +23,7 @@ test('a stream that is cut anywhere passes unchanged, and only its end is held b
     const passed = [...cuts(whole.length, pieceSizes)].map((cut) => reader.add(whole.slice(...cut))).join('');
     expect([passed.trimEnd(), passed + reader.end(), reader.isFinished]).toEqual([head.trimEnd(), whole, true]);
   });
-  fc.assert(property, seeded);
+  await fc.assert(property, seeded);
 });
 
 // A reader that searches the whole event again for each piece needs many minutes, and so runs into the test's timeout.
@@ -34,7 +34,7 @@ test('an event of 8 MiB is read in pieces of 256 characters', () => {
   expect(passed.at(-1) === event).toBe(true);
 });
 
-test('the outline of JSON that is cut anywhere lacks only deep containers and long strings', () => {
+test('the outline of JSON that is cut anywhere lacks only deep containers and long strings', async () => {
   const shortened = (value: unknown, depth: number): unknown => {
     if (typeof value === 'string') return Buffer.byteLength(JSON.stringify(value)) - 2 > 1_024 ? '' : value;
     if (typeof value !== 'object' || value === null) return value;
@@ -50,5 +50,5 @@ test('the outline of JSON that is cut anywhere lacks only deep containers and lo
     for (const cut of cuts(bytes.length, pieceSizes)) outline.add(bytes.subarray(...cut));
     expect(outline.text).toBe(JSON.stringify(shortened(value, 1)));
   });
-  fc.assert(property, seeded);
+  await fc.assert(property, seeded);
 });

@@ -5,6 +5,7 @@ import type { RunHandle } from '../../../../sdk/client/run-handle.ts';
 import type { Failure, RunEvent, RunInfo } from '../../../../sdk/client/wire.ts';
 import type { OutputJson } from '../../../api/json/inspection-json.ts';
 import { pathOf } from '../../client/agent-path.ts';
+import { delayText } from '../../output/run-text.ts';
 import type { DevScreen } from './dev-screen.ts';
 
 const pollMs = 200;
@@ -124,6 +125,7 @@ async function textOf(
   if (event.type === 'started') return `started with ${valueText((await run.get({ signal })).input)}`;
   if (event.type === 'retried') return 'is retried';
   if (event.type === 'restarted') return `stream ${event.name} begins again`;
+  if (event.type === 'delayed') return delayText(event);
   if (event.type === 'ended') {
     if (event.status !== 'succeeded') return `${event.status}${failureText(event.error)}`;
     return `succeeded: ${valueText((await run.get({ signal })).result)}`;

@@ -9,6 +9,7 @@ import { CallRefused, CommandRefused } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
 import { type Console, colors, exitCodes, print } from '../../output/output.ts';
 import { printable, printableJson, printableText } from '../../output/printable.ts';
+import { delayText } from '../../output/run-text.ts';
 
 type OnEvent = (event: RunEventAnswer) => void;
 
@@ -56,7 +57,8 @@ class StreamPrinter {
 
   readonly take: OnEvent = (event) => {
     for (const news of this.#texts.take(event)) this.#write(news);
-    if (event.type === 'opened' && event.approval !== null) {
+    if (event.type === 'delayed') this.note(`The ${delayText(event)}`);
+    else if (event.type === 'opened' && event.approval !== null) {
       this.note(`${event.name} "conclave approve ${event.approval}" or "conclave reject" answers.`);
     } else if (event.type === 'opened' && event.kind === 'event')
       this.note(`The run waits for the event ${event.name}.`);
