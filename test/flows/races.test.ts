@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { flow, type Run } from '../../sdk/flow/flow.ts';
 import { Random } from '../../sim/engine/random.ts';
@@ -168,4 +170,26 @@ describe('an operation that the function does not await', () => {
     await cluster.pass(61_000);
     expect((await cluster.detail(run)).status).toBe('succeeded');
   });
+});
+
+test('a loop that an earlier release has begun replays as it went, and loses no further message', async () => {
+  const cluster = new SmallCluster();
+  const work = flow('work', async (run) => {
+    const heard: string[] = [];
+    while (heard.at(-1) !== 'bye') {
+      const text = await Promise.race([message(run), run.sleep('1 min')]);
+      if (text !== undefined) heard.push(await run.step(`answer ${text}`, () => text));
+    }
+    return heard;
+  });
+  cluster.deploy('work', [work]);
+  // That release has lost "hello", and has left the next lost wait open.
+  const bytes = readFileSync(join(import.meta.dirname, 'race-journal.txt'));
+  Object.assign(cluster.agents.get('work-1') as object, { bytes });
+  cluster.nowMs += 160_000;
+  cluster.crash('work-1');
+  const run = { agent: 'work-1', run: 'r' };
+  for (const text of ['third', 'bye'])
+    await cluster.settle(cluster.service.signal(run, 'msg', JSON.stringify(text), text));
+  expect(await cluster.end(run)).toEqual(['second', 'third', 'bye']);
 });

@@ -15,11 +15,19 @@ import { StepChart } from './step-chart.tsx';
 const questionsShownMax = 10;
 
 function RunAction({ path, run: { id, status, parent, ended_at } }: { path: string; run: RunChart }) {
+  if (status === 'cancelling') {
+    const act = () => post(`${path}/cancel`, { kill: true }, `The run ${id} is cancelled.`);
+    return (
+      <Action verb="Kill run" question={`Kill the run ${id}?`} role="operate" isFinal act={act}>
+        <p>It ends at once with the runs that it called. The rest of their clean-up is not done.</p>
+      </Action>
+    );
+  }
   if (ended_at === null) {
-    const act = () => post(`${path}/cancel`, {}, `The run ${id} is cancelled.`);
+    const act = () => post(`${path}/cancel`, {}, `The run ${id} has got the cancellation.`);
     return (
       <Action verb="Cancel run" question={`Cancel the run ${id}?`} role="operate" isFinal act={act}>
-        <p>Its working steps are aborted, and the runs that it called are cancelled. Finished steps stay kept.</p>
+        <p>Its working steps are aborted. Then the runs that it called may clean up, and so may the run itself.</p>
       </Action>
     );
   }
@@ -56,12 +64,14 @@ function Values({ path, endedAt }: { path: string; endedAt: string | null }) {
   return (
     <Answered answer={answer}>
       {({ status, input, result }) =>
-        Object.entries({ ...(status === 'succeeded' && { Result: result }), Input: input }).map(([title, value]) => (
-          <div key={title} class="stack tight">
-            <h3>{title}</h3>
-            <Value value={value} />
-          </div>
-        ))
+        Object.entries({ ...((status === 'succeeded' || result !== null) && { Result: result }), Input: input }).map(
+          ([title, value]) => (
+            <div key={title} class="stack tight">
+              <h3>{title}</h3>
+              <Value value={value} />
+            </div>
+          ),
+        )
       }
     </Answered>
   );
