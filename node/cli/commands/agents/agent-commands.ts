@@ -121,7 +121,7 @@ function pendingLines(agents: readonly FullAgent[]): string[] {
 async function withFailures(client: Client, deployed: FullAgent[]): Promise<FullAgent[]> {
   if (deployed.length > lookedAtMax) return deployed;
   const isWhole = ({ status, holders, failures }: FullAgent): boolean =>
-    status === 'pending' || (failures?.caught_up ?? -1) >= holders.length;
+    status === 'pending' || status === 'crash_looping' || (failures?.caught_up ?? -1) >= holders.length;
   let agents = deployed;
   const look = async (agent: FullAgent): Promise<FullAgent> => {
     if (isWhole(agent)) return agent;
