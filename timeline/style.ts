@@ -167,7 +167,7 @@ th:first-child { text-align: left; overflow-wrap: anywhere; } thead th { color: 
   background: repeating-linear-gradient(135deg, var(--c) 0 1.4px, transparent 1.4px 4.2px); }
 .sample.paused { --c: var(--paused);
   background: radial-gradient(circle at 50% 50%, var(--c) 1.1px, transparent 1.2px) 0 0 / 5px 5px; }
-.sample.cut { --c: var(--cut); border: 1.5px dashed var(--c); }
+.sample.cut, .sample.away { --c: var(--cut); border: 1.5px dashed var(--c); }
 .sample.message, .sample.lost { height: 0; border: 0; border-top: 2px solid var(--message); margin-top: 9px; }
 .sample.lost { border-top: 2px dashed var(--lost); }`;
 

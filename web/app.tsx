@@ -5,11 +5,12 @@ import { AgentsView } from './agents/agents-view.tsx';
 import { ApiView } from './api-document/api-view.tsx';
 import { address, linkTo } from './client/address.ts';
 import { caller } from './client/caller.ts';
+import { lost } from './client/connection.ts';
 import { nodeName, nodes, notReady, self } from './client/nodes.ts';
 import { logOut, token } from './client/token.ts';
-import { lost } from './client/watch.ts';
 import { ClusterView } from './cluster/cluster-view.tsx';
 import { problemCount } from './cluster/problem-list.tsx';
+import { ConnectionLost } from './connection-lost.tsx';
 import { LogIn } from './log-in.tsx';
 import { ActionDialogs } from './parts/action.tsx';
 import { timeText } from './parts/format.ts';
@@ -38,7 +39,7 @@ const views: readonly [View, ...View[]] = [
 ];
 
 function Liveness() {
-  if (lost.value !== undefined) return <Status tone="bad">offline</Status>;
+  if (lost.value !== undefined) return <Status tone="bad">unknown since {timeText(lost.value.sinceMs)}</Status>;
   if (notReady.value !== undefined) return <Status tone="bad">no majority</Status>;
   return <Status tone="good">live from {nodeName(self.value)}</Status>;
 }
@@ -56,17 +57,6 @@ function Session() {
         Log out
       </button>
     </div>
-  );
-}
-
-function ConnectionLost() {
-  if (lost.value === undefined) return null;
-  return (
-    <p class="note bad" role="alert">
-      <strong>{lost.value.reason}</strong> The page keeps trying
-      {nodes.value !== undefined && `, and shows the cluster as it was at ${timeText(lost.value.sinceMs)}`}.{' '}
-      <code>npx conclave open</code> opens the page of a node that answers.
-    </p>
   );
 }
 

@@ -23,6 +23,7 @@ export function barLabel(span: Span): string {
     leading: /^\d+$/.test(span.text) ? `leads term ${span.text}` : `leads ${span.text}`,
     draining: span.text === '' ? 'draining' : span.text,
     degraded: span.text === '' ? 'degraded' : `degraded: ${span.text}`,
+    away: `${span.agent ?? ''} away ${span.text}`,
     crowd: `${span.text} more ${span.text === '1' ? 'agent' : 'agents'}`,
     agent: /^\d+$/.test(span.text) ? `${span.agent ?? ''} · epoch ${span.text}` : `${span.agent ?? ''} ${span.text}`,
   };
@@ -89,11 +90,12 @@ export class Bars {
     pen.fillStyle = span.kind === 'off' || span.kind === 'paused' ? this.#pattern(span.kind) : colour;
     const isPlain = span.kind !== 'off' && span.kind !== 'paused';
     pen.globalAlpha = alpha * (isPlain ? (height < labelHeightPxMin ? 0.75 : 0.24) : 1);
-    if (span.kind !== 'cut') pen.fillRect(x, y, width, height);
+    const isHollow = span.kind === 'cut' || span.kind === 'away';
+    if (!isHollow) pen.fillRect(x, y, width, height);
     pen.globalAlpha = alpha;
     pen.fillStyle = colour;
-    if (span.kind === 'cut') {
-      // two rails with a gap show a cut connection without relying on colour
+    if (isHollow) {
+      // a dashed frame shows that something is missing without relying on colour
       pen.setLineDash([5, 3]);
       pen.strokeStyle = colour;
       pen.lineWidth = height < labelHeightPxMin ? 2 : 1.5;
@@ -119,7 +121,9 @@ export class Bars {
   }
 
   #colourOf(span: Span): string {
-    return span.kind === 'agent' ? this.#palette.agent(span.colour ?? 0) : this.#palette.of(span.kind);
+    return span.kind === 'agent'
+      ? this.#palette.agent(span.colour ?? 0)
+      : this.#palette.of(span.kind === 'away' ? 'cut' : span.kind);
   }
 
   /** Returns stripes for a machine that is off, and dots for a paused process. */

@@ -28,6 +28,8 @@ export type SpanKind =
   | 'degraded'
   /** An instance of `agent` exists on `node`; `text` is its epoch, or empty. */
   | 'agent'
+  /** `agent` answers no tasks; `text` says for how long, and why. */
+  | 'away'
   /** Stands for the agents that have no row of their own in a full lane; `text` is their number. */
   | 'crowd';
 

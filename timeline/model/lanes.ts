@@ -111,8 +111,9 @@ export function lanesOf(history: History, worldName: string, isWanted: (stay: Sp
   const lanes: Lane[] = [{ node: undefined, name: worldName, joinedMs: history.startMs, ...empty }];
   for (const [node, joinedMs] of joined) {
     const own = spans.get(node) ?? [];
-    const stays = own.filter(({ kind }) => kind === 'agent');
-    const others = own.filter(({ kind }) => kind !== 'agent');
+    const { stays = [], others = [] } = Object.groupBy(own, ({ kind }) =>
+      kind === 'agent' || kind === 'away' ? 'stays' : 'others',
+    );
     const states = stack(others, 0, rowsMax);
     const agents = stackAgents(stays, node, isWanted);
     const rows = { stateRows: states.rows, agentRows: agents.rows };

@@ -5,7 +5,7 @@ import { request, send } from './request.ts';
 
 /** Twice what a node remembers. */
 const eventsMax = 20_000;
-/** A node sends a comment every 15 s, so a longer silence means that the connection is dead. */
+/** A node sends a comment at least every 15 s, so a longer silence means that the connection is dead. */
 const silenceMsMax = 35_000;
 
 /** The events that the page knows, oldest first: the stored warnings, all since it opened, and the history once asked for. */
@@ -59,6 +59,8 @@ export async function loadEvents(level: ClusterEvent['level'], stop: AbortSignal
 
 interface Listener<T> {
   onOpen?(): void;
+  /** Called for everything that arrives, also for the node's comments. */
+  onBytes?(): void;
   onEvent(event: T): void;
 }
 
@@ -70,6 +72,16 @@ const gapBefore = (next: ClusterEvent): ClusterEvent => ({
   level: 'info',
   text: 'the page may have missed events before this time: the node no longer has them',
   details: {},
+});
+
+/** The page's own event for a time in which its node did not answer. The node cannot tell when it was killed. */
+export const silenceOf = (node: string, sinceMs: number): ClusterEvent => ({
+  index: 0,
+  at_ms: sinceMs,
+  kind: 'nodeSilent',
+  level: 'info',
+  text: 'the page got no answer from its node for a while',
+  details: { node, ms: Date.now() - sinceMs },
 });
 
 /**
@@ -96,7 +108,7 @@ export function followEvents(since: number, stop: AbortSignal, listener: Listene
 export async function readStream(
   path: string,
   stop: AbortSignal,
-  { onOpen, onEvent }: Listener<EventSourceMessage>,
+  { onOpen, onBytes, onEvent }: Listener<EventSourceMessage>,
 ): Promise<void> {
   const silent = new AbortController();
   let timer = setTimeout(() => silent.abort(), silenceMsMax);
@@ -109,6 +121,7 @@ export async function readStream(
     for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
       clearTimeout(timer);
       timer = setTimeout(() => silent.abort(), silenceMsMax);
+      onBytes?.();
       parser.feed(chunk.value);
     }
   } finally {

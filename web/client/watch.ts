@@ -3,17 +3,18 @@ import { address } from './address.ts';
 import { AgentList, agents } from './agents.ts';
 import type { ClusterEvent } from './answers.ts';
 import { type Caller, caller } from './caller.ts';
+import { lost } from './connection.ts';
 import { deadLetters, refreshDeadLetters } from './dead-letters.ts';
-import { addEvents, followEvents, forgetEvents, loadEvents } from './events.ts';
-import { loadNodesHere, loadReadiness, nodes, notReady, refreshNodes } from './nodes.ts';
+import { addEvents, followEvents, forgetEvents, loadEvents, silenceOf } from './events.ts';
+import { loadNodesHere, loadReadiness, nodes, notReady, refreshNodes, self } from './nodes.ts';
 import { pause, Refresher } from './refresher.ts';
 import { RequestFailed, request } from './request.ts';
 import { home, isAboutSites, refreshSites, sites } from './sites.ts';
 import { logOut, token } from './token.ts';
 
-/** Since when, and why, the page gets no events; undefined while it is connected. */
-export const lost = signal<{ sinceMs: number; reason: string } | undefined>(undefined);
-
+/** The stream of events has a comment every second. */
+const silenceMsMax = 4_000;
+const noAnswer = 'The node does not answer.';
 const reconnectMsMin = 500;
 const reconnectMsMax = 5_000;
 /** Events are drawn in batches, at most this often. */
@@ -24,6 +25,8 @@ const loadPollMs = (): number => Math.max(10_000, nodeCount() * 30);
 
 /** Log index up to which the page has all events. It outlasts a pause, so that the view Time has no gap. */
 let eventsUpTo: number | undefined;
+/** When the node last sent something. */
+let answeredMs = Date.now();
 
 /** Keeps the page's copy of the cluster current until `stop`. */
 class Watch {
@@ -35,6 +38,7 @@ class Watch {
   readonly #agents: Refresher;
   readonly #deadLetters: Refresher;
   readonly #sites: Refresher;
+  #silenceTimer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(stop: AbortSignal) {
     this.#stop = stop;
@@ -47,15 +51,16 @@ class Watch {
 
   async run(): Promise<void> {
     void this.#pollLoad();
+    this.#awaitAnswer();
     let waitMs = reconnectMsMin;
     while (!this.#stop.aborted) {
       const reason = await this.#connect().then(
         () => 'The node closed the connection.',
-        (error: unknown) => (error instanceof RequestFailed ? error.message : 'The node does not answer.'),
+        (error: unknown) => (error instanceof RequestFailed ? error.message : noAnswer),
       );
       if (this.#stop.aborted) return;
       waitMs = lost.peek() === undefined ? reconnectMsMin : Math.min(waitMs * 2, reconnectMsMax);
-      lost.value = { sinceMs: lost.peek()?.sinceMs ?? Date.now(), reason };
+      lost.value = { sinceMs: answeredMs, reason };
       await pause(waitMs);
     }
   }
@@ -68,7 +73,6 @@ class Watch {
     eventsUpTo ??= index;
     await followEvents(eventsUpTo, stop, {
       onOpen: () => {
-        lost.value = undefined;
         this.#agents.want();
         this.#nodes.want();
         this.#sites.want();
@@ -76,8 +80,25 @@ class Watch {
           .then(() => this.#deadLetters.want())
           .catch(() => undefined);
       },
+      onBytes: () => this.#onAnswer(),
       onEvent: (event) => this.#onEvent(event),
     });
+  }
+
+  /** A paused node keeps its connections open, so only its silence tells. The stream goes on when the node does. */
+  #awaitAnswer(): void {
+    clearTimeout(this.#silenceTimer);
+    this.#silenceTimer = setTimeout(() => {
+      if (!this.#stop.aborted) lost.value ??= { sinceMs: answeredMs, reason: noAnswer };
+    }, silenceMsMax);
+  }
+
+  #onAnswer(): void {
+    const { sinceMs } = lost.peek() ?? {};
+    answeredMs = Date.now();
+    lost.value = undefined;
+    this.#awaitAnswer();
+    if (sinceMs !== undefined && agents.peek() !== undefined) this.#onEvent(silenceOf(self.peek(), sinceMs));
   }
 
   #onEvent(event: ClusterEvent): void {

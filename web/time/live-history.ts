@@ -1,9 +1,10 @@
 import type { History, TimelineEvent } from '../../timeline/model/history.ts';
 import type { Fact } from '../../timeline/settings.ts';
 import type { ClusterEvent, ClusterNode } from '../client/answers.ts';
+import { lengthText } from './absences.ts';
 import { type Mark, markOf, type Surroundings } from './marks.ts';
 import { NodeNames } from './node-names.ts';
-import { Gaps, outagesOf } from './outages.ts';
+import { agentOutagesMax, Gaps, outagesOf } from './outages.ts';
 import { type Hosted, Spans } from './spans.ts';
 import { Stories } from './stories.ts';
 
@@ -65,7 +66,11 @@ export class LiveHistory {
     const endMs = this.#marks.at(-1)?.atMs ?? nowMs;
     const whole = { spans: this.#spans.all(nodes, agents, endMs), moves: this.#spans.moves };
     const self = known.self ? this.#names.of(known.self) : '';
-    const bars = this.#gaps.cutInto(whole, outagesOf(this.#marks, self, known.isCutOff === true), self);
+    const outages = outagesOf(this.#marks, self, known.isCutOff === true);
+    const fenced = outages
+      .slice(-agentOutagesMax)
+      .map((outage) => ({ ...outage, node: self, text: 'its host heard no majority' }));
+    const bars = this.#gaps.cutInto(this.#spans.absences.cutInto(whole, fenced), outages, self);
     const lanes = this.#laneNames.map((id) => ({ id, joinedMs: this.#spans.joinedMs.get(id) ?? 0 }));
     return { startMs, endMs, nodes: lanes, events: this.#marks, ...bars };
   }
@@ -90,6 +95,8 @@ export class LiveHistory {
       ['event', `${kind} (${level})`],
       ['log index', index > 0 ? String(index) : 'none: only the answering node has the event'],
     ];
+    const absence = kind === 'agentActive' ? this.#spans.absences.endedAt(event.agent ?? '', event.atMs) : undefined;
+    if (absence !== undefined) facts.unshift(['away for', lengthText(absence)]);
     if (atMs === null)
       facts.push(['note', 'an earlier version recorded no time; this is that of a neighbouring event']);
     return { facts, data: JSON.parse(JSON.stringify(details, named)) };

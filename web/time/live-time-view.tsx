@@ -1,10 +1,10 @@
 import { useEffect, useState } from 'preact/hooks';
 import { goTo, linkTo } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
+import { lost } from '../client/connection.ts';
 import { events, hasHistory, loadEvents } from '../client/events.ts';
 import { nodes, notReady, self } from '../client/nodes.ts';
 import { Refresher } from '../client/refresher.ts';
-import { lost } from '../client/watch.ts';
 import { TimeView } from './time-view.tsx';
 
 /** The view Time with the page's copy of the cluster. Other views need few events, so this one loads the rest. */

@@ -6,7 +6,7 @@ type Bars = Pick<History, 'spans' | 'moves'>;
 
 const lasting = Number.POSITIVE_INFINITY;
 /** Each outage adds a bar for every agent, so only the latest ones interrupt these. */
-const agentOutagesMax = 10;
+export const agentOutagesMax = 10;
 
 /** The times in which the node of the lane `self` heard no majority. `marks` are in order of time. */
 export function outagesOf(marks: readonly Mark[], self: string, isCutOff: boolean): Outage[] {

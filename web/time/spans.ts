@@ -1,6 +1,7 @@
 import type { EventCode } from '../../node/core/model/event-codes.ts';
 import type { Move, Span, SpanKind } from '../../timeline/model/history.ts';
 import type { ClusterNode } from '../client/answers.ts';
+import { Absences } from './absences.ts';
 import { type Mark, textIn, textsIn } from './marks.ts';
 import type { NodeNames } from './node-names.ts';
 
@@ -16,6 +17,9 @@ const keptLonger = /^(member|drain|votersChanged$|\w+Recovered$)/;
 /** Events may be missing before these. The page makes `eventsMissed` itself. */
 const afterGap = new Set(['logPassedOver', 'clusterRecovered', 'eventsMissed']);
 
+/** A suspicion that is older than this at a node's death or restart had another cause. */
+const suspicionMsMax = 30_000;
+
 /** The same name gets the same colour in every browser. */
 function colourOf(agent: string): number {
   let hash = 0;
@@ -26,6 +30,7 @@ function colourOf(agent: string): number {
 /** Derives the states of nodes and the stays of agents from events, which it takes in the order of the log. */
 export class Spans {
   readonly moves: Move[] = [];
+  readonly absences = new Absences();
   /** When a node first became a member, where that is remembered. */
   readonly joinedMs = new Map<string, number>();
   readonly #names: NodeNames;
@@ -35,6 +40,10 @@ export class Spans {
   /** The last stay of each agent; null for an agent that is known to be on no node. */
   readonly #stays = new Map<string, Span | null>();
   readonly #lastingStays = new Map<string, Set<Span>>();
+  /** The latest time in which each node did not answer this one, or the page. */
+  readonly #silences = new Map<string, { fromMs: number; toMs: number }>();
+  /** These agents stay away until they are healed, whatever placements become active meanwhile. */
+  readonly #crashLooping = new Set<string>();
   readonly #boots = new Map<string, unknown>();
   /** The spans that only the lists tell of, by the same keys. They are kept, since the user may have selected one. */
   #listed = new Map<string, Span>();
@@ -54,6 +63,7 @@ export class Spans {
     if (!keptLonger.test(mark.code)) this.#completeFromMs ??= mark.atMs;
     if (afterGap.has(mark.code)) this.#forget(mark.atMs);
     for (const agent of textsIn(mark.source.details[mark.code === 'agentsCreated' ? 'agents' : 'gave_way'])) {
+      this.#beginAbsence(agent, mark.atMs, 'it was preempted');
       this.#leave(agent, mark.atMs);
       if (!this.#stays.has(agent)) this.#stays.set(agent, null);
     }
@@ -87,7 +97,10 @@ export class Spans {
     return [...listed.values()].concat(this.#spans);
   }
 
-  readonly #ofNode: Partial<Record<EventCode, (mark: Mark, node: string) => void>> = {
+  readonly #ofNode: Partial<Record<EventCode | 'nodeSilent', (mark: Mark, node: string) => void>> = {
+    nodeSuspected: ({ atMs }, node) => this.#silences.set(node, { fromMs: atMs, toMs: atMs }),
+    nodeSilent: ({ atMs, source }, node) =>
+      this.#silences.set(node, { fromMs: atMs, toMs: atMs + Number(source.details.ms) }),
     leaderElected: ({ atMs, source }, node) => {
       end(this.#leading, atMs);
       this.#leading = this.#begin('leading', node, atMs, String(source.details.term ?? ''));
@@ -95,7 +108,8 @@ export class Spans {
     memberJoined: ({ atMs, source: { details } }, node) => {
       if (details.boot === 1 && !this.#boots.has(node)) this.joinedMs.set(node, atMs);
       // A node may restart before anybody declares it dead; its agents ended all the same.
-      if (this.#boots.has(node) && this.#boots.get(node) !== details.boot) this.#evacuate(node, atMs);
+      if (this.#boots.has(node) && this.#boots.get(node) !== details.boot)
+        this.#evacuate(node, atMs, 'its host restarted');
       this.#boots.set(node, details.boot);
       this.#end('off', node, atMs);
       if (details.draining !== true) this.#end('draining', node, atMs);
@@ -113,11 +127,37 @@ export class Spans {
     quorumFound: ({ atMs }, node) => this.#end('cut', node, atMs),
     stoodStill: ({ atMs, source: { details } }, node) => {
       const toMs = typeof details.last_ms === 'number' ? details.last_ms : atMs;
-      if (typeof details.ms === 'number') end(this.#begin('paused', node, toMs - details.ms), toMs);
+      if (typeof details.ms !== 'number') return;
+      end(this.#begin('paused', node, toMs - details.ms), toMs);
+      this.absences.addOfNode({ node, fromMs: toMs - details.ms, toMs, text: 'its host stood still' });
     },
   };
 
-  #ofAgent({ code, atMs, node }: Mark, agent: string): void {
+  #beginAbsence(agent: string, fromMs: number, text: string): void {
+    const stay = this.#stays.get(agent);
+    if (stay) this.absences.begin(agent, { node: stay.node, fromMs, text });
+  }
+
+  #noteAbsence({ code, atMs, source }: Mark, agent: string): void {
+    if (code === 'agentCrashLooping') {
+      this.#crashLooping.add(agent);
+      this.#beginAbsence(agent, atMs, 'it keeps failing');
+    } else if (code === 'agentPlaced')
+      this.#beginAbsence(agent, atMs, textIn(source.details.reason) ?? 'it is placed again');
+    else if (code === 'branchBegan') this.absences.addBranch(agent, atMs);
+    else if (
+      code === 'agentHealed' ||
+      code === 'agentDeleted' ||
+      (code === 'agentActive' && !this.#crashLooping.has(agent))
+    ) {
+      this.#crashLooping.delete(agent);
+      this.absences.end(agent, atMs);
+    }
+  }
+
+  #ofAgent(mark: Mark, agent: string): void {
+    const { code, atMs, node } = mark;
+    this.#noteAbsence(mark, agent);
     const last = this.#stays.get(agent);
     if (code === 'agentDeleted' || code === 'agentGone') {
       this.#leave(agent, atMs);
@@ -148,19 +188,27 @@ export class Spans {
     if (stay) this.#lastingStays.get(stay.node)?.delete(stay);
   }
 
-  #evacuate(node: string, atMs: number): void {
+  #evacuate(node: string, atMs: number, text: string): void {
     // The list will soon have these agents elsewhere, so their stays are kept like those of events.
     for (const { agent, node: host, fromMs } of this.#listed.values()) {
       if (agent !== undefined && host === node && !this.#stays.has(agent)) {
         this.#arrive(agent, node, fromMs).beganEarlier = true;
       }
     }
-    for (const stay of this.#lastingStays.get(node) ?? []) end(stay, atMs);
+    // The log learns of a failure seconds after it has happened.
+    const silence = this.#silences.get(node);
+    const sinceMs = silence !== undefined && atMs - silence.toMs < suspicionMsMax ? silence.fromMs : undefined;
+    for (const stay of this.#lastingStays.get(node) ?? []) {
+      const fromMs = Math.max(stay.fromMs, sinceMs ?? atMs);
+      this.absences.begin(stay.agent ?? '', { node, fromMs, text, beganEarlier: sinceMs === undefined });
+      end(stay, atMs);
+    }
+    this.#silences.delete(node);
     this.#lastingStays.delete(node);
   }
 
   #switchOff(node: string, atMs: number, text: string): void {
-    this.#evacuate(node, atMs);
+    this.#evacuate(node, atMs, text === 'dead' ? 'its host died' : 'its host left');
     for (const kind of ['leading', 'draining', 'degraded', 'cut'] as const) this.#end(kind, node, atMs);
     this.#begin('off', node, atMs, text);
   }
@@ -183,6 +231,8 @@ export class Spans {
   #forget(atMs: number): void {
     for (const span of this.#spans) end(span, atMs);
     for (const each of [this.#states, this.#stays, this.#lastingStays, this.#listed]) each.clear();
+    this.#crashLooping.clear();
+    this.absences.endAll(atMs);
     this.#leading = undefined;
     this.#completeFromMs = atMs;
   }

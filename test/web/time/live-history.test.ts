@@ -59,6 +59,25 @@ describe('the bars of a live cluster', () => {
     expect(history.moves).toMatchObject([{ from: { node: 'node-1', toMs: death?.atMs }, to: { node: 'node-3' } }]);
   });
 
+  test.for(['nodeSuspected', 'nodeSilent'] as const)('an agent is away from %s until it answers again', (sign) => {
+    const cluster = new ScriptedCluster(2);
+    cluster.deploy('a');
+    cluster.atMs += 1_000;
+    cluster.add(sign as 'nodeSuspected', 'no answer', { node: idOf(1), ms: 18_000 }, 0);
+    const fromMs = cluster.atMs;
+    cluster.atMs += 19_000;
+    cluster.about('memberJoined', 1, { boot: 2 });
+    cluster.place('a', [1, 2]);
+    const live = new LiveHistory();
+    const { spans, events } = historyOf(knownOf(cluster), live);
+    expect(spans.filter(({ agent }) => agent === 'a')).toMatchObject([
+      { kind: 'agent', toMs: fromMs },
+      { kind: 'agent', fromMs: cluster.atMs },
+      { kind: 'away', fromMs, toMs: cluster.atMs, text: '19 s: its host restarted' },
+    ]);
+    expect(events.slice(-1).map((event) => live.describe(event).facts[0])).toEqual([['away for', '19 s']]);
+  });
+
   test('a drain, a restart, a deletion and a preemption end what they should', () => {
     const cluster = new ScriptedCluster(3);
     cluster.deploy('a', 'b', 'c');
@@ -69,7 +88,13 @@ describe('the bars of a live cluster', () => {
     cluster.add('agentDeleted', 'a deleted', { agent: 'a' });
     cluster.add('agentPlaced', 'd preempted b', { agent: 'd', host: idOf(1), gave_way: ['b'] });
     const lasting = bars(historyOf(knownOf(cluster))).filter((bar) => bar.endsWith('…'));
-    expect(lasting).toEqual(['node-1 leading 2 …', 'node-2 draining drained …', 'node-1 d …']);
+    expect(lasting).toEqual([
+      'node-1 leading 2 …',
+      'node-2 draining drained …',
+      'node-1 d …',
+      'node-1 b now: it was preempted …',
+      '… node-3 c now: its host restarted …',
+    ]);
   });
 
   test('what only the answering node saw is in its lane', () => {
@@ -85,10 +110,11 @@ describe('the bars of a live cluster', () => {
     const cluster = new ScriptedCluster(2);
     cluster.deploy('a', 'b');
     const seen = (isCutOff: boolean) => historyOf({ ...knownOf(cluster), self: idOf(2), isCutOff });
-    const ended = ['node-1 leading 2', 'node-1 a', 'node-2 b …'];
-    expect(bars(seen(true)), 'a node that started without a majority').toEqual(ended);
+    const ended = ['node-1 leading 2', 'node-1 a', 'node-2 b'];
+    const away = 'node-2 b now: its host heard no majority …';
+    expect(bars(seen(true)), 'a node that started without a majority').toEqual([...ended, away]);
     cluster.add('quorumLost', 'no leader', {}, 0);
-    expect(bars(seen(true))).toEqual([...ended, 'node-2 cut the majority …']);
+    expect(bars(seen(true))).toEqual([...ended, 'node-2 cut the majority …', away]);
     cluster.add('quorumFound', 'a leader', {}, 0);
     const gap = [{ toMs: cluster.atMs - 10 }, { fromMs: cluster.atMs, toMs: Number.POSITIVE_INFINITY }];
     expect(seen(false).spans.filter(({ node }) => node === 'node-1')).toMatchObject([...gap, ...gap]);
