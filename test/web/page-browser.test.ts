@@ -1,20 +1,52 @@
 import { existsSync } from 'node:fs';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { AxeBuilder } from '@axe-core/playwright';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import type { AgentView, NodeView } from '../../node/core/interface/operation.ts';
-import { errors } from '../../node/core/model/errors.ts';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import type { AgentView, NodeView, Operation } from '../../node/core/interface/operation.ts';
+import { ConclaveError, errors } from '../../node/core/model/errors.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../api/fake-node.ts';
 import { hostFlows } from '../api/flows/flow-node.ts';
 import { homeView, intentView, siteView } from '../api/sites/site-answers.ts';
 import { chromiumPath, launchChromium } from '../chromium.ts';
 import { type Served, serve } from '../cli/run.ts';
+import { Cluster, deployment } from '../sim/cluster.ts';
 
 const pageDirectory = new URL('../../dist/web/', import.meta.url);
 const hostile = '<img src=x onerror=alert(1)><b>bold</b>';
 /** Beside other tests on two cores a browser takes many times as long as alone. */
 const timeout = 120_000;
+
+/** A proxy in front of a node that can stop passing bytes on, as a paused process does. */
+async function pausable(url: string) {
+  const sockets = new Set<Socket>();
+  let isPaused = false;
+  const proxy = createServer((outer) => {
+    const inner = connect(Number(new URL(url).port), '127.0.0.1');
+    for (const [from, to] of [
+      [outer, inner],
+      [inner, outer],
+    ] as const) {
+      sockets.add(from);
+      from
+        .on('data', (bytes) => to.write(bytes))
+        .on('error', () => {})
+        .on('close', () => to.destroy());
+      if (isPaused) from.pause();
+    }
+  });
+  await new Promise<void>((listening) => proxy.listen(0, '127.0.0.1', listening));
+  onTestFinished(() => {
+    proxy.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const setPaused = (value: boolean): void => {
+    isPaused = value;
+    for (const socket of sockets) socket[value ? 'pause' : 'resume']();
+  };
+  return { url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`, setPaused };
+}
 
 describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chromiumPath})`, { timeout }, () => {
   const wrong: string[] = [];
@@ -62,6 +94,16 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     page.on('request', (request) => request.url().startsWith(here.url) || wrong.push(request.url()));
     await page.goto(`${here.url}/#token=${token}`);
     return page;
+  }
+
+  /** Lets the first node of a simulated cluster answer in place of the fake one. */
+  function answerFrom(cluster: Cluster): void {
+    const ask = (operation: Operation): never => {
+      const outcome = cluster.ask(cluster.world.nodes[0] ?? '', operation);
+      if (outcome.ok) return outcome.result as never;
+      return new ConclaveError(outcome.error.code, 0, outcome.error.message, outcome.error.details) as never;
+    };
+    here.node.answers = { nodes: ask, agents: ask, agent: ask, explain: ask, plan: ask, deploy: ask };
   }
 
   test('a reader on a phone finds out why an agent waits, sees text as text, and is offered no action', async () => {
@@ -300,5 +342,168 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await here.server.listen({ host: '127.0.0.1', port: Number(new URL(here.url).port) });
     await page.getByText('node-3 is dead').waitFor();
     await page.getByText('The page keeps trying').waitFor({ state: 'detached' });
+  });
+
+  test.for(['paused', 'dead'])(
+    'with its own node %s, the page knows nothing, offers no action and links to the others',
+    async (fate) => {
+      agents.pop();
+      nodes[2] = nodeView(3, { admin: 'javascript:alert(1)' });
+      const proxy = await pausable(here.url);
+      here.url = proxy.url;
+      const page = await open(await tokenFor('operate'));
+      await page.getByText('Nothing needs attention').waitFor();
+      await link(page, 'node-2').click();
+      await button(page, 'Make leader…').click();
+      if (fate === 'paused') proxy.setPaused(true);
+      else await here.server.close();
+      // Well below the 35 s after which the page gives a silent connection up.
+      await page.locator('header').getByText('unknown').waitFor({ timeout: 20_000 });
+      expect(await page.getByRole('dialog').getByRole('button').allInnerTexts()).toEqual(['Back']);
+      await button(page, 'Back').click();
+      const alert = page.getByRole('alert');
+      expect(await alert.innerText()).toMatch(/node-1 last answered at \d\d:\d\d:\d\d/);
+      expect(await alert.getByRole('link').evaluateAll((all) => all.map((one) => one.getAttribute('href')))).toEqual([
+        'http://127.0.0.1:2/#/cluster/12D3KooWnodetwo2',
+      ]);
+      await page.getByRole('row', { name: 'node-2 unknown' }).waitFor();
+      expect(await page.locator('body').innerText()).not.toMatch(/Nothing needs attention|live from|3 of 3/);
+      expect(await page.locator('.status.good, main :is(button, a.button)').allInnerTexts()).toEqual([]);
+      await link(page, 'Agents').click();
+      await page.getByRole('row', { name: 'counter unknown' }).waitFor();
+      if (fate === 'dead') return;
+      proxy.setPaused(false);
+      await page.getByRole('row', { name: 'counter active' }).waitFor();
+      expect(await alert.count()).toBe(0);
+    },
+  );
+
+  test('the agents and nodes of a site without a link are unknown', async () => {
+    const site = siteView({ state: 'autonomous' });
+    here.node.answers.sites = () => [site];
+    here.node.answers.site = () => site;
+    agents.push(agentView('far', { host: undefined, site: { name: 'eu-1', cutSinceMs: 1_000 } }));
+    const page = await open(await tokenFor('read'));
+    await page.goto(`${here.url}/#/sites/eu-1`);
+    const rows = page.getByLabel('Agents at the site');
+    await rows.getByRole('link').first().waitFor();
+    expect(await rows.locator('.status').allInnerTexts()).toEqual(['unknown']);
+    expect(await page.locator('main').innerText()).not.toMatch(/\d of \d/);
+    await page.goto(`${here.url}/#/agents/far`);
+    await page.locator('.details .status', { hasText: 'unknown' }).waitFor();
+  });
+
+  test('a move is announced only when it has ended, and as failed if it has', async () => {
+    const migration = {
+      phase: 'preparing',
+      target: nodeView(1).id,
+      targetName: 'node-1',
+      reason: 'moved by an operator',
+      since: 50,
+      sinceMs: 1_000,
+      bytesCopied: undefined,
+      bytes: undefined,
+      waitsForTask: undefined,
+    } as const;
+    here.node.answers.migrate = () => ({ agent: (agents[0] = agentView('counter', { migration })) });
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/agents/counter`);
+    await button(page, 'Move…').click();
+    await button(page, 'Move').click();
+    await expect.poll(() => asked('migrate'), { timeout }).toHaveLength(1);
+    agents[0] = agentView('counter', { migrationEnd: { since: 50, cancelled: false, reason: 'node-1 is full' } });
+    await page.locator('dialog .note, .outcome:not(:empty)').waitFor();
+    expect(await page.locator('.outcome').innerText()).toBe('');
+    expect(await page.getByRole('dialog').innerText()).toContain('counter was not moved: node-1 is full');
+    await button(page, 'Move').click();
+    await expect.poll(() => asked('migrate'), { timeout }).toHaveLength(2);
+    agents[0] = agentView('counter', { host: nodeView(1).id, hostName: 'node-1' });
+    await page.getByText('counter has moved to node-1.').waitFor();
+  });
+
+  test.for([
+    { how: 'its node stood still', kind: 'stoodStill', details: { ms: 19_000, seen_by: 'node-2' } },
+    { how: 'it was recovered', kind: 'agentActive', details: { agent: 'counter', host: nodeView(2).id } },
+  ])('the view Time breaks the bar of an agent and says how long it was away when $how', async ({ kind, details }) => {
+    const nowMs = Date.now();
+    const place = { agent: 'counter', host: nodeView(2).id };
+    const report = (index: number, agoS: number, code: string, data: Record<string, unknown>) =>
+      here.node.reports.append({ index, atMs: nowMs - agoS * 1_000, kind: code, text: code, details: data });
+    report(1, 60, 'agentPlaced', place);
+    report(2, 60, 'agentActive', place);
+    if (kind === 'agentActive') report(3, 39, 'agentPlaced', place);
+    report(4, 20, kind, details);
+    const page = await open(await tokenFor('read'));
+    await page.evaluate(`window.labels = new Set();
+      const { fillText } = CanvasRenderingContext2D.prototype;
+      CanvasRenderingContext2D.prototype.fillText = function (text, ...place) {
+        labels.add(text);
+        fillText.call(this, text, ...place);
+      }; undefined`);
+    await link(page, 'Time').click();
+    await button(page, 'All').click();
+    const labels = () => page.evaluate('[...labels]');
+    await expect.poll(labels, { timeout: timeout / 4 }).toContainEqual(expect.stringMatching(/^counter away 19 s/));
+  });
+
+  test('the form of a deployment shows what is deployed, and the outcome says which agents wait and why', async () => {
+    answerFrom(new Cluster('form', { nodes: 3, agentsMax: 1 }, { agents: 1, clients: 0 }).begin());
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/what-if/deploy?type=counter`);
+    await page.getByText('1 agent would be placed').waitFor();
+    await page.getByRole('textbox', { name: 'Agents' }).fill('3');
+    await button(page, 'Deploy…').click();
+    expect(await page.getByRole('dialog').innerText()).toContain('Deploy 3 agents');
+    await button(page, 'Deploy').click();
+    await page
+      .locator('.outcome', { hasText: /1 of them waits: no node can take it: n\d has reached its limit/ })
+      .waitFor();
+    expect(asked('deploy')).toMatchObject([{ count: 3 }]);
+  });
+
+  test('after the death of a node, an agent keeps the reason for its place, and a drain that cannot finish says so', async () => {
+    const cluster = new Cluster('death', { nodes: 4 }, { agents: 1, clients: 0 }).begin();
+    const { world } = cluster;
+    const [first = '', second = ''] = world.nodes;
+    const affinities = [{ kind: 'node' as const, to: first, weight: 100, required: true }];
+    cluster.ask(first, deployment('still', { constraints: { affinities } }));
+    const holders = () => cluster.simulation.ledger.agents.get('still')?.active?.holders ?? [];
+    const lost = holders().find((node) => node !== first && node !== second) ?? '';
+    world.crash(lost);
+    world.runUntil(() => !holders().includes(lost), 120_000, 'other replicas');
+    answerFrom(cluster);
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/agents/still`);
+    expect(await page.locator('h3:has-text("Why on") + p').innerText()).toBe('Deployed.');
+
+    world.runFor(60_000);
+    world.crash(world.nodes.find((node) => ![first, second, lost].includes(node)) ?? '');
+    world.runFor(8_000);
+    await page.goto(`${here.url}/#/what-if/drain?node=${second}`);
+    const outcome = page.getByRole('region', { name: 'Outcome' });
+    expect(await outcome.locator('.status').getAttribute('class')).toBe('status bad');
+    expect(await outcome.innerText()).toMatch(/The drain could not finish[^]*its vote: only 1 other/);
+  });
+
+  test('a filter begins at the newest runs, and a run shows all its streams', async () => {
+    const cluster = hostFlows(here.node);
+    const talk = flow('talk', async (run, streams: number) => {
+      for (let n = 1; n <= streams; n++) {
+        await run.stream(`part-${n}`, async function* () {
+          yield `text ${n}.`;
+        });
+      }
+    });
+    cluster.deploy('talk', [talk]);
+    await cluster.service.start('talk', '25', { id: 'new', by: 'test' });
+    const page = await open(await tokenFor('read'));
+    await page.goto(`${here.url}/#/runs/new?type=talk`);
+    await page.getByText('text 25.').waitFor();
+    expect.soft(await page.getByRole('heading', { name: /^Stream/ }).count()).toBe(25);
+    await page.goto(`${here.url}/#/runs?before=1_old`);
+    await page.getByText('There are no such runs').waitFor();
+    await page.getByLabel('Status').selectOption('succeeded');
+    expect(page.url()).not.toContain('before');
+    await link(page, 'new').waitFor();
   });
 });

@@ -1,17 +1,37 @@
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent } from '../client/answers.ts';
 import { may } from '../client/caller.ts';
-import { nodeName, nodes, notReady } from '../client/nodes.ts';
+import { isCurrent } from '../client/connection.ts';
+import { nodeName, nodes } from '../client/nodes.ts';
+import { pause } from '../client/refresher.ts';
 import { agentPath, request } from '../client/request.ts';
 import { Action } from '../parts/action.tsx';
+
+const movePollMs = 250;
+
+/** Moves an agent, and returns it when the move has ended. Throws if the move fails or is cancelled. */
+async function move(id: string, to: { target: string } | { container: true }): Promise<Agent> {
+  const body = { ...to, wait: false };
+  let { agent } = await request<{ agent: Agent }>(agentPath(id, '/migrate'), { method: 'POST', body });
+  const since = agent.migration?.since;
+  while (since !== undefined && agent.migration?.since === since) {
+    await pause(movePollMs);
+    agent = await request<Agent>(agentPath(id, '?consistency=leader')).catch(({ message }: Error) => {
+      throw new Error(`The move of ${id} has begun, and its outcome is unknown. ${message}`);
+    });
+  }
+  const end = agent.migration_end;
+  if (end !== null && end.since === since)
+    throw new Error(`${id} was not moved: ${end.reason}. Its state is unchanged.`);
+  return agent;
+}
 
 function Move({ agent: { id, host, status } }: { agent: Agent }) {
   const targets = nodes.value?.filter((node) => node.status === 'active' && node.id !== host) ?? [];
   if (host === null || status === 'pending' || targets.length === 0) return null;
   const act = async (fields: FormData): Promise<string> => {
-    const target = String(fields.get('target'));
-    await request(agentPath(id, '/migrate'), { method: 'POST', body: { target, wait: false } });
-    return `${id} moves to ${nodeName(target)}.`;
+    const moved = await move(id, { target: String(fields.get('target')) });
+    return `${id} has moved to ${moved.host_name}.`;
   };
   return (
     <Action verb="Move" question={`Move ${id}?`} role="operate" act={act}>
@@ -36,8 +56,8 @@ function Move({ agent: { id, host, status } }: { agent: Agent }) {
 function ChangeContainer({ agent: { id, container_name: container } }: { agent: Agent }) {
   if (container === null) return null;
   const act = async (): Promise<string> => {
-    await request(agentPath(id, '/migrate'), { method: 'POST', body: { container: true, wait: false } });
-    return `${id} leaves ${container}.`;
+    const moved = await move(id, { container: true });
+    return `${id} has moved to ${moved.container_name}.`;
   };
   return (
     <Action verb="Change the container" question={`Move ${id} out of ${container}?`} role="operate" act={act}>
@@ -73,7 +93,7 @@ function Delete({ agent: { id } }: { agent: Agent }) {
 }
 
 export function AgentActions({ agent }: { agent: Agent }) {
-  if (!may('operate') || notReady.value !== undefined) return null;
+  if (!may('operate') || !isCurrent.value) return null;
   return (
     <div class="row">
       {agent.migration === null ? <Move agent={agent} /> : <CancelMove agent={agent} />}

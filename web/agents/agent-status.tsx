@@ -1,4 +1,5 @@
 import type { AgentSummary } from '../client/answers.ts';
+import { lost } from '../client/connection.ts';
 import { nodesById, notReady } from '../client/nodes.ts';
 import { Status, type Tone } from '../parts/marks.tsx';
 
@@ -17,6 +18,7 @@ export const agentTones = {
 } as const satisfies Record<string, Tone>;
 
 export function stateOf({ status, host, stuck, moving }: Observed): keyof typeof agentTones {
+  if (lost.value !== undefined) return 'unknown';
   if (stuck) return 'stuck';
   if (status === 'pending') return status;
   if (nodesById.value.get(host ?? '')?.reachable === false) return 'host down';

@@ -2,7 +2,8 @@ import { useMemo } from 'preact/hooks';
 import { address, linkTo } from '../client/address.ts';
 import { agents, agentsMax } from '../client/agents.ts';
 import type { AgentSummary } from '../client/answers.ts';
-import { nodeName, nodes, notReady } from '../client/nodes.ts';
+import { isCurrent } from '../client/connection.ts';
+import { nodeName, nodes } from '../client/nodes.ts';
 import { Choice, matcherOf, Search } from '../parts/fields.tsx';
 import { countText, numberText } from '../parts/format.ts';
 import { type Column, LongTable } from '../parts/long-table.tsx';
@@ -42,7 +43,7 @@ function optionsOf(all: readonly AgentSummary[], valueOf: (agent: AgentSummary) 
 function Filters() {
   const all = agents.value;
   const types = useMemo(() => optionsOf(all ?? [], ({ type }) => type), [all]);
-  const states = useMemo(() => optionsOf(all ?? [], stateOf), [all, nodes.value, notReady.value]);
+  const states = useMemo(() => optionsOf(all ?? [], stateOf), [all, nodes.value, isCurrent.value]);
   return (
     <div class="row">
       <Search label="Search agents" />

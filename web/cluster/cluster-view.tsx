@@ -2,6 +2,7 @@ import './cluster.css';
 import { address } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
 import type { ClusterNode } from '../client/answers.ts';
+import { lost } from '../client/connection.ts';
 import { events } from '../client/events.ts';
 import { nodes, nodesById, notReady } from '../client/nodes.ts';
 import { numberText, shareText, timeText } from '../parts/format.ts';
@@ -38,7 +39,7 @@ function Totals({ all }: { all: readonly ClusterNode[] }) {
       {Object.entries(totals).map(([name, value]) => (
         <div key={name}>
           <dt>{name}</dt>
-          <dd>{value}</dd>
+          <dd>{lost.value === undefined ? value : 'unknown'}</dd>
         </div>
       ))}
     </dl>

@@ -1,6 +1,7 @@
 import { address, linkTo } from '../client/address.ts';
 import type { ClusterNode } from '../client/answers.ts';
-import { nodes, notReady } from '../client/nodes.ts';
+import { isCurrent } from '../client/connection.ts';
+import { nodes } from '../client/nodes.ts';
 import { request } from '../client/request.ts';
 import { Action } from '../parts/action.tsx';
 import { Details } from '../parts/details.tsx';
@@ -59,7 +60,7 @@ function NodeActions({ node: { id, name, status, drain, voter, leader, membershi
     await request(`${path}/lead`, { method: 'POST' });
     return `${name} was told to stand for election.`;
   };
-  if (membership !== 'alive' || notReady.value !== undefined) return null;
+  if (membership !== 'alive' || !isCurrent.value) return null;
   return (
     <div class="row">
       {drain === null ? (

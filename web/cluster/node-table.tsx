@@ -1,5 +1,6 @@
 import { address, linkTo } from '../client/address.ts';
 import type { ClusterNode } from '../client/answers.ts';
+import { lost } from '../client/connection.ts';
 import { matcherOf, Search } from '../parts/fields.tsx';
 import { bytesText, countText, numberText } from '../parts/format.ts';
 import { type Column, LongTable } from '../parts/long-table.tsx';
@@ -24,7 +25,7 @@ function loadColumn(
 }
 
 const Health = ({ node: { reachable, health }, isBrief }: { node: ClusterNode; isBrief?: boolean }) =>
-  reachable && health !== null ? (
+  reachable && health !== null && lost.value === undefined ? (
     <>
       {Math.round(health.score)} {!isBrief && <span class="muted">{health.reason}</span>}
     </>

@@ -1,6 +1,7 @@
 import { computed } from '@preact/signals';
 import { linkTo } from '../client/address.ts';
 import { agents } from '../client/agents.ts';
+import { lost } from '../client/connection.ts';
 import { deadLetters } from '../client/dead-letters.ts';
 import { events } from '../client/events.ts';
 import { nodes, notReady } from '../client/nodes.ts';
@@ -26,6 +27,7 @@ const problems = computed(() =>
 export const problemCount = computed(() => problems.value.filter(({ tone }) => tone !== 'plain').length);
 
 function Verdict() {
+  if (lost.value !== undefined) return <Status tone="warn">Unknown whether anything needs attention</Status>;
   if (problemCount.value > 0) {
     const others = problems.value.length - problemCount.value;
     const rest = others > 0 ? `, and ${countText(others, 'is', 'are')} for your information` : '';

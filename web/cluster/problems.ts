@@ -205,6 +205,7 @@ const eventAdvice: Record<string, readonly [title: string, advice: string, panel
   letterDropped: ['A message was not delivered', 'Check that its receiver exists and answers.'],
   stateNearLimit: ['A state is near its limit', 'Let the agent keep less in its state.', 'state'],
   holderFull: ['A node has no room for a state', 'Add nodes, or delete agents.'],
+  migrationFailed: ['A move failed', 'The agent stays where it was. Move it again, or to another node.'],
   rolloutTurned: ['A rollout was rolled back', 'Correct the new version, and run `conclave upgrade` again.'],
   branchWaits: ['A branch cannot be reconciled', 'Delete forks of the agent: see `conclave forks`.'],
   joinRefused: ['A node was not admitted', 'Do what the reason says, and start that node again.'],
@@ -238,7 +239,8 @@ function siteProblems({ sites = [], home }: Observed): Problem[] {
     problems.push({
       tone: 'warn',
       title: `${subject(names, 'is', 'are')} autonomous${cut.length === 1 ? sinceText(first) : ''}`,
-      advice: 'A site goes on by itself, and intents wait for it. `conclave site show` there says why it has no link.',
+      advice:
+        'Whether the site still runs is unknown here; intents wait for it. `conclave site show` there says why it has no link.',
       link: { text: 'Show the sites', view: 'sites', item: cut.length === 1 ? first.site : undefined },
     });
   }

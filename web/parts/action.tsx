@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Role } from '../../node/core/model/access/listed-token.ts';
 import { may } from '../client/caller.ts';
-import { notReady } from '../client/nodes.ts';
+import { isCurrent } from '../client/connection.ts';
 import { token } from '../client/token.ts';
 
 interface ActionProps {
@@ -32,9 +32,9 @@ token.subscribe(() => {
   outcome.value = '';
 });
 
-/** A button that changes the cluster, after a confirmation. It is missing if the role forbids it, or no leader could decide. */
+/** A button that changes the cluster, after a confirmation. It is missing if the role forbids it, or the cluster's state is unknown. */
 export function Action(props: ActionProps) {
-  if (!may(props.role) || notReady.value !== undefined) return null;
+  if (!may(props.role) || !isCurrent.value) return null;
   return (
     <button type="button" aria-haspopup="dialog" onClick={() => (asked.value = props)}>
       {props.verb}…
@@ -64,7 +64,7 @@ function Confirmation({ verb, question, isFinal, children, act }: ActionProps) {
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const onSubmit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
-    if (isBusy) return;
+    if (isBusy || !isCurrent.value) return;
     setProgress({ isBusy: true });
     try {
       outcome.value = await act(new FormData(event.target as HTMLFormElement));
@@ -85,13 +85,16 @@ function Confirmation({ verb, question, isFinal, children, act }: ActionProps) {
             {error}
           </p>
         )}
+        {!isCurrent.value && <p class="note warn">The page has lost touch with the cluster, and sends nothing new.</p>}
         <div class="row">
           <button type="button" class="last" onClick={() => dialog.current?.close()}>
             {isBusy ? 'Do not wait' : 'Back'}
           </button>
-          <button type="submit" class={isFinal ? 'primary danger' : 'primary'} aria-disabled={isBusy}>
-            {isBusy ? 'Working…' : verb}
-          </button>
+          {(isCurrent.value || isBusy) && (
+            <button type="submit" class={isFinal ? 'primary danger' : 'primary'} aria-disabled={isBusy}>
+              {isBusy ? 'Working…' : verb}
+            </button>
+          )}
         </div>
       </form>
     </dialog>

@@ -26,17 +26,19 @@ interface ChoiceProps {
   /** Text for no choice. */
   none: string;
   options: readonly (readonly [value: string, text: string])[];
+  /** A key of the query that a new choice removes, such as the position in a list. */
+  resets?: string;
 }
 
 /** A choice whose value stands in the address. */
-export function Choice({ name, label, none, options }: ChoiceProps) {
+export function Choice({ name, label, none, options, resets }: ChoiceProps) {
   const value = address.value.query[name] ?? '';
   const isListed = value === '' || options.some(([each]) => each === value);
   return (
     <select
       aria-label={label}
       value={value}
-      onChange={({ currentTarget }) => setQuery({ [name]: currentTarget.value })}
+      onChange={({ currentTarget }) => setQuery({ [name]: currentTarget.value, ...(resets && { [resets]: '' }) })}
     >
       <option value="">{none}</option>
       {!isListed && <option value={value}>{value}</option>}

@@ -1,12 +1,16 @@
 // Small marks that stand for a value.
 import './marks.css';
 import type { ComponentChildren } from 'preact';
+import { lost } from '../client/connection.ts';
 
 export type Tone = 'good' | 'warn' | 'bad' | 'plain';
 
-/** A word with a sign before it. The signs differ in shape, too, for those who do not tell colours apart. */
+/**
+ * A word with a sign before it. The signs differ in shape, too, for those who do not tell colours apart. Nothing is
+ * green while the page hears nothing from its node.
+ */
 export const Status = ({ tone, children }: { tone: Tone; children: ComponentChildren }) => (
-  <span class={`status ${tone}`}>{children}</span>
+  <span class={`status ${tone === 'good' && lost.value !== undefined ? 'plain' : tone}`}>{children}</span>
 );
 
 /** A bar beside a number that says the same. `share`: 0 to 1. */

@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { RunEvent } from '../client/answers.ts';
 import { readStream } from '../client/events.ts';
 import { pause, Refresher } from '../client/refresher.ts';
@@ -7,7 +7,6 @@ import { LongText } from './run-parts.tsx';
 
 type Texts = Map<string, { name: string; text: string }>;
 
-const streamsShownMax = 20;
 const drawnEveryMs = 100;
 const reconnectMs = 1_000;
 
@@ -40,6 +39,19 @@ async function follow(path: string, stop: AbortSignal, show: (texts: Texts) => v
   }
 }
 
+/** A run may have thousands of streams, so one is drawn again only when it changes. */
+function Stream({ name, text, isGrowing }: { name: string; text: string; isGrowing: boolean }) {
+  return useMemo(
+    () => (
+      <div class="stack tight">
+        <h3>Stream {plainText(name)}</h3>
+        <LongText text={text} isGrowing={isGrowing} />
+      </div>
+    ),
+    [name, text, isGrowing],
+  );
+}
+
 /** The text of the streams of a run. A new try of a stream clears its text. */
 export function LiveText({ path, hasEnded }: { path: string; hasEnded: boolean }) {
   const [texts, setTexts] = useState<Texts>(new Map());
@@ -51,11 +63,8 @@ export function LiveText({ path, hasEnded }: { path: string; hasEnded: boolean }
   }, [path, hasEnded]);
   return (
     <>
-      {[...texts].slice(-streamsShownMax).map(([stream, { name, text }]) => (
-        <div key={stream} class="stack tight">
-          <h3>Stream {plainText(name)}</h3>
-          <LongText text={text} isGrowing={!hasEnded} />
-        </div>
+      {[...texts].map(([stream, { name, text }]) => (
+        <Stream key={stream} name={name} text={text} isGrowing={!hasEnded} />
       ))}
     </>
   );

@@ -80,9 +80,10 @@ function RunList({ flows }: { flows: readonly Flow[] }) {
     <section class="card stack" aria-label="List of runs">
       <div class="row">
         <h2>Runs</h2>
-        <Choice name="flow" label="Flow" none="All flows" options={names.map((name) => [name, name])} />
+        <Choice resets="before" name="flow" label="Flow" none="All flows" options={names.map((name) => [name, name])} />
         <Choice
           name="status"
+          resets="before"
           label="Status"
           none="Any status"
           options={Object.keys(statusTones).map((one) => [one, one])}

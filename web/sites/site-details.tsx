@@ -31,7 +31,7 @@ const agentColumns: readonly Column<RemoteSite['agents'][number]>[] = [
 
 function SiteFacts({ site }: { site: RemoteSite }) {
   const { nodes, load, allow, via, expires_ms: expiresMs } = site;
-  const namesOf = (isAlive: boolean): string =>
+  const namesOf = (isAlive: boolean | null): string =>
     plainText(
       namesText(
         nodes.flatMap(({ name, alive }) => (alive === isAlive ? name : [])),
@@ -45,6 +45,7 @@ function SiteFacts({ site }: { site: RemoteSite }) {
         'Invited by': site.invited_by + (expiresMs === null ? '' : `, until ${timeText(expiresMs)}`),
         'Nodes up': namesOf(true),
         'Nodes down': namesOf(false),
+        'Nodes, state unknown': namesOf(null),
         Load: load && `${Math.round(load.cpu * 100)} % of a core, ${bytesText(load.memory_bytes)}`,
         Tasks: load && `${numberText(load.tasks_per_s)} a second, ${numberText(load.queue_depth)} waiting`,
         ...(allow && allowanceFacts(allow)),
@@ -85,7 +86,7 @@ export function SiteDetails({ name }: { name: string }) {
           <>
             {site.state === 'autonomous' && (
               <p class="note warn">
-                The line is cut. The site goes on by itself, and intents wait for it. This is its last account.
+                The line is cut, or the site is down. Intents wait for it. This is its last report.
               </p>
             )}
             {site.allow && (

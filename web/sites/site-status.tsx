@@ -1,4 +1,5 @@
 import type { Home, RemoteSite } from '../client/answers.ts';
+import { lost } from '../client/connection.ts';
 import { countText, timeText } from '../parts/format.ts';
 import { Status, type Tone } from '../parts/marks.tsx';
 
@@ -12,6 +13,7 @@ const tones: Record<RemoteSite['state'], Tone> = {
 
 /** The state of the line, as home or the site sees it. */
 export function LineStatus({ line: { state, since_ms: sinceMs } }: { line: RemoteSite | Home }) {
+  if (lost.value !== undefined) return <Status tone="warn">unknown</Status>;
   const since = state === 'autonomous' && sinceMs !== null ? ` since ${timeText(sinceMs)}` : '';
   return <Status tone={tones[state]}>{state + since}</Status>;
 }

@@ -20,8 +20,12 @@ const figure = (title: string, fromPx: number, cell: (site: RemoteSite) => strin
 const columns: readonly Column<RemoteSite>[] = [
   { title: 'Site', cell: ({ site }) => site },
   { title: 'Line', widthPx: 224, cell: (site) => <LineStatus line={site} /> },
-  figure('Nodes up', 620, ({ nodes }) => shareText(nodes, ({ alive }) => alive)),
-  figure('Agents', 420, ({ agents }) => shareText(agents, ({ status }) => status === 'active')),
+  figure('Nodes up', 620, ({ state, nodes }) =>
+    state === 'autonomous' ? 'unknown' : shareText(nodes, ({ alive }) => alive === true),
+  ),
+  figure('Agents', 420, ({ state, agents }) =>
+    state === 'autonomous' ? 'unknown' : shareText(agents, ({ status }) => status === 'active'),
+  ),
   figure('Waiting', 520, ({ intents_pending: pending }) => countText(pending, 'intent')),
   figure('CPU', 740, ({ load }) => (load ? `${Math.round(load.cpu * 100)} %` : '–')),
   figure('Memory', 840, ({ load }) => (load ? bytesText(load.memory_bytes) : '–')),

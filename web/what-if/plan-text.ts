@@ -1,7 +1,8 @@
 import type { Plan } from '../client/answers.ts';
 import { bytesText, countText, durationText, sentence, timeText } from '../parts/format.ts';
 
-export function headlineOf({ request, moves, unplaced, voters, remote_site: loss }: Plan): string {
+export function headlineOf({ request, moves, unplaced, obstacles, voters, remote_site: loss }: Plan): string {
+  if (obstacles.length > 0) return 'The drain could not finish';
   if (loss?.agents.length === 0) return `No agent of this cluster is at ${loss.site}`;
   if (loss !== undefined) return `${countText(loss.agents.length, 'agent')} would be lost with ${loss.site}`;
   if (voters?.majority === false) return 'The cluster would stop';
@@ -37,9 +38,19 @@ function siteLossTexts(loss: NonNullable<Plan['remote_site']>, unplaced: number)
 }
 
 /** What a plan means beyond its moves, in sentences. */
-export function consequencesOf({ moves, copies, voters, stays, cut, unplaced, remote_site: loss }: Plan): string[] {
+export function consequencesOf({
+  moves,
+  obstacles,
+  copies,
+  voters,
+  stays,
+  cut,
+  unplaced,
+  remote_site: loss,
+}: Plan): string[] {
   const pauseMs = Math.max(0, ...moves.filter(({ from }) => from !== null).map((move) => move.pause_ms));
   return [
+    ...obstacles.map((obstacle) => `It would wait for ${obstacle}.`),
     ...(loss ? siteLossTexts(loss, unplaced.length) : []),
     voters && votersText(voters),
     stays && sentence(stays),

@@ -1,6 +1,6 @@
 import { useMemo, useState } from 'preact/hooks';
 import { goTo, linkTo } from '../client/address.ts';
-import type { Change, Plan } from '../client/answers.ts';
+import type { Agent, Change, Plan } from '../client/answers.ts';
 import { nodeName } from '../client/nodes.ts';
 import { newIdempotencyKey, type RequestFailed, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
@@ -28,6 +28,12 @@ function applicationOf({ request: { kind, node = '', deploy }, moves }: Plan) {
   return { verb: 'Move', what, more: '', done: `The moves of ${what} have begun.`, next: linkTo('cluster') };
 }
 
+function pendingText(deployed: readonly Agent[]): string {
+  const pending = deployed.filter(({ status }) => status === 'pending');
+  const [first] = pending;
+  return first === undefined ? '' : ` ${countText(pending.length, 'of them waits', 'of them wait')}: ${first.reason}.`;
+}
+
 function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
   // One key for each plan: without it, a repeat after a lost answer would be refused as outdated by its own effect.
   const idempotencyKey = useMemo(newIdempotencyKey, [plan]);
@@ -37,13 +43,17 @@ function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
   const act = async (): Promise<string> => {
     const moves = plan.moves.map(({ agent, to }) => ({ agent, to }));
     const body = { version: plan.version, request: plan.request, moves };
-    await request('/plan/apply', { method: 'POST', body, idempotencyKey }).catch((error: RequestFailed) => {
+    const { agents } = await request<{ agents: Agent[] }>('/plan/apply', {
+      method: 'POST',
+      body,
+      idempotencyKey,
+    }).catch((error: RequestFailed) => {
       if (error.code !== 'planOutdated') throw error;
       onOutdated();
       throw new Error('The cluster has changed since this plan was made. Nothing was changed. Go back for a new plan.');
     });
     goTo(next);
-    return done;
+    return done + pendingText(agents);
   };
   return (
     <Action verb={verb} question={`${verb} ${what}?`} role="operate" act={act}>
@@ -53,8 +63,12 @@ function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
   );
 }
 
-const toneOf = ({ voters, unplaced, remote_site: loss }: Plan) =>
-  voters?.majority === false ? 'bad' : unplaced.length > 0 || loss?.agents.length ? 'warn' : 'good';
+const toneOf = ({ voters, unplaced, obstacles, remote_site: loss }: Plan) =>
+  voters?.majority === false || obstacles.length > 0
+    ? 'bad'
+    : unplaced.length > 0 || loss?.agents.length
+      ? 'warn'
+      : 'good';
 
 /** The plan for a change, as the leader makes it now. */
 export function PlanView({ change }: { change: Change }) {

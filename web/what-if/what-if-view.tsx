@@ -2,7 +2,8 @@ import './what-if.css';
 import type { ComponentType } from 'preact';
 import { address, linkTo, setQuery } from '../client/address.ts';
 import type { Change } from '../client/answers.ts';
-import { nodes, notReady } from '../client/nodes.ts';
+import { isCurrent } from '../client/connection.ts';
+import { nodes } from '../client/nodes.ts';
 import { sites as remoteSites } from '../client/sites.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Choice } from '../parts/fields.tsx';
@@ -38,32 +39,41 @@ function RemoteSiteChoice() {
 /** Suggestions only: a cluster may have strategies of its own. */
 const strategies = ['least_loaded', 'round_robin', 'capability_match', 'resource_optimal', 'affinity_based'];
 
-function DeployForm() {
-  const { type = '', count = '1', strategy = '', needs = '' } = address.value.query;
-  const types = useAnswer<{ types: { type: string }[] }>('/types').value?.types ?? [];
-  const onSubmit = (event: SubmitEvent): void => {
-    event.preventDefault();
-    setQuery(Object.fromEntries(new FormData(event.target as HTMLFormElement)) as Record<string, string>);
-  };
+/** A field whose value stands in the address, so that the form and the plan below it never differ. */
+function Field({
+  label,
+  name,
+  ...input
+}: {
+  label: string;
+  name: string;
+  placeholder: string;
+  list?: string;
+  inputMode?: 'numeric';
+}) {
   return (
-    <form class="row deploy-form" onSubmit={onSubmit}>
-      <label class="field">
-        <span>Type</span>
-        <input name="type" list="types" required defaultValue={type} autocomplete="off" />
-      </label>
-      <label class="field">
-        <span>Agents</span>
-        <input name="count" type="number" min={1} max={1_000} required defaultValue={count} />
-      </label>
-      <label class="field">
-        <span>Strategy</span>
-        <input name="strategy" list="strategies" placeholder={strategies[0]} defaultValue={strategy} />
-      </label>
-      <label class="field">
-        <span>Capabilities</span>
-        <input name="needs" placeholder="none" defaultValue={needs} />
-      </label>
-      <button type="submit">Plan</button>
+    <label class="field">
+      <span>{label}</span>
+      <input
+        type="text"
+        {...input}
+        name={name}
+        autocomplete="off"
+        value={address.value.query[name] ?? ''}
+        onInput={({ currentTarget }) => setQuery({ [name]: currentTarget.value })}
+      />
+    </label>
+  );
+}
+
+function DeployForm() {
+  const types = useAnswer<{ types: { type: string }[] }>('/types').value?.types ?? [];
+  return (
+    <div class="row deploy-form">
+      <Field label="Type" name="type" list="types" placeholder="choose one" />
+      <Field label="Agents" name="count" inputMode="numeric" placeholder="1" />
+      <Field label="Strategy" name="strategy" list="strategies" placeholder="least_loaded" />
+      <Field label="Capabilities" name="needs" placeholder="none" />
       <datalist id="types">
         {types.map((each) => (
           <option key={each.type} value={each.type} />
@@ -74,7 +84,7 @@ function DeployForm() {
           <option key={each} value={each} />
         ))}
       </datalist>
-    </form>
+    </div>
   );
 }
 
@@ -145,10 +155,10 @@ export function WhatIfView() {
           <p class="muted">A plan changes nothing.</p>
         </div>
       </section>
-      {notReady.value === undefined ? (
+      {isCurrent.value ? (
         change && <PlanView change={change} />
       ) : (
-        <p class="note warn">Only a leader can make a plan, and this node hears none.</p>
+        <p class="note warn">Only a leader can make a plan, and the page reaches none.</p>
       )}
     </div>
   );

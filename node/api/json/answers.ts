@@ -223,8 +223,9 @@ export const AgentAnswer = Type.Object(
     id: text(),
     type: text(),
     strategy: text(),
-    status: Type.Enum(['pending', 'recovering', 'active', 'crash_looping'], {
-      description: '`pending`: on no node yet; `recovering`: placed, and not answering yet',
+    status: Type.Enum(['pending', 'recovering', 'active', 'crash_looping', 'unknown'], {
+      description:
+        '`pending`: on no node; `recovering`: placed, and not answering yet; `unknown`: at a site without a link',
     }),
     host: orNull(text()),
     host_name: orNull(text()),

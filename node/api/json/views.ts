@@ -267,14 +267,20 @@ function failuresJson({ holders, reachable, caughtUp, disks, unreachable, text, 
 /** An agent as one answer gives it, with the decision about its place. */
 export type FullAgent = ReturnType<typeof agentJson>;
 
+/** A cut line and a site whose nodes are all dead look the same from home, so the site's last report says nothing. */
+export const agentStatusJson = ({
+  status,
+  site,
+}: Pick<AgentView, 'status' | 'site'>): Static<typeof AgentAnswer>['status'] =>
+  site?.cutSinceMs === undefined ? status : 'unknown';
+
 export function agentJson(agent: AgentView): Static<typeof AgentAnswer> {
-  const { id, type, strategy, status, host, hostName, epoch, holders, holdersWanted, topics, capabilities, decision } =
-    agent;
+  const { id, type, strategy, host, hostName, epoch, holders, holdersWanted, topics, capabilities, decision } = agent;
   return {
     id,
     type,
     strategy,
-    status,
+    status: agentStatusJson(agent),
     host: host ?? null,
     host_name: hostName ?? null,
     remote: agent.remote !== undefined,

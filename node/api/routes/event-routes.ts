@@ -18,8 +18,8 @@ export const eventRoutes: readonly Route[] = [
       '10,000 events of this node and the last 1,000 of the kind `kvChanged`; after a restart with what the log still holds, ' +
       'and before that the changes of members and voters. With the header `Last-Event-ID`, which browsers send, it resumes at ' +
       'any node without gap or repetition of the events that have an `id`. One without an `id` may then come again, also as ' +
-      'the copy that the log has of it. A comment every 15 s keeps proxies from closing the ' +
-      'connection, and `X-Accel-Buffering` keeps nginx from buffering. A node has at most 64 followers, and disconnects those ' +
+      'the copy that the log has of it. A comment every second shows that the node still ' +
+      'runs, and `X-Accel-Buffering` keeps nginx from buffering. A node has at most 64 followers, and disconnects those ' +
       'that do not read. The stream ends when its token is revoked or its key retired, and continues when the token expires.',
     answer: list(EventAnswer),
     streams: true,

@@ -32,7 +32,7 @@ export function explanationJson({
   const { agent, status, host, reason, text: why, site } = explanation;
   return {
     agent,
-    status,
+    status: explanation.isSiteCut ? 'unknown' : status,
     host: host ?? null,
     host_name: hostName ?? null,
     since_ms: sinceMs ?? null,

@@ -4,6 +4,7 @@ import { ConclaveError } from '../../core/model/errors.ts';
 import { AgentAnswer } from '../json/answers.ts';
 import { flag, list, orNull, text } from '../json/fields.ts';
 import { SummariesQuery } from '../json/schemas.ts';
+import { agentStatusJson } from '../json/views.ts';
 import { gzipped, takesGzip } from './compression.ts';
 import { cutToPage, next, pageIn } from './page.ts';
 import { type Api, base, consistencyIn, perform, type Route, read } from './route.ts';
@@ -22,7 +23,7 @@ export const SummaryAnswer = Type.Object({
 const summaryJson = (agent: AgentView): Static<typeof SummaryAnswer> => ({
   id: agent.id,
   type: agent.type,
-  status: agent.status,
+  status: agentStatusJson(agent),
   host: agent.host ?? null,
   ...(agent.remote?.containerName !== undefined && { container_name: agent.remote.containerName }),
   reason: agent.status === 'active' ? null : (agent.crashLoop?.reason ?? agent.reason),

@@ -9,7 +9,7 @@ import { streamHeaders } from './stream-headers.ts';
 
 export interface EventStreamLimits {
   subscribersMax: number;
-  /** A comment goes out this often, so that both ends notice a dead connection. */
+  /** A comment goes out this often, so that a client knows within seconds that the node is paused or gone. */
   heartbeatMs: number;
   /** The most reports that wait for a slow reader, in addition to those that were stored when it connected. */
   queueMax: number;
@@ -30,7 +30,7 @@ export interface SubscriberOptions {
   isWithdrawn(): boolean;
 }
 
-export const eventStreamLimits: EventStreamLimits = { subscribersMax: 64, heartbeatMs: 15_000, queueMax: 1_000 };
+export const eventStreamLimits: EventStreamLimits = { subscribersMax: 64, heartbeatMs: 1_000, queueMax: 1_000 };
 
 /** Sends reports to all subscribers as server-sent events (WHATWG HTML, section 9.2). */
 export class EventStream {
@@ -93,6 +93,8 @@ export class EventStream {
 
 /** Browsers reconnect after this time. Their own default is up to 5 s. */
 const reconnectMs = 1_000;
+/** A subscriber that reads nothing for this many heartbeats is disconnected. */
+const beatsBlockedMax = 30;
 
 /**
  * One subscriber. Its queue is bounded, and a subscriber that does not keep up is disconnected. It can resume at any
@@ -144,7 +146,7 @@ class Follower {
 
   beat(): void {
     if (!this.#isBlocked) this.#write(': still here\n\n');
-    else if (++this.#beatsBlocked >= 2) this.#response.destroy();
+    else if (++this.#beatsBlocked >= beatsBlockedMax) this.#response.destroy();
   }
 
   end(): void {

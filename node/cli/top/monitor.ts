@@ -7,7 +7,7 @@ import { CallRefused } from '../output/command-error.ts';
 import { type Picked, RunsReader } from './runs-reader.ts';
 import { type Decision, keyOf } from './runs-view.ts';
 import { readScrape, type Scrape } from './scrape.ts';
-import { type AgentJson, type EventRow, isUp, type NodeJson, type Snapshot } from './snapshot.ts';
+import { type AgentJson, type EventRow, isUp, type NodeJson, type Snapshot, staleSnapshot } from './snapshot.ts';
 import { Source } from './source.ts';
 import { TrafficMeter } from './traffic.ts';
 
@@ -207,6 +207,11 @@ export class Monitor {
   }
 
   snapshot(): Snapshot {
+    const last = this.#lastReading();
+    return last.problem === null ? last : staleSnapshot(last);
+  }
+
+  #lastReading(): Snapshot {
     const leader = this.#seen.source.ready ? this.#nodes.find((node) => node.leader) : undefined;
     const loads = this.#nodes.filter(isUp).flatMap(({ load }) => load ?? []);
     const up = new Set(this.#nodes.filter(isUp).map(({ id }) => id));

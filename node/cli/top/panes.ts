@@ -46,13 +46,14 @@ function figure<Row>(
   return { title, number, text, from };
 }
 
-function nodeStatus({ status, membership, health }: NodeRow): string {
+function nodeStatus({ status, membership, health, stale }: NodeRow): string {
+  if (stale) return 'unknown';
   if (status === 'inactive' && (membership === 'dead' || membership === 'left')) return membership;
   return status === 'active' && health?.degraded_since_ms ? 'degraded' : status;
 }
 
 function agentStatus({ status, stuck, migration, host_up: isHostUp }: AgentRow): string {
-  if (stuck) return 'stuck';
+  if (stuck && status !== 'unknown') return 'stuck';
   if (status !== 'active') return status;
   if (!isHostUp) return 'host_down';
   return migration ? 'moving' : status;
@@ -76,7 +77,7 @@ const nodes: Pane<NodeRow> = {
   columns: [
     { title: 'name', text: ({ name }) => name },
     statusColumn(nodeStatus),
-    { title: 'role', text: roleOf, tone: ({ leader }) => (leader ? 'green' : undefined) },
+    { title: 'role', text: roleOf, tone: ({ leader, stale }) => (leader && !stale ? 'green' : undefined) },
     { title: 'site', text: ({ site }) => site, from: 100 },
     figure('agents', ({ agents }) => agents),
     figure('cpu', ({ load }) => load?.cpu, percentText),

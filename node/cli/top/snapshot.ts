@@ -5,8 +5,8 @@ import type { FullAgent, nodeJson } from '../../api/json/views.ts';
 import type { Traffic } from './traffic.ts';
 
 export type NodeJson = ReturnType<typeof nodeJson>;
-/** `traffic`: the tasks that entered the cluster at this node. */
-export type NodeRow = NodeJson & { traffic: Traffic | null };
+/** `traffic`: the tasks that entered the cluster at this node. `stale`: no node answers, so the row may be untrue. */
+export type NodeRow = NodeJson & { traffic: Traffic | null; stale?: true };
 export type AgentJson = Omit<FullAgent, 'decision'>;
 /** Whether the agent's host is up, and how many of its holders are. Without a leader, its `status` shows neither. */
 export type AgentRow = AgentJson & { host_up: boolean; holders_up: number };
@@ -56,3 +56,12 @@ export const isUp = ({ status }: NodeJson): boolean => status === 'active' || st
 
 export const agentTotal = ({ agent_counts: counts }: Snapshot): number =>
   Object.values(counts).reduce((sum, count) => sum + count, 0);
+
+/** What remains true of a reading once no node answers: names and places, but no status or load. */
+export const staleSnapshot = (last: Snapshot): Snapshot => ({
+  ...last,
+  agent_counts: { unknown: agentTotal(last) },
+  traffic: null,
+  nodes: last.nodes.map((node) => ({ ...node, load: null, traffic: null, stale: true })),
+  agents: last.agents.map((agent) => ({ ...agent, status: 'unknown' })),
+});

@@ -37,6 +37,8 @@ function runsText({ runs, approvals, more_approvals: more, silent_agents: silent
 /** Formats the lines above the panes. */
 export function summaryLines(snapshot: Snapshot, width: number): string[] {
   const { nodes, agent_counts: agents, tasks, traffic, flows } = snapshot;
+  if (snapshot.problem !== null)
+    return [headline(snapshot, width), colors.yellow(clipped('Nodes, agents and tasks: unknown', width))];
   const states: Record<string, number> = {};
   for (const { status } of nodes) states[status] = (states[status] ?? 0) + 1;
   const age = snapshot.leader === null ? ' (as last decided)' : '';

@@ -381,11 +381,13 @@ export interface ExplanationView {
    * Undefined until the first decision.
    */
   sinceMs: number | undefined;
-  /** Cause of the leader's last decision. */
+  /** Why the agent is on its node, or on none. */
   reason: string;
   migration: MigrationView | undefined;
   /** The site of an agent that is at one. Home knows no decision of that site. */
   site?: string;
+  /** Whether that site has no link, so that `status` may be untrue. */
+  isSiteCut?: boolean;
   /** Why the agent stays on its node, or what it waits for. */
   text: string;
   /** The decision that placed the agent, with the data of that time. */

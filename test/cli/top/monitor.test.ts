@@ -2,8 +2,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Client } from '../../../node/cli/client/client.ts';
+import { frameOf } from '../../../node/cli/top/frame.ts';
 import { Monitor } from '../../../node/cli/top/monitor.ts';
 import type { Snapshot } from '../../../node/cli/top/snapshot.ts';
+import { firstView } from '../../../node/cli/top/view.ts';
 import { agentView, makeToken, nodeView } from '../../api/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
 
@@ -44,6 +46,9 @@ describe('the readings of top', () => {
     second.server.server.closeAllConnections();
     await second.server.close();
     await until(() => expect(monitor.snapshot().problem).toBe('no node answers'));
+    const screen = frameOf(monitor.snapshot(), firstView({}), { columns: 80, rows: 24 }).lines.join('\n');
+    expect(screen).toMatch(/node-1 +unknown[^]*counter +unknown/);
+    expect(screen).not.toContain('active');
   });
 
   it('top leaves a node without a majority for one that has it', async () => {

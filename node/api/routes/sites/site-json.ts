@@ -108,7 +108,7 @@ export const intentJson = ({ id, number, kind, text, acceptedMs, outcome, reason
 const SiteAgentAnswer = Type.Object({
   id: text(),
   type: text(),
-  status: Type.Enum(siteAgentStatuses),
+  status: Type.Enum([...siteAgentStatuses, 'unknown'], { description: '`unknown` while the site is not connected' }),
   node: orNull(text()),
   epoch: number(),
   version: number(),
@@ -119,13 +119,15 @@ const SiteAgentAnswer = Type.Object({
 export const SiteAnswer = Type.Object(
   {
     site: text(),
-    state: Type.Enum(siteStates, { description: '`autonomous`: the line is cut, and the other fields may be old' }),
+    state: Type.Enum(siteStates, {
+      description: '`autonomous`: the line is cut or the site is down, and the other fields may be old',
+    }),
     since_ms: number('when the site got this state'),
     expires_ms: orNull(number(), 'end of an unused invitation'),
     cluster: orNull(text()),
     invited_by: text(),
     via: orNull(text(), 'the node of this cluster that holds the link'),
-    nodes: list(Type.Object({ name: text(), alive: flag() })),
+    nodes: list(Type.Object({ name: text(), alive: orNull(flag(), '`null` while the site is not connected') })),
     agents: list(SiteAgentAnswer, "this cluster's agents at the site; those of its owner are not reported"),
     groups: list(Type.Object({ group: text(), type: text(), replicas: number() })),
     load: orNull(
@@ -142,6 +144,7 @@ export type SiteAnswer = Static<typeof SiteAnswer>;
 
 export function siteJson({ name, state, status, load, ...view }: SiteView): SiteAnswer {
   const { nodes = [], agents = [], groups = [], allow = undefined } = status ?? {};
+  const isCurrent = state === 'connected';
   return {
     site: name,
     state,
@@ -150,11 +153,11 @@ export function siteJson({ name, state, status, load, ...view }: SiteView): Site
     cluster: view.cluster ?? null,
     invited_by: view.invitedBy,
     via: view.via ?? null,
-    nodes: nodes.map(({ name: node, isAlive }) => ({ name: node, alive: isAlive })),
+    nodes: nodes.map(({ name: node, isAlive }) => ({ name: node, alive: isCurrent ? isAlive : null })),
     agents: agents.map(({ id, type, status: life, node = null, epoch, version, group = null, reason = null }) => ({
       id,
       type,
-      status: life,
+      status: isCurrent ? life : 'unknown',
       node,
       epoch,
       version,

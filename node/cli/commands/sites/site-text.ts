@@ -55,12 +55,13 @@ export function homeText(home: HomeAnswer): string {
 
 function siteRow(site: SiteAnswer): string[] {
   const { nodes, agents, load } = site;
-  const hasAccount = site.allow !== null;
+  const shareText = (count: number, of: number): string =>
+    site.allow === null ? '-' : `${site.state === 'connected' ? count : '?'}/${of}`;
   return [
     site.site,
     siteStateText(site),
-    hasAccount ? `${nodes.filter(({ alive }) => alive).length}/${nodes.length}` : '-',
-    hasAccount ? `${agents.filter(({ status }) => status === 'active').length}/${agents.length}` : '-',
+    shareText(nodes.filter(({ alive }) => alive).length, nodes.length),
+    shareText(agents.filter(({ status }) => status === 'active').length, agents.length),
     load === null ? '-' : `${Math.round(load.cpu * 100)} %`,
     load === null ? '-' : bytesText(load.memory_bytes),
     String(site.intents_pending),
@@ -91,10 +92,12 @@ export const intentLine = ({ number, text, outcome, reason }: IntentAnswer): str
 
 export function siteText(site: SiteAnswer): string {
   const { agents, nodes, intents, allow } = site;
-  const nodeNames = nodes.map(({ name, alive }) => printable(name) + (alive ? '' : ' (dead)'));
+  const nodeNames = nodes.map(({ name, alive }) => printable(name) + (alive === false ? ' (dead)' : ''));
   return [
     sitesTable([site]),
-    ...(site.state === 'autonomous' && allow !== null ? ['The rest is as the site last reported it.'] : []),
+    ...(site.state === 'autonomous' && allow !== null
+      ? ['Whether the site still runs is unknown. The rest is as it last reported.']
+      : []),
     ...(nodes.length > 0 ? [`nodes: ${nodeNames.join(', ')}`] : []),
     ...(agents.length > 0 ? [siteAgentsTable(agents)] : []),
     ...intents.slice(-(settledShownMax + site.intents_pending)).map(intentLine),

@@ -69,5 +69,15 @@ export function siteAgentExplanation(state: ClusterState, name: string): Explana
   const text = `The site ${site.name} chooses its node, and "conclave explain" there says why${cut}`;
   const now = { strategy, node: undefined, ranked: [], rejected: [] };
   const undecided = { sinceMs: undefined, migration: undefined, decision: undefined, now };
-  return { agent: name, status, host, hostName, reason, text, site: site.name, ...undecided };
+  return {
+    agent: name,
+    status,
+    host,
+    hostName,
+    reason,
+    text,
+    site: site.name,
+    isSiteCut: site.cutSinceMs !== undefined,
+    ...undecided,
+  };
 }

@@ -13,7 +13,7 @@ describe('remote sites', () => {
   it('sites and status say since when a site is autonomous', async () => {
     here.node.answers.sites = () => [siteView({ state: 'autonomous', load: undefined, via: undefined, pending: 2 })];
     expect((await here.conclave('sites')).out).toMatch(
-      /eu-1 .*autonomous since 2026-01-02T03:04:05Z .*1\/1 .*1\/1 .* 2 /,
+      /eu-1 .*autonomous since 2026-01-02T03:04:05Z .*\?\/1 .*\?\/1 .* 2 /,
     );
     const status = {
       cluster: 'c1',
