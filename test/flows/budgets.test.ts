@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { toBytes } from '../../node/core/primitives/text.ts';
+import type { ModelCall } from '../../node/flows/model/model-call.ts';
 import { type FlowOptions, flow, type Run } from '../../sdk/flow/flow.ts';
 import permitJournals from './permit-journals.json' with { type: 'json' };
 import { SmallCluster } from './small-cluster.ts';
@@ -261,6 +262,20 @@ test('a run that asks for more budget can be cancelled, cleans up, and no longer
   const { items } = await cluster.settle(cluster.service.runs({}, 10));
   expect(items.map(({ status }) => status)).toEqual(many(4, () => 'cancelled'));
   expect([(await cluster.settle(cluster.service.approvals(10))).items, cluster.sent]).toEqual([[], 5]);
+});
+
+test('a request that has overtaken the report of its step may end the run while that report is handled', async () => {
+  const cluster = new Spending();
+  const input = { tokens: 500, usd: 0 };
+  const askEarly = (): void => {
+    const { code } = cluster.agents.get('work-1') ?? {};
+    code?.whenStepKnown('1/1/1', () => {
+      const call = code.beginModelCall('1/1/1', 'question') as ModelCall;
+      call.admit({ input, perToken: input, outputMin: 1, outputMax: 1 }, () => {});
+    });
+  };
+  cluster.deploy('work', [flow('work', (run) => run.step('model', askEarly), { budget: { tokens: 100 } })]);
+  expect(await cluster.end(await cluster.start('work'))).toContain('a model call needs at least 1000');
 });
 
 test('runs finish whose stored journals and notes have the permits of an earlier release', async () => {

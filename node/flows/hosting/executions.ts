@@ -202,6 +202,8 @@ export class Executions {
     const { execution, open } = this.#byNumber.get(report.execution) ?? {};
     if (execution === undefined || open !== from) return;
     execution.onReport(report);
+    // A request that waited for this report may have found no room in the budget, which has dropped the execution.
+    if (!this.#byNumber.has(execution.number)) return this.#init.settle(true);
     this.#noteIdle(execution);
     if (from.isWorn && report.type === 'done' && execution.tries.size === 0) this.#move(execution);
     // Most steps are short, and then need one flush and not two.
