@@ -14,7 +14,10 @@ export interface Failure {
 
 export interface Usage {
   tokens: number;
-  usd: number;
+  /** Null if a model had no price. `priced_usd` then has the cost of the other calls. */
+  usd: number | null;
+  priced_usd?: number;
+  unpriced_calls?: number;
 }
 
 export interface Budget {

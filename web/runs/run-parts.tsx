@@ -18,11 +18,23 @@ export const statusTones: Record<Run['status'], Tone> = {
 
 export const RunStatus = ({ run: { status } }: { run: Run }) => <Status tone={statusTones[status]}>{status}</Status>;
 
-export const usdText = (usd: number): string => (usd < 0.0001 ? '<$0.0001' : `$${usd.toFixed(usd < 1 ? 4 : 2)}`);
+const usdText = (usd: number): string => (usd < 0.0001 ? '<$0.0001' : `$${usd.toFixed(usd < 1 ? 4 : 2)}`);
 
-/** Empty if nothing was used. A provider without prices costs tokens only. */
-export const costText = ({ tokens, usd }: { tokens: number | null; usd: number | null }): string =>
-  [tokens && countText(tokens, 'token'), usd && usdText(usd)].filter(Boolean).join(', ');
+type Cost = { usd: number | null; priced_usd?: number; unpriced_calls?: number };
+
+/** Empty if nothing was spent. */
+export function spentText({ usd, priced_usd: priced, unpriced_calls: unpriced }: Cost): string {
+  if (unpriced === undefined) return usd ? usdText(usd) : '';
+  return priced ? `${usdText(priced)} + unknown` : 'unknown';
+}
+
+/** Of a usage or a budget. Empty if nothing was used. */
+export function costText(cost: Cost & { tokens: number | null }): string {
+  const spent = spentText(cost);
+  return [cost.tokens && countText(cost.tokens, 'token'), spent === 'unknown' ? 'cost unknown' : spent]
+    .filter(Boolean)
+    .join(', ');
+}
 
 const shownLengthMax = 2_000;
 const fieldsMax = 8;

@@ -10,7 +10,7 @@ import { type Column, LongTable } from '../parts/long-table.tsx';
 import { WithCode } from '../parts/marks.tsx';
 import { Approval, changes } from './approval.tsx';
 import { RunDetails } from './run-details.tsx';
-import { RunStatus, runLink, statusTones, usdText } from './run-parts.tsx';
+import { RunStatus, runLink, spentText, statusTones } from './run-parts.tsx';
 
 const everyMs = 2_000;
 
@@ -32,7 +32,7 @@ const columns: readonly Column<Run>[] = [
   { title: 'Started', widthPx: 128, fromPx: 760, cell: ({ started_at: at }) => timeText(Date.parse(at)) },
   figure('Took', 620, (run) => durationText(tookMs(run))),
   figure('Tokens', 0, ({ usage }) => (usage.tokens > 0 ? numberText(usage.tokens) : '–')),
-  figure('Cost', 540, ({ usage }) => (usage.usd > 0 ? usdText(usage.usd) : '–')),
+  figure('Cost', 540, ({ usage }) => spentText(usage) || '–'),
   {
     title: 'At',
     fromPx: 900,

@@ -1,6 +1,6 @@
 import type { ChartRow, RunChart } from '../client/answers.ts';
 import { durationText, numberText, plainText, timeText } from '../parts/format.ts';
-import { runLink, usdText } from './run-parts.tsx';
+import { runLink, spentText } from './run-parts.tsx';
 
 const placed = ({ from, to }: Pick<ChartRow, 'from' | 'to'>) => ({
   left: `${from * 100}%`,
@@ -38,7 +38,7 @@ function Step({ row, shortened }: { row: ChartRow; shortened: RunChart['shortene
       </td>
       <td class="number">{durationText(ms)}</td>
       <td class="number">{usage.tokens > 0 && numberText(usage.tokens)}</td>
-      <td class="number usd">{usage.usd > 0 && usdText(usage.usd)}</td>
+      <td class="number usd">{spentText(usage)}</td>
     </tr>
   );
 }

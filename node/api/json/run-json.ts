@@ -2,6 +2,7 @@ import { type Static, type TSchema, Type } from 'typebox';
 import type { FlowType } from '../../flows/model/directory.ts';
 import type { Failure } from '../../flows/model/executor-protocol.ts';
 import type { Budget } from '../../flows/model/manifest.ts';
+import type { Usage } from '../../flows/model/usage.ts';
 import {
   type ApprovalView,
   endStatuses,
@@ -11,6 +12,7 @@ import {
   type RunSummary,
   runStatuses,
 } from '../../flows/model/views.ts';
+import { costFields, costJson } from './cost-json.ts';
 import { flag, list, number, orNull, text } from './fields.ts';
 
 // The JSON of flows, runs and approvals, each schema with the function that makes it.
@@ -32,7 +34,8 @@ const RunFailure = Type.Object(
   },
   { title: 'RunFailure' },
 );
-const RunUsage = Type.Object({ tokens: number(), usd: number() }, { title: 'RunUsage' });
+const RunUsage = Type.Object({ tokens: number(), ...costFields }, { title: 'RunUsage' });
+const usageJson = (usage: Usage): Static<typeof RunUsage> => ({ tokens: usage.tokens, ...costJson(usage) });
 const failureJson = (error: Failure | undefined) => error ?? null;
 
 const BudgetAnswer = Type.Object(
@@ -109,7 +112,7 @@ export const runJson = (run: RunSummary): RunAnswer => ({
   ended_at: timeOrNull(run.endedMs),
   started_by: run.startedBy ?? null,
   parent: run.parent ?? null,
-  usage: run.usage,
+  usage: usageJson(run.usage),
   operations: run.operations,
   current: run.current ?? null,
   error: failureJson(run.error),
@@ -141,7 +144,7 @@ export const stepJson = (step: OperationView): StepAnswer => ({
   closed_at: timeOrNull(step.closedMs),
   due_at: timeOrNull(step.dueMs),
   tries: step.tries,
-  usage: step.usage,
+  usage: usageJson(step.usage),
   error: failureJson(step.error),
   child: step.child ?? null,
   approval: step.approval ?? null,

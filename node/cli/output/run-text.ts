@@ -21,12 +21,23 @@ export function spanText(ms: number): string {
   return ms < 172_800_000 ? `${Math.round(ms / 3_600_000)}h` : `${Math.round(ms / 86_400_000)}d`;
 }
 
-export const usdText = (usd: number): string =>
-  usd > 0 && usd < 0.0001 ? '<$0.0001' : `$${usd.toFixed(usd < 1 ? 4 : 2)}`;
+const usdText = (usd: number): string => (usd > 0 && usd < 0.0001 ? '<$0.0001' : `$${usd.toFixed(usd < 1 ? 4 : 2)}`);
 
-/** Empty if nothing was used. A provider without prices costs tokens only. */
-export const costText = ({ tokens, usd }: { tokens: number | null; usd: number | null }): string =>
-  [tokens && `${tokens} tokens`, usd && usdText(usd)].filter(Boolean).join(', ');
+type Cost = { usd: number | null; priced_usd?: number; unpriced_calls?: number };
+
+/** Empty if nothing was spent. */
+export function spentText({ usd, priced_usd: priced, unpriced_calls: unpriced }: Cost): string {
+  if (unpriced === undefined) return usd ? usdText(usd) : '';
+  return priced ? `${usdText(priced)} + unknown` : 'unknown';
+}
+
+/** Of a usage or a budget. Empty if nothing was used. */
+export function costText(cost: Cost & { tokens: number | null }): string {
+  const spent = spentText(cost);
+  return [cost.tokens && `${cost.tokens} tokens`, spent === 'unknown' ? 'cost unknown' : spent]
+    .filter(Boolean)
+    .join(', ');
+}
 
 /** The beginning of a user's JSON. It may have megabytes, whose width would take seconds to measure. */
 export function valueText(value: unknown, lengthMax: number): string {
@@ -82,7 +93,7 @@ const figures: readonly [title: string, text: (row: ChartRow) => string][] = [
   ['TOOK', (row) => spanText(row.duration_ms)],
   ['TRIES', (row) => (isWork(row) ? String(row.tries) : '')],
   ['TOKENS', ({ usage }) => String(usage.tokens || '')],
-  ['USD', ({ usage }) => (usage.usd > 0 ? usdText(usage.usd) : '')],
+  ['USD', ({ usage }) => spentText(usage)],
 ];
 
 /** The titles, and one line for each row, of at most `width` columns if that is 60 or more. */

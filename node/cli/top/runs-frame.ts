@@ -6,8 +6,8 @@ import {
   runNote,
   runSpanMs,
   spanText,
+  spentText,
   statusTones,
-  usdText,
   valueText,
 } from '../output/run-text.ts';
 import { clipped, wrapped } from '../output/terminal-text.ts';
@@ -41,7 +41,7 @@ const runsPane = (nowMs: number): Pane<RunAnswer> => ({
     { title: 'status', text: ({ status }) => status, rank: () => 0, tone: ({ status }) => statusTones[status] },
     { title: 'took', text: (run) => spanText(runSpanMs(run, nowMs)), number: () => 0 },
     { title: 'tokens', text: ({ usage }) => String(usage.tokens || '-'), number: () => 0 },
-    { title: 'usd', text: ({ usage }) => (usage.usd > 0 ? usdText(usage.usd) : '-'), number: () => 0 },
+    { title: 'usd', text: ({ usage }) => spentText(usage) || '-', number: () => 0 },
     { title: 'at', text: runNote },
   ],
 });

@@ -151,3 +151,15 @@ it('run says why a step waits', async () => {
     'step model is tried again in 5ms, after Error: 529 Overloaded',
   );
 });
+
+it('the cost of a run whose model had no price is unknown', async () => {
+  const cluster = hostFlows(here.node);
+  const usage = { tokens: 100, usd: 0, unpriced: 1 };
+  const ask = () => cluster.pause(1).then(() => cluster.model('question', () => 'answer', usage));
+  cluster.deploy('ask', [flow('ask', (run) => run.step('model', ask))]);
+  const { out } = await here.conclave('run', 'ask', '--id', 'r', '--json');
+  expect(JSON.parse(out).usage).toEqual({ tokens: 100, usd: null, priced_usd: 0, unpriced_calls: 1 });
+  expect((await here.conclave('runs', 'ask', 'r')).out).toMatch(
+    /100 tokens, cost unknown$[^]*^model .* 100 +unknown$/m,
+  );
+});
