@@ -2,6 +2,7 @@ import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts'
 import { Backups } from './backup/backups.ts';
 import { MessageHold } from './backup/message-hold.ts';
 import { Autonomy } from './branches/autonomy.ts';
+import { DeletionGuard } from './controllers/deletion-guard.ts';
 import { Manager } from './controllers/manager.ts';
 import { TimeoutsController } from './controllers/timeouts-controller.ts';
 import { WebhookController } from './controllers/webhook-controller.ts';
@@ -179,6 +180,7 @@ export class Node {
   readonly #hosting: Hosting;
   readonly #autonomy: Autonomy;
   readonly #manager: Manager;
+  readonly #guard: DeletionGuard;
   readonly #operator: Operator;
   readonly #views: Views;
   readonly #restores: Restores;
@@ -255,13 +257,15 @@ export class Node {
     this.#probes = new RegistrantProbes(context, state, this.#ask);
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
     this.#views = views;
-    const operator = new Operator(context, decisions, manager, views, this.#fitness);
+    const guard = new DeletionGuard(context, decisions, this.#ask);
+    this.#guard = guard;
+    const operator = new Operator(context, decisions, manager, views, this.#fitness, guard);
     this.#operator = operator;
     this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
     this.#queries = new Queries(context, hosting);
-    this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals);
+    this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
     this.#lender = new Lender(context, decisions);
-    const leading = { views, preview: manager.preview.bind(manager), logUpgrade: manager.logUpgrade };
+    const leading = { views, guard, preview: manager.preview.bind(manager), logUpgrade: manager.logUpgrade };
     this.#sites = new Sites({ context, decisions, loads, ...leading, ask: this.#ask, builtinTypes: init.builtinTypes });
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
@@ -487,6 +491,7 @@ export class Node {
     this.#hub.tick();
     this.#queries.tick();
     this.#restores.uploads.tick();
+    this.#guard.tick();
     this.#lender.tick();
     this.#exits.tick();
     this.#webhook.reconcile();

@@ -10,6 +10,7 @@ import type { AcceptedLosses } from '../oracle/accepted-losses.ts';
 import type { Eligibility } from '../oracle/eligibility.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import { ProposalTimes } from '../oracle/proposal-times.ts';
+import { storedWorkOf } from '../oracle/stored-work.ts';
 import { entryOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
 import { AsInvited } from './anytime/access/as-invited.ts';
@@ -25,6 +26,7 @@ import { ElectedByMajority } from './anytime/elected-by-majority.ts';
 import { EnoughVoters } from './anytime/enough-voters.ts';
 import { Fenced } from './anytime/fenced.ts';
 import { FencingToken } from './anytime/fencing-token.ts';
+import { GuardedDeletion } from './anytime/guarded-deletion.ts';
 import { HandedOver } from './anytime/handed-over.ts';
 import { HeardAlive } from './anytime/heard-alive.ts';
 import { CopiedBeforeActive } from './anytime/holders/copied-before-active.ts';
@@ -137,6 +139,7 @@ export function checkersOf(judged: Judged): Checker[] {
     ...holderCheckers(ledger, judged.reads, isOlder),
     new SameResults({ running: () => world.running, read }),
     new DeletionSealed(ledger, { ...times, fenceMs: settings.fenceMs }),
+    new GuardedDeletion(ledger, { ...times, workOf: (agent) => storedWorkOf(world, ledger, settings, agent) }),
     new Fenced(world, ledger, acceptedLosses),
     new Startable(world, (init) => new Node({ ...init, settings })),
     acknowledgements,

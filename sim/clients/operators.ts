@@ -251,10 +251,10 @@ export class Operators {
 
   #attempt(operation: Operation, asking: Asking): void {
     const { open, finish } = asking;
-    const again = (): void =>
+    const again = (next = operation): void =>
       this.#world.timeline.after(this.#random.between(100, 400), () => {
         // Another request may have ended the command meanwhile.
-        if (!asking.isOver()) this.#attempt(operation, asking);
+        if (!asking.isOver()) this.#attempt(next, asking);
       });
     const node = this.#anyNode();
     if (node === undefined) return again();
@@ -265,7 +265,10 @@ export class Operators {
       open.delete(attempt);
       if (over) return;
       over = true;
-      if (!finish(resultOf(outcome))) again();
+      const result = resultOf(outcome);
+      // The operator agrees to lose what the refusal names.
+      if (result === 'workUnfinished' && operation.type === 'delete') again({ ...operation, force: true });
+      else if (!finish(result)) again();
     });
     // A paused node does not answer at all.
     this.#world.timeline.after(patienceMs, () => {

@@ -68,6 +68,8 @@ export class PatientClient {
       if (outcome === undefined || (!outcome.ok && askedAgain.has(outcome.error.code))) return again();
       // Other faults ended the instances that ran the task, so a retry can succeed.
       if (!outcome.ok && outcome.error.code === 'taskSetAside') return again({ retry: `wish-${tries}` });
+      // The user agrees to lose what the refusal names, such as the unknown work of an agent without a host.
+      if (!outcome.ok && outcome.error.code === 'workUnfinished') return again({ force: true });
       over = true;
       done(outcome, tries);
     });

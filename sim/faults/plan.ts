@@ -160,6 +160,8 @@ export interface FlowSettings {
   /** No executor crashes, and the type is not upgraded, when omitted. */
   crashEveryMs?: number;
   upgradeEveryMs?: number;
+  /** Mean time between two attempts to delete an agent that has an unfinished run, ms; none when omitted. */
+  deleteEveryMs?: number;
   /** Number of nodes of a new cluster that gets a backup with unfinished runs; no backup is taken when omitted. */
   newNodes?: number;
   /** No blob is written when omitted. */

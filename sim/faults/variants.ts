@@ -28,6 +28,7 @@ const standingChances: Partial<Record<FaultKind, number>> = {
   atPlacement: 0.5,
   atSeal: 0.5,
   atSwitchOver: 0.5,
+  atDeletion: 1,
 };
 
 export function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {

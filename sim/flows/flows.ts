@@ -96,6 +96,9 @@ export class Flows {
   /** The node on which each agent was started last. */
   readonly #hosts = new Map<string, NodeId>();
   #parked: RunUser | undefined;
+  #parkedAgent = '';
+  /** Whether the parked run is durable and has not failed. */
+  #isParked = false;
   /** The latest time that a clock has shown to a flow agent. */
   #latestMs = 0;
   #isStopping = false;
@@ -159,7 +162,8 @@ export class Flows {
   begin(): void {
     const { requests, settings } = this.#parts;
     requests.ask({ ...deploymentOf(type, settings.agents, settings.holders), source: sourceOfVersion(1) }, () => {
-      this.#parked = this.#userOf(this.#scripts.add(parked), () => {});
+      this.#parkedAgent = this.#random.pick(this.agents);
+      this.#parked = this.#userOf(this.#scripts.add(parked), () => {}, this.#parkedAgent);
       this.#parked.start(true);
       for (const approvers of this.#approvers) approvers.look();
       for (let user = 1; user <= settings.users; user++) this.#next(this.#random.fork(`user ${user}`));
@@ -218,6 +222,8 @@ export class Flows {
     if (counted !== undefined) this.counts[counted] += 1;
     if ('at' in fact) this.#readClock(fact.at.node);
     tellAll(this.#checkers, fact);
+    if (fact.type === 'produced' && fact.step === 'step-before') this.#isParked = true;
+    if (fact.type === 'ended' && fact.detail.id === parked.id) this.#isParked = false;
     if (fact.type !== 'produced') return;
     const { root } = this.#scripts.of(fact.step);
     for (const user of this.#users) if (user.script.id === root) user.onProduced(fact.step);
@@ -230,10 +236,10 @@ export class Flows {
 
   // ---- faults ----
 
-  /** Crashes executors, upgrades the type and takes backups, beside the faults of the plan. */
+  /** Crashes executors, upgrades the type, tries to delete an agent and takes backups, beside the faults of the plan. */
   disturbUntil(untilMs: number): void {
     const world = this.#world;
-    const { crashEveryMs, upgradeEveryMs, newNodes } = this.#parts.settings;
+    const { crashEveryMs, upgradeEveryMs, deleteEveryMs, newNodes } = this.#parts.settings;
     if (newNodes !== undefined) this.#backups.takeUntil(untilMs);
     this.#fanOutBefore(untilMs);
     const repeat = (name: string, everyMs: number | undefined, strike: (random: Random) => void): void => {
@@ -244,6 +250,7 @@ export class Flows {
     };
     let version = 1;
     repeat('crashes', crashEveryMs, (random) => this.#crashExecutor(random));
+    repeat('deletions', deleteEveryMs, (random) => this.#tryDeletion(random));
     repeat('upgrades', upgradeEveryMs, (random) => {
       if (world.running.length === 0) return;
       world.act('fault', 'world', `an operator rolls out version ${++version} of the flows`);
@@ -261,6 +268,15 @@ export class Flows {
       for (const agent of this.agents)
         this.#userOf(this.#scripts.fanOut(inFlightMax * agents, fanOutMs), () => {}, agent).start();
     });
+  }
+
+  /** The agent of the parked run always has work, so the guard has to call its deletion off, whatever fails meanwhile. */
+  #tryDeletion(random: Random): void {
+    const world = this.#world;
+    const agent = this.#parkedAgent;
+    if (!this.#isParked || world.running.length === 0) return;
+    world.act('fault', 'world', `an operator tries to delete ${agent}, which has a run that waits`);
+    world.request(random.pick(world.running), { type: 'delete', agent });
   }
 
   #crashExecutor(random: Random): void {

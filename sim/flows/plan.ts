@@ -76,6 +76,7 @@ function drawFlows(random: Random, { faults }: Wishes): FlowSettings {
     killChance: random.fork('kills').pick([0, 0.2]),
     ...(crashEveryMs > 0 && (faults?.includes('agentCrash') ?? true) && { crashEveryMs }),
     ...(upgradeEveryMs > 0 && (faults?.includes('upgrade') ?? true) && { upgradeEveryMs }),
+    ...(random.fork('deletions').chance(0.5) && (faults?.includes('remove') ?? true) && { deleteEveryMs: 3_000 }),
     ...(restore.chance(1 / 3) && { newNodes: restore.pick([1, 3, 3, 5]) }),
     ...(limits.chance(1 / 4) && { limits: drawLimits(limits) }),
     // One message for each receiver is the least that lets calls go on beside agents without a majority.

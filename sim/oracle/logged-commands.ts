@@ -22,10 +22,12 @@ export class LoggedCommands {
     }
   }
 
-  /** The command of a report, if it is of this kind. Its time tells it from entries of other terms at that index. */
-  of<K extends Command['kind']>({ index, atMs }: Report, kind: K): CommandOf<K> | undefined {
+  /** The command of a report, if it is of this kind or none is given. Its time tells it from entries of other terms at that index. */
+  of<K extends Command['kind']>({ index, atMs }: Report, kind?: K): CommandOf<K> | undefined {
     const commands = [...(this.#entries.get(this.#raftIndexOf(index))?.values() ?? [])].map(decodeCommand);
-    return commands.find((command): command is CommandOf<K> => command.kind === kind && command.atMs === atMs);
+    return commands.find(
+      (command): command is CommandOf<K> => command.kind === (kind ?? command.kind) && command.atMs === atMs,
+    );
   }
 
   /** The commands of a term between two of Raft's indexes, both excluded, in their order and with their indexes. */

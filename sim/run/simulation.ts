@@ -708,7 +708,7 @@ export class Simulation {
     if (crew === undefined) return;
     const replicas = crew.type === 'setGroup' ? crew.replicas : undefined;
     const isDeclared = (): boolean => ledger.groups.get(crewName) === replicas;
-    const declaration = (): Operation[] => (isDeclared() ? [] : [crew]);
+    const declaration = (): Operation[] => (isDeclared() ? [] : [{ ...crew, force: true }]);
     this.#askUntil(declaration, 'the declaration of the group');
     // An earlier declaration may have waited at a node since the faults, and take effect after the last one.
     const declareAgain = this.#asker(declaration);

@@ -176,7 +176,7 @@ export class SitesOperators {
         : { agentType: 'envoy', source: 'simulated' };
       const deploy: Order = { kind: 'deploy', ...this.#spec, ...type, group, replicas: 1 };
       const remove = (crew: string, then: () => void): void =>
-        this.order(name, { kind: 'delete', name: `${name}-${crew}` }, then);
+        this.order(name, { kind: 'delete', name: `${name}-${crew}`, force: true }, then);
       remove('red', () => remove('blue', () => this.order(name, deploy)));
       return `${group}-1`;
     });

@@ -433,6 +433,7 @@ const defaults: Required<Answers> = {
     ],
   }),
   output: ({ agent }) => ({ agent, hostName: 'node-2', begins: 'creation', lines: [{ atMs: 1_000, text: 'ready' }] }),
+  unfinishedWork: () => ({ runs: 0, approvals: 0, tasks: 0, messages: 0, forks: 0 }),
   mailbox: ({ agent }) => ({
     agent,
     hostName: 'node-2',

@@ -130,7 +130,7 @@ export class Cluster {
     const { world, workload, simulation } = this;
     const wanted = new Set(simulation.wanted());
     for (const agent of simulation.ledger.agents.keys())
-      if (!wanted.has(agent)) this.ask(this.leader, { type: 'delete', agent });
+      if (!wanted.has(agent)) this.ask(this.leader, { type: 'delete', agent, force: true });
     this.settle();
     workload.stop();
     world.runUntil(() => workload.isDrained, settleWithinMs, 'an answer to every task');

@@ -1,3 +1,4 @@
+import { lossesOf, lossesText, type UnfinishedWork } from '../../node/core/model/deletion.ts';
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent } from '../client/answers.ts';
 import { may } from '../client/caller.ts';
@@ -5,6 +6,7 @@ import { isCurrent } from '../client/connection.ts';
 import { nodeName, nodes } from '../client/nodes.ts';
 import { pause } from '../client/refresher.ts';
 import { agentPath, request } from '../client/request.ts';
+import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
 
 const movePollMs = 250;
@@ -78,9 +80,22 @@ function CancelMove({ agent: { id, host_name: host } }: { agent: Agent }) {
   );
 }
 
+/** Names the work that a deletion would lose. The cluster refuses to lose it unless the box is ticked. */
+function LossConsent({ id }: { id: string }) {
+  const { value, error } = useAnswer<UnfinishedWork>(agentPath(id, '/unfinished'), { everyMs: 1_000 });
+  const lost =
+    value === undefined && error === undefined ? '' : lossesText(lossesOf([[id, error ? undefined : value]]));
+  if (lost === '') return null;
+  return (
+    <label class="note bad">
+      <input type="checkbox" name="force" required /> Also lose {lost}
+    </label>
+  );
+}
+
 function Delete({ agent: { id } }: { agent: Agent }) {
-  const act = async (): Promise<string> => {
-    await request(agentPath(id), { method: 'DELETE' });
+  const act = async (fields: FormData): Promise<string> => {
+    await request(agentPath(id, fields.has('force') ? '?force=true' : ''), { method: 'DELETE' });
     goTo(linkTo('agents'));
     return `${id} is deleted.`;
   };
@@ -88,6 +103,7 @@ function Delete({ agent: { id } }: { agent: Agent }) {
     <Action verb="Delete" question={`Delete ${id}?`} role="operate" isFinal act={act}>
       <p>The agent stops, and its state is deleted on all holders. That cannot be undone.</p>
       <p>If the agent belongs to a group, the group replaces it by one with a new state.</p>
+      <LossConsent id={id} />
     </Action>
   );
 }

@@ -43,7 +43,8 @@ const mayRun = (agent: string, why: string): Refusal =>
 
 /** Deletes the agent of a deployment that fails. The client learns no id, so nobody else would. */
 async function discard(api: Api, agent: string): Promise<void> {
-  await perform(api, { type: 'delete', agent }).catch((error: Error) => {
+  // The agent's host may be the reason for the failure, so the deletion does not wait for its report.
+  await perform(api, { type: 'delete', agent, force: true }).catch((error: Error) => {
     if (hasCode(error, 'agentUnknown')) return;
     throw mayRun(agent, 'was deployed, but neither its start nor its deletion is confirmed');
   });

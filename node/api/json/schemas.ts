@@ -314,7 +314,16 @@ export const KvWriteQuery = Type.Object({
 });
 export type KvWriteQuery = Static<typeof KvWriteQuery>;
 
+/** The one confirmation of every request that deletes agents. */
+export const ForceQuery = Type.Object({
+  force: Type.Optional(
+    Type.Enum(['true', 'false'], { description: '`true`: deletes agents even if `workUnfinished` would refuse that' }),
+  ),
+});
+export type ForceQuery = Static<typeof ForceQuery>;
+
 export const GroupWriteQuery = Type.Object({
+  ...ForceQuery.properties,
   'if-replicas': Type.Optional(
     numberText(
       'number of replicas that the client believes the group to have; 0: no group. If that has changed, a request for fewer agents is refused, and the details of `groupChanged` have the present `replicas`',

@@ -7,6 +7,7 @@ import {
   AgentParams,
   CancelMigrationQuery,
   DeployBody,
+  ForceQuery,
   ListQuery,
   MigrateBody,
   ReadQuery,
@@ -18,7 +19,18 @@ import { refuseLongNames, toDeploy } from './deployment.ts';
 import { findNode } from './find-node.ts';
 import { readState } from './flows/journal-state.ts';
 import { cutToPage, next, pageIn } from './page.ts';
-import { type Api, agentOf, base, consistencyIn, namedBy, perform, type Route, read, siteErrors } from './route.ts';
+import {
+  type Api,
+  agentOf,
+  base,
+  consentIn,
+  consistencyIn,
+  namedBy,
+  perform,
+  type Route,
+  read,
+  siteErrors,
+} from './route.ts';
 
 const stateTtlMs = 10_000;
 
@@ -113,10 +125,11 @@ export const agentRoutes: readonly Route[] = [
     description:
       'Answers once at least half of the holders refuse a host that has not heard of the deletion. Then the name is free.',
     answer: Type.Object({ agent: text() }),
-    errors: ['agentUnknown', 'agentSealed', 'siteUnreachable', 'siteRefuses'],
+    errors: ['agentUnknown', 'workUnfinished', 'agentSealed', 'siteUnreachable', 'siteRefuses'],
     params: AgentParams,
+    querystring: ForceQuery,
     handle: async (api, request) => {
-      const { agent } = await perform(api, { type: 'delete', agent: agentOf(request) });
+      const { agent } = await perform(api, { type: 'delete', agent: agentOf(request), ...consentIn(request) });
       return { agent };
     },
   },

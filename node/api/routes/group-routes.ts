@@ -19,15 +19,15 @@ import {
   TypeParams,
 } from '../json/schemas.ts';
 import { strategyDefault, strategyText } from '../json/strategy-text.ts';
-import { type Api, base, consistencyIn, perform, type Route, read, refuseAbove } from './route.ts';
+import { type Api, base, consentIn, consistencyIn, perform, type Route, read, refuseAbove } from './route.ts';
 import { runtimeIn } from './type-code.ts';
 
 const groupOf = (request: FastifyRequest): string => (request.params as GroupParams).group;
 
-/** Reads the precondition of a write: the number of replicas that the client believes the group to have. */
-export function conditionIn(request: FastifyRequest): GroupCondition {
+/** Reads the preconditions of a write: the replicas that the client believes the group to have, and `force`. */
+export function conditionIn(request: FastifyRequest): GroupCondition & { force?: true } {
   const { 'if-replicas': known } = request.query as GroupWriteQuery;
-  return known === undefined ? {} : { ifReplicas: Number(known) };
+  return { ...(known !== undefined && { ifReplicas: Number(known) }), ...consentIn(request) };
 }
 
 export const GroupAnswer = Type.Object(
@@ -164,7 +164,15 @@ export const groupRoutes: readonly Route[] = [
       'Replaces the whole declaration: omitted fields get their defaults. The name has at most 120 characters. Agents beyond ' +
       '`replicas` are deleted with their states. `type` and `partition` cannot change (`commandInvalid`).',
     answer: GroupAnswer,
-    errors: ['typeUnknown', 'groupUnknown', 'commandInvalid', 'groupChanged', 'bodyTooLarge', 'strategyUnknown'],
+    errors: [
+      'typeUnknown',
+      'groupUnknown',
+      'commandInvalid',
+      'groupChanged',
+      'workUnfinished',
+      'bodyTooLarge',
+      'strategyUnknown',
+    ],
     params: GroupParams,
     querystring: GroupWriteQuery,
     body: GroupBody,
@@ -174,9 +182,9 @@ export const groupRoutes: readonly Route[] = [
     method: 'DELETE',
     url: `${base}/groups/:group`,
     summary: 'Deletes a group and its agents',
-    description: 'Answers at once.',
+    description: 'Answers once the deletion is decided; the agents then end one after the other.',
     answer: Type.Object({ group: text() }),
-    errors: ['groupUnknown', 'groupChanged'],
+    errors: ['groupUnknown', 'groupChanged', 'workUnfinished'],
     params: GroupParams,
     querystring: GroupWriteQuery,
     handle: (api, request) => perform(api, { type: 'deleteGroup', group: groupOf(request), ...conditionIn(request) }),

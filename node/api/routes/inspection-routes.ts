@@ -1,5 +1,7 @@
+import { Type } from 'typebox';
 import type { ErrorCode } from '../../core/model/errors.ts';
 import { limits } from '../../core/model/settings.ts';
+import { number } from '../json/fields.ts';
 import {
   HistoryAnswer,
   historyText,
@@ -59,5 +61,20 @@ export const inspectionRoutes: readonly Route[] = [
     params: AgentParams,
     handle: async (api, request) =>
       mailboxJson(await perform(api, { type: 'mailbox', agent: agentOf(request), ttlMs })),
+  },
+  {
+    method: 'GET',
+    url: `${url}/unfinished`,
+    summary: "Counts the work that an agent's deletion would lose",
+    answer: Type.Object({
+      runs: number('runs of flows that have not ended'),
+      approvals: number('open questions of those runs'),
+      tasks: number('tasks that are queued or running'),
+      messages: number('messages of the agent without an answer, and messages that wait in an inbox'),
+      forks: number('forks, and branches that are not reconciled yet'),
+    }),
+    errors,
+    params: AgentParams,
+    handle: (api, request) => perform(api, { type: 'unfinishedWork', agent: agentOf(request), ttlMs }),
   },
 ];

@@ -13,6 +13,7 @@ import type { TraceContext } from '../../core/wire/message.ts';
 import type * as Schedules from '../../flows/model/schedule.ts';
 import type { BlobStore } from '../../flows/model/value.ts';
 import type { FlowService } from '../../flows/service/flow-service.ts';
+import type { ForceQuery } from '../json/schemas.ts';
 import { type AgentParams, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventStream } from '../streams/event-stream.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
@@ -215,3 +216,7 @@ export function namedBy(request: FastifyRequest): { request?: string; contentHas
 export function refuseAbove(bytesMax: number, bytes: number, what: string): void {
   if (bytes > bytesMax) throw errors.bodyTooLarge({ what, bytesMax });
 }
+
+/** Reads whether the caller has agreed to lose the unfinished work of the agents that the request deletes. */
+export const consentIn = (request: FastifyRequest): { force?: true } =>
+  (request.query as ForceQuery).force === 'true' ? { force: true } : {};

@@ -4,13 +4,13 @@ import type { Client } from '../client/client.ts';
 import { noteRaisedLog } from '../client/raised-log.ts';
 import type { Session } from '../client/session.ts';
 import { CallRefused } from '../output/command-error.ts';
-import { confirmLoss } from '../output/confirm.ts';
 import { print } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';
 import { codeBody, type Module, noteAgentFile, readModule } from '../packaging/bundle.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
 import { agentsText, type Change, changesTo, type GroupJson, type Present } from './changes.ts';
 import { type Declaration, readDeclaration } from './declaration.ts';
+import { Deletion, forced, yesOption } from './deletion.ts';
 import { pathToChange, untilThere } from './group-commands.ts';
 import { type TypeJson, untilOver } from './upgrade.ts';
 
@@ -33,7 +33,7 @@ export function registerApply(program: Command, session: Session): void {
     .requiredOption('-f, --file <path>', 'YAML or JSON file; - for standard input')
     .option('--prune', 'delete groups that the file does not declare, with their agents')
     .option('--dry-run', 'show what would change, and change nothing')
-    .option('--yes', 'confirm that agents are deleted with their states')
+    .option(...yesOption)
     .option('--wait', 'wait until all agents answer and all code is rolled out; exit code 1 if that fails')
     .addHelpText(
       'after',
@@ -63,13 +63,17 @@ async function apply(client: Client, session: Session, options: ApplyOptions): P
   tell(diff);
   const { yes } = options;
   const deletes = changes.flatMap((change) => change.deletes);
-  await confirmLoss(deletes, { yes, mayAsk: options.file !== '-' }, console);
+  const deletion = new Deletion({ yes, mayAsk: options.file !== '-' }, console);
+  await deletion.confirmAgents(client, deletes);
   const rollouts: TypeJson[] = [];
   for (const [at, change] of changes.entries()) {
-    const rollout = await perform(client, change, work).catch((error: unknown) => {
-      if (at > 0) tell(`${at} of ${changes.length} changes were made and stay. The change of "${change.name}" failed:`);
-      throw error;
-    });
+    const rollout = await deletion
+      .send((force) => perform(client, change, work, force))
+      .catch((error: unknown) => {
+        if (at > 0)
+          tell(`${at} of ${changes.length} changes were made and stay. The change of "${change.name}" failed:`);
+        throw error;
+      });
     if (rollout !== undefined) rollouts.push(rollout);
     tell(`${at + 1} of ${changes.length} done: ${change.kind === 'upgrade' ? 'type' : 'group'} ${change.name}`);
   }
@@ -152,14 +156,19 @@ const codeOfNew = (type: string, { modules, present }: Work): object =>
   present.types.get(type)?.known === false ? codeBody(modules.get(type) ?? noCode) : {};
 
 /** Performs a change and resolves once it is decided; returns the rollout, if the change starts one. */
-async function perform(client: Client, { kind, name }: Change, work: Work): Promise<TypeJson | undefined> {
+async function perform(
+  client: Client,
+  { kind, name }: Change,
+  work: Work,
+  force: boolean,
+): Promise<TypeJson | undefined> {
   const { declared, modules, present } = work;
   if (kind === 'upgrade') {
     const module = modules.get(name) ?? noCode;
     await uploadLargeCode(client, module);
     return client.post<TypeJson>(pathOfType(name, 'upgrade'), codeBody(module));
   }
-  const path = pathToChange(name, present.groups.find((each) => each.group === name)?.replicas ?? 0);
+  const path = forced(pathToChange(name, present.groups.find((each) => each.group === name)?.replicas ?? 0), force);
   if (kind === 'remove') await client.delete(path);
   else {
     const group = declared.groups.get(name);

@@ -5,9 +5,9 @@ import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
 import { whole } from '../options/whole-number.ts';
 import { CommandRefused } from '../output/command-error.ts';
-import { confirmLoss } from '../output/confirm.ts';
 import { print, tableOf } from '../output/output.ts';
 import { agentsText, type GroupJson, lossText, surplusOf } from './changes.ts';
+import { Deletion, forced, yesOption } from './deletion.ts';
 import { atOption, scaleAt } from './sites/intents.ts';
 
 const pollMs = 200;
@@ -30,7 +30,7 @@ export function registerGroupCommands(program: Command, session: Session): void 
     .command('groups')
     .description('list the groups, and how many agents of each answer')
     .option('--delete <group>', 'delete a group with its agents and their states')
-    .option('--yes', 'confirm the deletion')
+    .option(...yesOption)
     .action(({ delete: name, yes }: GroupsOptions) =>
       session.withClient(async (client, { json }) => {
         if (name === undefined) {
@@ -38,8 +38,9 @@ export function registerGroupCommands(program: Command, session: Session): void 
           return print(console, json, answer, () => groupsTable(answer.groups));
         }
         const { agents, replicas } = await client.get<GroupJson>(pathOfGroup(name));
-        await confirmLoss(agents, { yes }, console);
-        const answer = await client.delete<{ group: string }>(pathToChange(name, replicas));
+        const deletion = new Deletion({ yes }, console);
+        await deletion.confirmAgents(client, agents);
+        const answer = await deletion.send((force) => client.delete(forced(pathToChange(name, replicas), force)));
         print(console, json, answer, () => `${name} is deleted; its agents end one after the other.`);
       }),
     );
@@ -48,7 +49,7 @@ export function registerGroupCommands(program: Command, session: Session): void 
     .argument('<group>')
     .argument('<n>', 'number of agents', whole(0, 1_000))
     .description('change the size of a group; surplus agents are deleted with their states, the youngest first')
-    .option('--yes', 'confirm that agents are deleted with their states')
+    .option(...yesOption)
     .option('--wait', 'wait until all agents answer')
     .option(...atOption)
     .addHelpText('after', '\nExamples:\n  conclave scale trading 8 --wait\n  conclave scale trading 2 --yes')
@@ -59,8 +60,10 @@ export function registerGroupCommands(program: Command, session: Session): void 
         const before = await client.get<GroupJson>(pathOfGroup(group));
         const deletes = surplusOf(before, replicas);
         tell(`scale ${group} from ${before.replicas} to ${replicas}${lossText(deletes)}`);
-        await confirmLoss(deletes, { yes }, console);
-        const answer = await client.put<GroupJson>(pathToChange(group, before.replicas), { replicas });
+        const deletion = new Deletion({ yes }, console);
+        await deletion.confirmAgents(client, deletes);
+        const path = pathToChange(group, before.replicas);
+        const answer = await deletion.send((force) => client.put<GroupJson>(forced(path, force), { replicas }));
         if (wait) await untilThere(client, [group], { timeoutS: timeout, tell });
         print(console, json, answer, () => `Group ${group} is scaled to ${agentsText(replicas)}.`);
       }),

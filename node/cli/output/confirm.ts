@@ -11,25 +11,24 @@ export interface Consent {
 }
 
 /**
- * Makes sure that the user agrees to the deletion of agents with their states: with `--yes`, or by an answer on the
- * terminal. Throws `Unconfirmed` otherwise, and `FleetError` after Ctrl-C.
+ * Makes sure that the user agrees to a deletion: with `--yes`, or by an answer on the terminal. `statement` is a sentence
+ * that names what is lost. Throws `Unconfirmed` otherwise, and `FleetError` after Ctrl-C.
  */
-export async function confirmLoss(
-  deleted: readonly string[],
+export async function confirm(
+  statement: string,
   { yes, mayAsk = true }: Consent,
   { err }: Pick<Console, 'err'>,
   input: NodeJS.ReadableStream & { isTTY?: boolean } = process.stdin,
 ): Promise<void> {
-  if (deleted.length === 0 || yes === true) return;
-  const what = deleted.length === 1 ? 'one agent with its state' : `${deleted.length} agents with their states`;
+  if (yes === true) return;
   const isTerminal = mayAsk && input.isTTY === true && (err as { isTTY?: boolean }).isTTY === true;
-  if (!isTerminal) throw new Unconfirmed(`This deletes ${what}. Nothing was changed. Add --yes to confirm.`);
+  if (!isTerminal) throw new Unconfirmed(`${statement} Nothing was changed. Add --yes to confirm.`);
   const terminal = createInterface({ input, output: err });
   const interrupted = new Promise<'Ctrl-C'>((resolve) => terminal.once('SIGINT', () => resolve('Ctrl-C')));
   // Newer versions of Node reject the question after Ctrl-D, and others leave it open.
   const closed = new Promise<'Ctrl-D'>((resolve) => terminal.once('close', () => resolve('Ctrl-D')));
   try {
-    const reply = terminal.question(`This deletes ${what}. Continue? [y/N] `).catch(() => closed);
+    const reply = terminal.question(`${statement} Continue? [y/N] `).catch(() => closed);
     const answer = await Promise.race([reply, interrupted, closed]);
     // These keys leave the cursor behind the question.
     if (answer.startsWith('Ctrl-')) err.write('\n');

@@ -111,6 +111,7 @@ export class Hosting {
     }
     if (instance?.assignment.epoch !== epoch) this.#begin(agent, instance);
     this.#instances.get(id)?.onSealedFor(agent.sealedFor);
+    this.#instances.get(id)?.closure.follow(this.#state.closedAgents.get(id));
     this.#instances.get(id)?.runner.onCrashLoop(agent.crashLoop !== undefined);
     if (agent.active?.epoch !== epoch) return;
     this.#activate(this.#instances.get(id));
@@ -186,6 +187,7 @@ export class Hosting {
     const instance = new Instance(this.#context, this.#holder, assignment, this.#events);
     this.#instances.set(agent.id, instance);
     instance.onSealedFor(agent.sealedFor);
+    instance.closure.follow(this.#state.closedAgents.get(agent.id));
     for (const task of tasks) instance.submit(task);
     this.#submitEarly(instance);
     instance.begin();

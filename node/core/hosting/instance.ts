@@ -31,6 +31,7 @@ import type { MessageOf, NodeId, TaskResult, TraceContext } from '../wire/messag
 import { AgentHistory } from './agent-history.ts';
 import { type Assignment, type HistoryRules, isSameWork, nameOf, rulesOf } from './assignment.ts';
 import { BranchMerges, type MergeHost } from './branch-merges.ts';
+import { Closure } from './closure.ts';
 import { Handover } from './handover.ts';
 import type { InstanceEvents } from './instance-events.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
@@ -101,6 +102,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   /** Stops the agent while it moves to or from another cluster. */
   readonly seal: MoveSeal;
   readonly windDown: WindDown;
+  /** Keeps new work out while the agent's deletion is decided. */
+  readonly closure: Closure;
   #epoch: Epoch;
   /** The last epoch of which the leader was told that a majority of its holders has the state. */
   #copiedEpoch: Epoch | undefined;
@@ -137,6 +140,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#sizeWarning = new StateSizeWarning(context, agent);
     this.seal = new MoveSeal(context, this, this.#tasks);
     this.windDown = new WindDown(context, this, this.runner);
+    this.closure = new Closure(context, this, this.#tasks);
     this.#epoch = this.#epochOf(assignment);
   }
 
@@ -491,7 +495,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   submit(task: QueuedTask): void {
     if (this.#phase === 'ended' || this.runner.isSuspended) return this.#tasks.refuse(task);
-    if (this.seal.refuses(task.task) && !this.#tasks.isAsked(task)) return this.#tasks.refuse(task);
+    const isKeptOut = this.seal.refuses(task.task) || this.closure.refuses(task.task);
+    if (isKeptOut && !this.#tasks.isAsked(task)) return this.#tasks.refuse(task);
     if (answeredLateBy(task.task) !== undefined) return this.#submitLateAnswer(task);
     this.#tasks.submit(task);
     this.acknowledge();
@@ -631,6 +636,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#tasks.pump();
     this.#pumpMail();
     if (this.#phase === 'active') this.seal.look();
+    this.closure.look();
   }
 
   /** Repeats the reports for which tasks wait. Those to the previous leader are lost. */
@@ -755,6 +761,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.runner.stop();
     this.#epoch.reads.end();
     this.seal.endWait();
+    this.closure.endWait();
     this.#mail.clear();
     this.states.end();
     return this.#endTasks();
@@ -777,6 +784,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
       this.#sizeWarning.look(this.stateSize);
     }
     this.#tasks.look();
+    this.closure.look();
     if (nowMs < this.#retryMs) return;
     this.#retryMs = nowMs + settings.holderRetryMs * this.#events.patience();
     if (this.#phase === 'sealing') this.recovery?.tick();

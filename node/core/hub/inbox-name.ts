@@ -16,3 +16,7 @@ export const containerOf = (agent: string): string | undefined =>
 /** The id of a task that carries an `InboxCommand`. Neither clients nor agents can choose such an id. */
 export const commandTaskId = (unique: string): string => `~h:${unique}`;
 export const isCommandTask = (task: string): boolean => task.startsWith('~h:');
+
+/** Begins the ids of the tasks by which a flow agent makes its own records durable. */
+export const flushTaskPrefix = commandTaskId('flush:');
+export const isFlushTask = (task: string): boolean => task.startsWith(flushTaskPrefix);

@@ -9,9 +9,9 @@ export interface NodeCodeType {
   source: string;
   /**
    * `created`: log index. `host`: undefined unless the agent answers. `firstCreated`: only for an agent that was restored,
-   * the log index of its first creation, or 0 if that is no longer known.
+   * the log index of its first creation, or 0 if that is no longer known. `isClosed`: its deletion is being decided.
    */
-  agents: { id: string; created: number; firstCreated?: number; host: NodeId | undefined }[];
+  agents: { id: string; created: number; firstCreated?: number; host: NodeId | undefined; isClosed?: true }[];
 }
 
 export type FlowOperation =

@@ -6,6 +6,7 @@ import { type Role, roles, tokenNameLengthMax } from '../model/access/listed-tok
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whatIsWrongWithContainer } from '../model/container-spec.ts';
+import { deletionLimits } from '../model/deletion.ts';
 import { blobsType, isOfBlobs } from '../model/flows/blob-shards.ts';
 import { plannedMax } from '../model/plan.ts';
 import { type RebalanceWish, rebalanceWishes } from '../model/rebalance.ts';
@@ -138,14 +139,22 @@ export const numberedLengthMax = 120;
 const groupRule = `group: the name of an agent, of at most ${numberedLengthMax} characters`;
 const isGroup = (value: unknown): boolean => isId(value) && String(value).length <= numberedLengthMax;
 const isReplicas = (value: unknown): boolean => value === 0 || isCount(value, limits.deployCountMax);
-const checkReplicas = ({ replicas, ifReplicas = 0 }: Fields): string | undefined =>
-  isReplicas(replicas) && isReplicas(ifReplicas) ? undefined : `replicas: 0 to ${limits.deployCountMax}`;
+/** Checks the fields of `DeletionConsent`. */
+export function checkConsent({ force, along = [] }: Fields): string | undefined {
+  if (!isFlag(force)) return 'force';
+  return Array.isArray(along) && along.length <= deletionLimits.agentsMax && along.every(isId) ? undefined : 'agents';
+}
+
+const checkReplicas = (f: Fields): string | undefined =>
+  isReplicas(f.replicas) && isReplicas(f.ifReplicas ?? 0) ? checkConsent(f) : `replicas: 0 to ${limits.deployCountMax}`;
 
 /** Checks an operation that names an agent, and nothing else that can be wrong. */
 export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');
 export const checkNode: Check = (f) => (isId(f.node) ? undefined : 'node');
 export const checkType: Check = (f) => (isId(f.agentType) ? undefined : 'agent type');
 
+export const checkDelete: Check = (f) => checkAgent(f) ?? checkConsent(f);
+export const checkUnfinishedWork: Check = (f) => (isIndex(f.closedBy ?? 0) ? checkRead(f) : 'log index');
 export const checkAgentQuery: Check = (f) => checkAgent(f) ?? checkConsistency(f);
 export const checkTypeQuery: Check = (f) => checkType(f) ?? checkConsistency(f);
 export const checkGroupQuery: Check = (f) => (isGroup(f.group) ? checkConsistency(f) : groupRule);

@@ -15,6 +15,7 @@ import type { CutOperation, CutResults } from '../model/backup/cut.ts';
 import type { ScheduleOperation, ScheduleResults } from '../model/backup/schedule.ts';
 import type { BranchEntry } from '../model/branch.ts';
 import type { CrashLoop } from '../model/crash-loop.ts';
+import type { DeletionConsent, UnfinishedWork } from '../model/deletion.ts';
 import type { DrainView } from '../model/drain.ts';
 import type { ErrorBody } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
@@ -101,7 +102,9 @@ export type Operation =
   | { type: 'audit'; filter: AuditFilter; limit: number; consistency?: Consistency }
   | { type: 'agentTypes'; consistency?: Consistency }
   | { type: 'agentType'; agentType: string; consistency?: Consistency }
-  | { type: 'delete'; agent: string }
+  | ({ type: 'delete'; agent: string } & DeletionConsent)
+  /** Asks the host what a deletion would destroy. `closedBy`: the log index by which `DeletionGuard` closed the agent. */
+  | { type: 'unfinishedWork'; agent: string; closedBy?: number | undefined; ttlMs: number }
   /** Explains why an agent is on its node, or on none; only the leader knows. */
   | { type: 'explain'; agent: string; consistency: 'leader' }
   /**
@@ -205,10 +208,10 @@ export type GroupOperation =
   | { type: 'groups'; consistency?: Consistency }
   | { type: 'group'; group: string; consistency?: Consistency }
   /** Creates or changes a group. The code is as in `deploy`, for a new type. Answered as soon as it is decided. */
-  | ({ type: 'setGroup'; builtin?: true } & CodeSpec & GroupSpec & GroupCondition)
-  | ({ type: 'scaleGroup'; group: string; replicas: number } & GroupCondition)
+  | ({ type: 'setGroup'; builtin?: true } & CodeSpec & GroupSpec & GroupCondition & DeletionConsent)
+  | ({ type: 'scaleGroup'; group: string; replicas: number } & GroupCondition & DeletionConsent)
   /** Deletes a group and its agents. */
-  | ({ type: 'deleteGroup'; group: string } & GroupCondition)
+  | ({ type: 'deleteGroup'; group: string } & GroupCondition & DeletionConsent)
   /** Asks whether all agents of a type run this code, or are being upgraded to it. */
   | ({ type: 'compareCode'; agentType: string; consistency?: Consistency } & CodeSpec);
 
@@ -504,6 +507,7 @@ export interface Results
   setGroup: { group: GroupView };
   scaleGroup: { group: GroupView };
   deleteGroup: { group: string };
+  unfinishedWork: UnfinishedWork;
   compareCode: { type: string; known: boolean; same: boolean };
   migrate: { agent: AgentView };
   siteMove: { agent: AgentView };

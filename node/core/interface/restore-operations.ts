@@ -10,12 +10,14 @@ import {
   type RestoreSource,
   restoreLimits,
 } from '../model/backup/restore.ts';
+import type { DeletionConsent } from '../model/deletion.ts';
 import { isTimeoutProfile, limits } from '../model/settings.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
 import { checkProvider, checkSecretName, isUsageRow } from './gateway-operations.ts';
 import {
   type Check,
+  checkConsent,
   checkConsistency,
   checkKvPut,
   checkListToken,
@@ -32,7 +34,7 @@ export type RestoreOperation =
    * Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. `writtenBy`: the
    * code version that wrote a single agent's checkpoint, so that the leader can refuse it before anything is deleted.
    */
-  | ({ type: 'restoreAgents'; writtenBy?: number | undefined } & AgentsRestoration)
+  | ({ type: 'restoreAgents'; writtenBy?: number | undefined } & AgentsRestoration & DeletionConsent)
   /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
   | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }
   /** Begins the restore of a whole cluster, or resumes it. `types`: the names of the backup's types, for which room is made. */
@@ -133,7 +135,7 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
     if (!isIndex(f.above)) return 'epoch';
     if (!isIndex(f.replaces ?? 0)) return 'index of the replaced agent';
     if (!isIndex(f.writtenBy ?? 0)) return 'version of the checkpoint';
-    return checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkRestoredAgent);
+    return checkConsent(f) ?? checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkRestoredAgent);
   },
   restoreState({ agent, id, offset, total, bytes }) {
     const { partBytesMax, checkpointBytesMax } = restoreLimits;

@@ -12,6 +12,7 @@ import { type Fields, isListOf, isObject, isWhole } from '../primitives/plain-js
 import { moveOrderChecks } from './move-operations.ts';
 import {
   type Check,
+  checkConsent,
   checkConsistency,
   checkLeaderQuery,
   checkScaleGroup,
@@ -96,7 +97,7 @@ const orderChecks: { [K in Order['kind']]: Check } = {
   scale: checkScaleGroup,
   // Without code, home adds its own code of the type.
   upgrade: (f) => checkUpgrade(hasCode(f) ? f : { ...f, source: '' }),
-  delete: (f) => (isId(f.name) ? undefined : 'name'),
+  delete: (f) => (isId(f.name) ? checkConsent(f) : 'name'),
 };
 
 /** Checks an order from a user, or from home. */

@@ -45,6 +45,8 @@ type News = Extract<Applied, { ok: true }>;
 
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
 const awaited: ReadonlySet<string> = new Set([
+  'deletionBegun',
+  'deletionCalledOff',
   'agentPlaced',
   'agentActive',
   'agentUnsealed',

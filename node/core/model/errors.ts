@@ -195,13 +195,12 @@ const definitions = {
     "the run's state does not allow the request",
     (d) => `The run "${d.run}" is unchanged: ${d.reason}.`,
   ),
-  runsUnfinished: define<{ type: string; runs: number; silent: string[] }>(
+  workUnfinished: define<{ lost: string; losses?: object }>(
     409,
-    'the request would delete agents that have unfinished runs',
+    'the deletion would lose unfinished runs or tasks, undelivered messages or forks',
     (d) =>
-      `The agents of "${d.type}" that would be deleted have ${d.runs} unfinished runs` +
-      `${d.silent.length === 0 ? '' : `, and ${d.silent.length} of the agents did not answer`}. Nothing was changed. ` +
-      'Wait for the runs or cancel them, or delete them as well with --force ("force=true" in the API).',
+      `The deletion would lose ${d.lost}. Nothing was changed. ` +
+      'Let the work end or cancel it, or confirm the loss with --yes ("force=true" in the API).',
   ),
   flowsNotReady: define<{ type: string; reason: string }>(
     504,

@@ -130,6 +130,8 @@ export const eventCodes = {
   ),
   agentWentOn: node('info', "the agent's state has other holders; its code kept running"),
   agentWentBack: node('info', "the agent's code was restarted from the replicated state"),
+  deletionBegun: cluster('info', 'agents admit no new work until their deletion is decided'),
+  deletionCalledOff: cluster('info', 'agents that were to be deleted admit work again'),
   agentDeleted: cluster('info', 'an agent was deleted'),
   agentGone: cluster('info', 'nothing of a deleted agent is left; its name is free'),
   holderFull: reported('error', "a node has no room for an agent's state: add nodes, or delete agents"),

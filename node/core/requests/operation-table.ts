@@ -2,6 +2,7 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { askFork, keeperOf } from '../branches/forks.ts';
+import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
 import { gatewayChecks } from '../interface/gateway-operations.ts';
 import { moveChecks } from '../interface/move-operations.ts';
@@ -61,6 +62,7 @@ import * as site from './sites/site-requests.ts';
 import { callWithEntryNodes } from './sites/waiting-at-home.ts';
 import { setTimeouts } from './timeouts.ts';
 import { listToken, revokeToken } from './tokens.ts';
+import { reportWork } from './unfinished-work.ts';
 import type { Views } from './views.ts';
 import { nextWebhookEvents } from './webhook-feed.ts';
 
@@ -80,6 +82,7 @@ export interface Parts {
   autonomy: Autonomy;
   views: Views;
   operator: Operator;
+  hosting: Hosting;
   hostAsks: HostAsks;
   entryNodes: EntryNodes;
   backups: Backups;
@@ -308,7 +311,7 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   },
 
   deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
-  delete: command(check.checkAgent, ({ operator }, ...info) => operator.delete(...info)),
+  delete: command(check.checkDelete, ({ operator }, ...info) => operator.delete(...info)),
   setGroup: command(check.checkSetGroup, ({ operator }, ...info) => operator.setGroup(...info)),
   scaleGroup: command(check.checkScaleGroup, ({ operator }, ...info) => operator.scaleGroup(...info)),
   deleteGroup: command(check.checkDeleteGroup, ({ operator }, ...info) => operator.deleteGroup(...info)),
@@ -575,6 +578,13 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     does: 'readsAgent',
     isUrgent: true,
     handle: ifThere((operation, { queries }, { request }, done) => queries.ask(request, operation, done)),
+  },
+  unfinishedWork: {
+    check: check.checkUnfinishedWork,
+    // An agent that never was active may have no host, and only the leader knows that it still never was.
+    target: (asked, at) => (at.decisions.state.agents.get(asked.agent)?.active ? hostOf(asked, at) : leaderOf(at)),
+    does: 'readsAgent',
+    handle: ifThere((operation, at, { request }, done) => reportWork(at, request, operation, done)),
   },
   noteRun: command(checkRunNote, noteRun),
   nodeCall: {

@@ -1,6 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
+import type { DeletionGuard } from '../controllers/deletion-guard.ts';
 import { keepVersionNumber } from '../controllers/kept-versions.ts';
 import type { Manager } from '../controllers/manager.ts';
 import type { Context } from '../interface/context.ts';
@@ -68,6 +69,7 @@ export class Operator {
   readonly #manager: Manager;
   readonly #views: Views;
   readonly #fitness: Fitness;
+  readonly #guard: DeletionGuard;
   readonly codeProposals: CodeProposals;
   readonly removals: Removals;
   readonly registry: Registry;
@@ -76,7 +78,15 @@ export class Operator {
   /** Callbacks of the requests that wait for the end of a deleted agent. */
   readonly #deletionCallbacks = new Map<string, (() => void)[]>();
 
-  constructor(context: Context, decisions: Decisions, manager: Manager, views: Views, fitness: Fitness) {
+  constructor(
+    context: Context,
+    decisions: Decisions,
+    manager: Manager,
+    views: Views,
+    fitness: Fitness,
+    guard: DeletionGuard,
+  ) {
+    this.#guard = guard;
     this.#fitness = fitness;
     this.#context = context;
     this.#decisions = decisions;
@@ -158,8 +168,8 @@ export class Operator {
     );
   }
 
-  delete({ agent }: OperationOf<'delete'>, by: Serial, done: Done<'delete'>): void {
-    if (this.siteAgents.delete(agent, by, done)) return;
+  delete({ agent, force, along }: OperationOf<'delete'>, by: Serial, done: Done<'delete'>): void {
+    if (this.siteAgents.delete(agent, force, by, done)) return;
     const kept = whyShardStays(this.#state, agent);
     if (kept !== undefined) return refuseInLog(this.#decisions, kept, by, done);
     const onResult = (result: Result): void => {
@@ -173,7 +183,7 @@ export class Operator {
     // Another request has deleted the agent, which is not gone yet.
     if (this.#state.deletedAgents.has(agent) && !this.#state.agents.has(agent))
       conclude(this.#decisions, undefined, by, onResult);
-    else this.#decisions.propose({ kind: 'agentDelete', agent, by }, onResult);
+    else this.#guard.propose({ kind: 'agentDelete', agent, by }, { force, along }, onResult);
   }
 
   /**
@@ -298,7 +308,7 @@ export class Operator {
 
   /** Declares a group. Answers once the log holds the command; users query what follows from it. */
   setGroup(operation: OperationOf<'setGroup'>, by: Serial, done: Done<'setGroup'>): void {
-    const { type: _, source, builtin, ...spec } = this.#withKeptSource(operation);
+    const { type: _, source, builtin, force, along, ...spec } = this.#withKeptSource(operation);
     const { group, strategy } = spec;
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfGroup(group) : result);
     if (mixOf(strategy, strategies) === undefined) {
@@ -312,18 +322,22 @@ export class Operator {
     const early = this.#whyNotYet(operation);
     if (early !== undefined) return conclude(this.#decisions, early, by, onResult);
     const code = { source, versioned: true, replacesType: true } as const;
-    this.codeProposals.propose({ kind: 'groupSet', ...spec, ...code, by }, builtin === true, onResult);
+    const draft = { kind: 'groupSet', ...spec, ...code, by } as const;
+    this.#guard.propose(draft, { force, along }, onResult, (cleared, then) =>
+      this.codeProposals.propose({ ...draft, cleared }, builtin === true, then),
+    );
   }
 
   scaleGroup(operation: OperationOf<'scaleGroup'>, by: Serial, done: Done<'scaleGroup'>): void {
     const { group, replicas, ifReplicas } = operation;
-    this.#decisions.propose({ kind: 'groupScale', group, replicas, ifReplicas, by }, (result) =>
+    this.#guard.propose({ kind: 'groupScale', group, replicas, ifReplicas, by }, operation, (result) =>
       done(result.ok ? this.#outcomeOfGroup(group) : result),
     );
   }
 
-  deleteGroup({ group, ifReplicas }: OperationOf<'deleteGroup'>, by: Serial, done: Done<'deleteGroup'>): void {
-    this.#decisions.propose({ kind: 'groupDelete', group, ifReplicas, by }, (result) =>
+  deleteGroup(operation: OperationOf<'deleteGroup'>, by: Serial, done: Done<'deleteGroup'>): void {
+    const { group, ifReplicas } = operation;
+    this.#guard.propose({ kind: 'groupDelete', group, ifReplicas, by }, operation, (result) =>
       done(result.ok ? { ok: true, result: { group } } : result),
     );
   }

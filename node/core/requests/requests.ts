@@ -1,5 +1,4 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation, OperationOf, Outcome, Results, TaskOperation } from '../interface/operation.ts';
 import { encodeOperation } from '../interface/operation-codec.ts';
@@ -67,7 +66,6 @@ export interface TaskEvents {
 }
 
 interface RequestsInit extends Omit<Parts, 'hostAsks' | 'entryNodes' | 'tasksHere' | 'refuseUnknown' | 'relayTask'> {
-  hosting: Hosting;
   events: TaskEvents;
   /** One name for all names that may mean the same agent. */
   receiverOf(name: string): string;

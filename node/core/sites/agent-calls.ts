@@ -24,6 +24,7 @@ const crossing = {
     fields: ['task', 'payload', 'contentHash', 'priority', 'key', 'retry', 'settledBelow', 'sentBeforeMs'],
   },
   tasks: { ...tasks, check: checkRead, fields: [] },
+  unfinishedWork: { ...tasks, check: checkRead, fields: [] },
   taskCancel: { ...tasks, check: checkTaskCancel, fields: ['task', 'waitsAtHome'] },
   state: read,
   history: read,

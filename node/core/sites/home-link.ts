@@ -1,5 +1,6 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
+import type { DeletionGuard } from '../controllers/deletion-guard.ts';
 import { keepVersionNumber } from '../controllers/kept-versions.ts';
 import type { Context } from '../interface/context.ts';
 import type { AgentView } from '../interface/operation.ts';
@@ -7,6 +8,7 @@ import { checkOrder } from '../interface/site-checks.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { LogUpgrade } from '../membership/log-upgrade.ts';
+import { intentRefusalOf, lossesText } from '../model/deletion.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { Receipt, SiteCall, SiteStatus } from '../model/sites/account.ts';
@@ -14,6 +16,7 @@ import type { Home } from '../model/sites/home.ts';
 import type { Intent } from '../model/sites/intent.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { delayAfter } from '../primitives/backoff.ts';
+import type { Draft } from '../state-machine/command.ts';
 import { AnswerWindow } from './answer-window.ts';
 import { answerCall } from './call-handlers.ts';
 import type { Ask, Preview } from './call-scope.ts';
@@ -29,6 +32,7 @@ export interface HomeLinkInit {
   decisions: Decisions;
   loads: LoadBoard;
   ask: Ask;
+  guard: DeletionGuard;
   preview: Preview;
   logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   views: { agent(id: string): AgentView | undefined };
@@ -250,14 +254,30 @@ export class HomeLink {
     for (const intent of intents) {
       if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
       const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
-      // A home that may bring no code must not raise the version of the site's log.
-      if (this.#decisions.state.home.record?.allow.code) {
-        if (waitsForEarlierIntents(this.#decisions, draft)) break;
-        keepVersionNumber(this.#decisions, this.#init.logUpgrade, draft);
-        makeRoomForType(this.#decisions, this.#init.logUpgrade, draft);
-      }
-      this.#decisions.proposeOnce('homeIntent', intent.id, draft);
+      if (this.#decisions.state.home.record?.allow.code && waitsForEarlierIntents(this.#decisions, draft)) break;
+      this.#propose(draft);
+      // The log takes intents in their order, so the later ones wait for the end of a review.
+      if (this.#init.guard.isReviewing(draft)) break;
     }
+  }
+
+  /** Proposes an intent, or its refusal if it would destroy unfinished work. */
+  #propose(draft: Extract<Draft, { kind: 'homeIntent' }>): void {
+    const { guard, logUpgrade } = this.#init;
+    const { id, order } = draft.intent;
+    const log = this.#decisions;
+    guard.review(draft, { force: 'force' in order && order.force }, () => {}, {
+      commit(cleared, done) {
+        // A home that may bring no code must not raise the version of the site's log.
+        if (log.state.home.record?.allow.code) {
+          keepVersionNumber(log, logUpgrade, draft);
+          makeRoomForType(log, logUpgrade, draft);
+        }
+        log.proposeOnce('homeIntent', id, { ...draft, cleared }, done);
+      },
+      callOff: (losses, done) =>
+        log.proposeOnce('homeIntent', id, { ...draft, refusal: intentRefusalOf(lossesText(losses)) }, done),
+    });
   }
 
   /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */

@@ -2,6 +2,7 @@ import { type RequesterLine, retryIdOf } from '../model/access/requester.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { type Applied, type Result, unreported } from './applied.ts';
 import { apply } from './apply.ts';
+import { unclearedBy } from './closures.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Command } from './command.ts';
 import { noteForHome } from './sites/home-notes.ts';
@@ -20,7 +21,11 @@ export interface Decided {
  * `requester`: the line that is stored with the command's log entry.
  */
 export function applyOnce(state: ClusterState, command: Command, index: number, requester?: RequesterLine): Decided {
-  const { by } = command;
+  const { by, cleared } = command;
+  const isRepeated = by !== undefined && state.isDecided({ ...by, requester });
+  const uncleared = cleared === undefined || isRepeated ? undefined : unclearedBy(state, command, cleared);
+  // The session does not record this refusal, so the request's next attempt gets a new review.
+  if (uncleared !== undefined) return { result: refusal(errors.agentNotReady({ agent: uncleared.id })) };
   if (by === undefined) return decide(state, command, index);
   const standing = state.sessions.begin(by, index);
   if (standing.kind === 'done') return { result: standing.result };

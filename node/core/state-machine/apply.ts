@@ -48,6 +48,7 @@ import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
 import { restoreAppliers } from './backup/restore-apply.ts';
+import { closureAppliers } from './closures.ts';
 import { limitsOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
@@ -88,6 +89,7 @@ const appliers: Appliers = {
   ...topicsAppliers,
   ...planAppliers,
   ...groupAppliers,
+  ...closureAppliers,
   ...rebalanceAppliers,
   ...registrantAppliers,
   ...accountAppliers,

@@ -108,6 +108,8 @@ export class ClusterState {
   reservations = new Reservations();
   /** Deleted agents that are not gone yet, by name: their names are still taken. */
   readonly deletedAgents = new Map<string, DeletedAgent>();
+  /** Agents that admit no new work while their deletion is decided, with the log index of their closure. */
+  readonly closedAgents = new Map<string, number>();
   readonly names = new NumberedNames((name) => this.isNameTaken(name));
   readonly types = new Map<string, TypeRecord>();
   readonly groups = new Map<string, GroupRecord>();
@@ -216,6 +218,7 @@ export class ClusterState {
   removeAgent(agent: AgentRecord): void {
     this.reservations.change(agent, undefined);
     this.agents.delete(agent.id);
+    this.closedAgents.delete(agent.id);
     this.names.onReleased(agent.id);
   }
 

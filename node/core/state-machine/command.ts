@@ -14,6 +14,7 @@ import type { RestoreCommand } from '../model/backup/restore.ts';
 import type { ScheduleCommand } from '../model/backup/schedule.ts';
 import type { BranchCommand, StepName } from '../model/branch.ts';
 import type { CrashLoopCommand } from '../model/crash-loop.ts';
+import type { Clearance, ClosureCommand } from '../model/deletion.ts';
 import type { DrainCommand } from '../model/drain.ts';
 import { type ErrorBody, errors } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
@@ -54,9 +55,10 @@ export interface Joiner {
 
 /**
  * A decision, as an entry of the replicated log carries it. `atMs`: wall clock of the leader, ms since 1970. `by`:
- * session and serial number of the command that led to the decision, so that it takes effect once.
+ * session and serial number of the command that led to the decision, so that it takes effect once. `cleared`: the
+ * command may delete only the agents that `DeletionGuard` found without work.
  */
-export type Command = { atMs: number; by?: Attributed } & (
+export type Command = { atMs: number; by?: Attributed; cleared?: Clearance | undefined } & (
   | ({ kind: 'memberJoin'; skipped?: number } & Joiner)
   /**
    * Admits several nodes. It is applied as one `memberJoin` for each (`commandsOf`); from the second on, these have
@@ -123,6 +125,7 @@ export type Command = { atMs: number; by?: Attributed } & (
   /** `surplusOf`: a group; the agent is deleted only if that group still has too many. */
   | { kind: 'agentDelete'; agent: string; surplusOf?: string | undefined }
   | { kind: 'agentGone'; agent: string; index: number }
+  | ClosureCommand
   | AgentRecoverCommand
   | DrainCommand
   | MigrationCommand

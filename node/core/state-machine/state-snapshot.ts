@@ -67,6 +67,8 @@ interface Head {
   skipped?: number | undefined;
   restore?: ClusterState['restore'];
   retried?: StoredResult[] | undefined;
+  /** Left out when there are none. */
+  closed?: [string, number][] | undefined;
 }
 
 /** The last fields of the head, which say how the rest of the snapshot is divided. */
@@ -189,6 +191,7 @@ function headAfterRequests(state: ClusterState): Omit<Head, keyof BeforeRequests
     skipped: state.skipped > 0 ? state.skipped : undefined,
     restore: state.restore,
     retried: state.retried.encode(),
+    closed: state.closedAgents.size > 0 ? [...state.closedAgents] : undefined,
   };
 }
 
@@ -341,6 +344,7 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   fill(state.members, head.members);
   state.admissions.load(head.admissions);
   fill(state.deletedAgents, head.ending);
+  fill(state.closedAgents, head.closed ?? []);
   fill(state.types, head.types);
   fill(state.groups, head.groups ?? []);
   fill(

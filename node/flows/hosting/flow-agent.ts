@@ -1,4 +1,4 @@
-import { commandTaskId, isCommandTask } from '../../core/hub/inbox-name.ts';
+import { commandTaskId, isCommandTask, isFlushTask } from '../../core/hub/inbox-name.ts';
 import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, errors, toErrorBody } from '../../core/model/errors.ts';
 import { windDown } from '../../core/model/flows/node-code.ts';
@@ -29,7 +29,7 @@ import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
 import { Callees, loadOfFullAgent } from './callees.ts';
 import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
-import { Flushes, isFlush } from './flushes.ts';
+import { Flushes } from './flushes.ts';
 import { Followers } from './followers.ts';
 import { ModelCalls } from './model-calls.ts';
 import type { FlowPorts } from './ports.ts';
@@ -96,8 +96,10 @@ export class FlowAgent implements NodeAgent {
     });
     this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
     this.#followers = new Followers(journal, this.#views, flushes, ports);
-    const isOldest = () => ports.types().find(({ type }) => type === init.type)?.agents[0]?.id === init.agent;
-    this.#schedules = new Schedules(journal, manifest, { isOldest, print: ports.print });
+    const agents = () => ports.types().find(({ type }) => type === init.type)?.agents ?? [];
+    const isOldest = () => agents()[0]?.id === init.agent;
+    const isClosed = () => agents().some(({ id, isClosed }) => id === init.agent && isClosed);
+    this.#schedules = new Schedules(journal, manifest, { isOldest, isClosed, print: ports.print });
   }
 
   restore(bytes: Uint8Array): void {
@@ -121,13 +123,13 @@ export class FlowAgent implements NodeAgent {
   run(task: string, payload: Uint8Array): NodeAgentStep {
     const journal = this.#journal;
     if (task.startsWith(cleanPrefix)) return { result: null, change: journal.log.clean() };
-    const outcome = isFlush(task) ? null : this.#handle(task, fromBytes(payload));
+    const outcome = isFlushTask(task) ? null : this.#handle(task, fromBytes(payload));
     if (outcome instanceof ConclaveError) return { result: null, change: undefined, refusal: outcome.message };
     this.#schedules.fire();
     this.#review();
     const send = takeMessages(journal);
     journal.changed.clear();
-    const result = isFlush(task) ? this.#flushes.onStep(task) : outcome;
+    const result = isFlushTask(task) ? this.#flushes.onStep(task) : outcome;
     const change = journal.log.take();
     return { result, change, send, timers: this.#nextTimer() };
   }

@@ -1,9 +1,8 @@
-import { commandTaskId } from '../../core/hub/inbox-name.ts';
+import { flushTaskPrefix as prefix } from '../../core/hub/inbox-name.ts';
 import type { Outcome } from '../../core/interface/operation.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { FlowPorts } from './ports.ts';
 
-const prefix = commandTaskId('flush:');
 const payload = toBytes('null');
 /** While this many flushes wait for their holders, further records gather for the next one. */
 const underWayMax = 2;
@@ -11,8 +10,6 @@ const ttlMs = 30_000;
 const retryMs = 100;
 /** Records that nothing waits for are stored after this time, so that most of them share a step with others. */
 const lazyMs = 25;
-
-export const isFlush = (task: string): boolean => task.startsWith(prefix);
 
 /**
  * Makes records durable. Only a task can take a step, so the agent sends itself an empty one, whose step has all records

@@ -10,6 +10,8 @@ const nameOf = ({ cron, timeZone = 'UTC' }: Schedule): string => `${cron} ${time
 
 interface ScheduleHost {
   isOldest(): boolean;
+  /** A closed agent starts no run. If its deletion is called off, its timer fires late. */
+  isClosed(): boolean;
   /** Adds a line to the agent's output. */
   print(line: string): void;
 }
@@ -47,7 +49,7 @@ export class Schedules {
   fire(): void {
     const journal = this.#journal;
     const nowMs = journal.nowMs();
-    if (nowMs < this.#nextMs) return;
+    if (nowMs < this.#nextMs || this.#host.isClosed()) return;
     this.#nextMs = Number.POSITIVE_INFINITY;
     const { flows } = this.#manifest;
     // A schedule that a later version brings back has missed nothing.

@@ -12,7 +12,7 @@ import {
 } from '../model/views.ts';
 import { limitOf } from './budget.ts';
 import type { Journal } from './journal.ts';
-import type { Operation, Run } from './run.ts';
+import { type Operation, peerOf, type Run } from './run.ts';
 
 const blobsListedMax = 10_000;
 const answeredLine = /^\d+ \{"t":"answered"/;
@@ -49,6 +49,7 @@ export class Views {
     if (query.kind === 'approvals')
       return pageOf(this.#approvals(query.filter ?? {}), Math.min(query.limit, flowLimits.listedMax));
     if (query.kind === 'counts') return this.#counts();
+    if (query.kind === 'unfinished') return this.#unfinished();
     if (query.kind === 'blobs') return this.#blobs(query.after ?? '');
     const run = this.#journal.runs.get(query.run);
     if (run === undefined) return null;
@@ -143,6 +144,17 @@ export class Views {
       if (run.end === undefined && operation.closed === undefined) counts.approvals += 1;
     }
     return counts;
+  }
+
+  /** A run that has ended may still owe its result to its caller, in a link that waits for its next attempt. */
+  #unfinished(): Answers['unfinished'] {
+    const runs = [...this.#journal.runs.values()];
+    const links = runs.flatMap((run) => [...run.links.values()]);
+    return {
+      runs: runs.filter(({ end }) => end === undefined).length,
+      approvals: this.#counts().approvals,
+      messages: links.filter((link) => link.notes.length > 0 && link.inFlight === undefined && peerOf(link)).length,
+    };
   }
 
   /** The answers of models are needed only while their step is open, and a week of embeddings would fill the store. */

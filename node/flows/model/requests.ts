@@ -1,3 +1,4 @@
+import type { FlowWork, unfinishedQuery } from '../../core/model/deletion.ts';
 import type { ErrorBody } from '../../core/model/errors.ts';
 import type { BlobRef, Value } from './value.ts';
 import type { ApprovalView, EventPage, RunDetail, RunStatus, RunSummary } from './views.ts';
@@ -60,6 +61,7 @@ export type Query =
   /** Oldest first. */
   | { kind: 'approvals'; limit: number; filter?: ApprovalFilter }
   | { kind: 'counts' }
+  | typeof unfinishedQuery
   /** All blobs that the journal refers to, in pages. */
   | { kind: 'blobs'; after?: BlobRef };
 
@@ -71,6 +73,7 @@ export interface Answers {
   runs: RunSummary[];
   approvals: ApprovalView[];
   counts: Record<RunStatus | 'approvals', number>;
+  unfinished: FlowWork;
   blobs: { blobs: BlobRef[]; isLast: boolean };
 }
 

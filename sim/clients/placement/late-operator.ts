@@ -77,7 +77,10 @@ export class LateOperator implements Participant {
     const deletion = (): Demand =>
       demandOf(
         `${late} is deleted`,
-        ask({ type: 'delete', agent: late }, (outcome) => outcome.ok || outcome.error.code === 'agentUnknown'),
+        ask(
+          { type: 'delete', agent: late, force: true },
+          (outcome) => outcome.ok || outcome.error.code === 'agentUnknown',
+        ),
       );
     const steps = [answers(`${late} answers`), move, answers(`${late} answers after its move`), deletion()];
     return [...steps, answers(`a new ${late} is deployed and answers`), deletion()];

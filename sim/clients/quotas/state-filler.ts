@@ -64,7 +64,7 @@ export class StateFiller {
     if (roomy.length >= holders) return;
     const isShown = (): boolean => this.#failuresText().includes('without room');
     this.#expect(full, () => (isShown() ? undefined : `the view of ${bulk} names no full holder`));
-    for (const node of full) this.#ask({ type: 'delete', agent: `ballast-${node}` });
+    for (const node of full) this.#ask({ type: 'delete', agent: `ballast-${node}`, force: true });
     this.#expect([], () => this.#whatLacks(holders));
   }
 

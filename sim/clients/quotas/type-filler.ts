@@ -94,7 +94,7 @@ export class TypeFiller implements Participant {
     const used = new Set(this.#used.values());
     const [oldest] = types.filter((type) => type.startsWith(prefix) && !used.has(type)).sort();
     const changeOf = (user: string): Operation => {
-      if (this.#ledger.agents.has(user)) return { type: 'delete', agent: user };
+      if (this.#ledger.agents.has(user)) return { type: 'delete', agent: user, force: true };
       const again = random.chance(0.4) ? oldest : undefined;
       if (this.agents.includes(user)) return restoreOf(user, this.#use(user, again));
       return again === undefined ? define(user) : groupOf(user, this.#use(user, again));
@@ -120,7 +120,7 @@ export class TypeFiller implements Participant {
     const again = (): void => this.#world.timeline.after(sweepEveryMs, () => this.#sweep());
     const agent = this.agents.find((one) => this.#ledger.agents.has(one));
     if (agent === undefined) again();
-    else this.#client.ask({ type: 'delete', agent }, again);
+    else this.#client.ask({ type: 'delete', agent, force: true }, again);
   }
 
   /** Uses every place of the table, so that a further type must be refused, and then frees one. */
@@ -137,7 +137,7 @@ export class TypeFiller implements Participant {
       expect(declared.length <= this.#typesMax, `groups use more than ${this.#typesMax} types`);
     }
     ask(list);
-    ask({ type: 'deleteGroup', group: declared.pop() ?? 'full-0' });
+    ask({ type: 'deleteGroup', group: declared.pop() ?? 'full-0', force: true });
     const [agent] = this.agents;
     const last =
       agent === undefined
@@ -146,8 +146,8 @@ export class TypeFiller implements Participant {
     const outcome = ask(last);
     expect(outcome.ok, `${last.type} finds no room in place of an unused type: ${outcome.ok || outcome.error.message}`);
     ask(list);
-    if (agent !== undefined) ask({ type: 'delete', agent });
+    if (agent !== undefined) ask({ type: 'delete', agent, force: true });
     // The last phases of a run bring further types.
-    for (const group of declared) ask({ type: 'deleteGroup', group });
+    for (const group of declared) ask({ type: 'deleteGroup', group, force: true });
   }
 }

@@ -10,7 +10,7 @@ const seriesMax = 3;
 const standingChance = 0.5;
 const standingMax = 3;
 /** The moments whose message is a request. At the others, the node itself answers. */
-const requests: ReadonlySet<Moment> = new Set(['voter change', 'snapshot', 'placement', 'switch-over']);
+const requests: ReadonlySet<Moment> = new Set(['voter change', 'snapshot', 'placement', 'switch-over', 'deletion']);
 
 type Blow = (scene: Scene, node: NodeId, peer: NodeId) => void;
 

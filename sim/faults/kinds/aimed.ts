@@ -136,4 +136,5 @@ export const aimedFaults = {
       lastsMsMin: 3_000,
     },
   ),
+  atDeletion: aimed('deletion', 'the leader or a follower is struck as an agent is closed, deleted or opened again'),
 } satisfies Record<string, Fault>;

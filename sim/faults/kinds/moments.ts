@@ -22,6 +22,7 @@ export type Moment =
   | 'switch-over'
   | 'merge'
   | 'message'
+  | 'deletion'
   | 'rare step';
 
 type Said = { [K in Message['type']]?: (body: MessageOf<K>) => readonly Moment[] };
@@ -47,14 +48,20 @@ const momentsOfMessage: Said = {
 
 function momentsOfEntry(entry: Entry): readonly Moment[] {
   if (entry.kind === entryKinds.configuration) return ['voter change'];
+  const command = commandIn(entry);
+  if (command?.kind === 'agentsClose' || command?.kind === 'agentsReopen' || command?.cleared?.agents.length)
+    return ['deletion'];
   const placement = placementIn(entry);
   if (placement === undefined) return [];
   return [placement.migration === undefined ? 'placement' : 'switch-over'];
 }
 
+const commandIn = ({ kind, data }: Entry): Command | undefined =>
+  kind === entryKinds.command ? decodeCommand(data) : undefined;
+
 /** The command of a log entry, if it places an agent. */
-export function placementIn({ kind, data }: Entry): Extract<Command, { kind: 'agentPlace' }> | undefined {
-  const command = kind === entryKinds.command ? decodeCommand(data) : undefined;
+export function placementIn(entry: Entry): Extract<Command, { kind: 'agentPlace' }> | undefined {
+  const command = commandIn(entry);
   return command?.kind === 'agentPlace' ? command : undefined;
 }
 

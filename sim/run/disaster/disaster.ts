@@ -338,7 +338,7 @@ export class Disaster {
         // The surviving holder may not have got its copy yet.
         else if (fates.get(agent) === 'is lost' || (stuck !== undefined && !promises.hasReplica(agent))) {
           deleted.add(agent);
-          this.#send({ type: 'delete', agent });
+          this.#send({ type: 'delete', agent, force: true });
         }
       }
       const left = needy().filter((agent) => this.#wanted.includes(agent));

@@ -130,7 +130,8 @@ export class RoomDemands {
     const agent = roamers.find((each) => !operators.parting.site?.ledger.agents.has(each));
     if (agent === undefined || target === operators.parting.site) return;
     for (const { name } of operators.sites)
-      for (const group of ['late', 'stock']) operators.order(name, { kind: 'delete', name: `${name}-${group}` });
+      for (const group of ['late', 'stock'])
+        operators.order(name, { kind: 'delete', name: `${name}-${group}`, force: true });
     settle();
     // The roamer has to be on the other side of the target's line.
     if (home.ledger.agents.has(agent) === (target === home)) this.#expectMove(agent, target === home ? site : home);
@@ -150,7 +151,7 @@ export class RoomDemands {
     settle(ordered.map((group) => `${group}-1`));
     send(giveBack);
     settle(ordered.map((group) => `${group}-1`));
-    for (const name of ordered) operators.order(target.name, { kind: 'delete', name });
+    for (const name of ordered) operators.order(target.name, { kind: 'delete', name, force: true });
     settle();
     if (!target.ledger.agents.has(agent)) this.#expectMove(agent, target);
     // A rebalance may follow the return of the room, and a migrating agent takes room on two nodes.

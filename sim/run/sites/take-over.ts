@@ -364,7 +364,7 @@ export class TakeOver {
       if (copy === undefined) continue;
       // A copy whose state had not arrived is of no use.
       const isKept = known?.site?.name === site.name && site.ledger.agents.get(agent)?.active !== undefined;
-      if (!isKept) this.#order(site, { kind: 'delete', name: agent, isAgent: true });
+      if (!isKept) this.#order(site, { kind: 'delete', name: agent, isAgent: true, force: true });
       else if (copy.sealed !== undefined) this.#move(agent, all.home);
     }
     if (known?.sealed?.isOrphaned) all.carryOut(all.home, { type: 'cancelMigration', agent });
@@ -397,7 +397,7 @@ export class TakeOver {
       const crews = [`${name}-red`, `${name}-blue`].filter((crew) =>
         site.ledger.agents.keys().some((agent) => agent.startsWith(`${crew}-`)),
       );
-      for (const crew of crews) this.#order(site, { kind: 'delete', name: crew });
+      for (const crew of crews) this.#order(site, { kind: 'delete', name: crew, force: true });
       this.#order(site, { kind: 'scale', group: `${name}-envoy`, replicas: 2 });
       this.#order(site, this.#init.operators.envoyOrder(`${name}-new`));
       return [`${name}-envoy-2`, `${name}-new-1`];

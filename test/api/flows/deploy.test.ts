@@ -94,12 +94,14 @@ describe('deploying flows', () => {
     expect((await served.send('DELETE', '/research')).json().error.code).toBe('flowUnknown');
   });
 
-  it('fewer replicas are refused while a surplus agent has unfinished runs', async () => {
+  it('fewer replicas pass the guard of deletions before any code changes', async () => {
     await put('a');
-    cluster.waiting.set('research-2', 4);
-    expect((await put('b', { replicas: 1 })).error).toMatchObject({ code: 'runsUnfinished', details: { runs: 4 } });
+    const { answers } = served.node;
+    const { setGroup } = answers;
+    answers.setGroup = (asked) =>
+      asked.force ? (setGroup?.(asked) as never) : errors.workUnfinished({ lost: 'a run' });
+    expect((await put('b', { replicas: 1 })).error.code).toBe('workUnfinished');
     expect(cluster.version).toBe(1);
-    expect((await put('a', { replicas: 2 })).agents).toHaveLength(2);
     expect((await put('a', { replicas: 1 }, { query: '?force=true' })).agents).toHaveLength(1);
   });
 
@@ -113,12 +115,9 @@ describe('deploying flows', () => {
     expect([await remove(), cluster.group, await remove()]).toEqual(['outcomeUnknown', undefined, 'leaderUnknown']);
   });
 
-  it.each([2, null])('deleting needs force while an agent answers %j for its unfinished runs', async (runs) => {
+  it('the deletion of a type asks the guard about all its agents, and passes the confirmation on', async () => {
     await put('a');
-    cluster.waiting.set('research-1', runs);
-    expect((await served.send('DELETE', '/research')).json().error.code).toBe('runsUnfinished');
-    expect(cluster.group).toBeDefined();
     expect((await served.send('DELETE', '/research?force=true')).json()).toEqual({ type: 'research', agents });
-    expect(cluster.group).toBeUndefined();
+    expect(served.node.asked.at(-1)).toMatchObject({ type: 'deleteGroup', along: agents, force: true });
   });
 });

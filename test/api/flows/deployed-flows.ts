@@ -2,7 +2,6 @@ import { errors } from '../../../node/core/model/errors.ts';
 import { nodeCodeOf } from '../../../node/core/model/flows/node-code.ts';
 import type { GroupView } from '../../../node/core/model/group.ts';
 import type { RolloutEnd, TypeView } from '../../../node/core/model/rollout.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { FakeNode } from '../fake-node.ts';
 
 /** Lets a fake node keep one type and its group, whose agents are ready at once. */
@@ -11,8 +10,6 @@ export class DeployedFlows {
   version = 0;
   group: GroupView | undefined;
   rolloutEnd: RolloutEnd | undefined;
-  /** Runs that wait, by agent; `null` for an agent that does not answer. */
-  readonly waiting = new Map<string, number | null>();
 
   constructor({ answers }: FakeNode) {
     answers.agentType = ({ agentType: type }) => (this.source ? this.#view(type) : errors.typeUnknown({ type }));
@@ -40,11 +37,6 @@ export class DeployedFlows {
       const how = { maxFailures: 2, settleMs: 1, reason: undefined, failed: undefined, counts: {}, agents: [] };
       const rollout = { since: 9, sinceMs: 0, from, to: from + 1, phase: 'forward' as const, ...how };
       return { type: { ...this.#view(type), rollout } };
-    };
-    answers.query = ({ agent }) => {
-      const waiting = this.waiting.get(agent);
-      if (waiting === null) return errors.agentUnknown({ agent });
-      return toBytes(JSON.stringify({ queued: 0, running: 0, waiting: waiting ?? 0, succeeded: 7 }));
     };
   }
 

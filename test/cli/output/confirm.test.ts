@@ -1,13 +1,13 @@
 import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
-import { confirmLoss } from '../../../node/cli/output/confirm.ts';
+import { confirm } from '../../../node/cli/output/confirm.ts';
 import { Printed } from '../run.ts';
 
 /** Asks on a terminal where the user presses these keys; returns the name and exit code of the error, if there is one. */
 async function askWith(keys: string) {
   const input = Object.assign(new PassThrough(), { isTTY: true });
   const err = Object.assign(new Printed(), { isTTY: true });
-  const asked = confirmLoss(['a-1', 'a-2'], {}, { err }, input);
+  const asked = confirm('This deletes 2 agents with their states.', {}, { err }, input);
   input.write(keys);
   const error = await asked.catch((thrown: Error & { exitCode?: number }) => thrown);
   expect(err.text).toContain('This deletes 2 agents with their states. Continue? [y/N] ');

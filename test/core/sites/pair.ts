@@ -1,3 +1,4 @@
+import { DeletionGuard } from '../../../node/core/controllers/deletion-guard.ts';
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { AgentView, Done, Operation, OperationOf } from '../../../node/core/interface/operation.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
@@ -58,6 +59,7 @@ export class Side {
     this.context.out.cluster = cluster;
     const decisions = {
       state,
+      raft: { term: 1 },
       mayLead: () => true,
       proposedDrafts: () => this.#proposed.values().map(([draft]) => draft),
       read: (done: (isLeader: boolean) => void) => done(!this.isDeposed),
@@ -75,6 +77,7 @@ export class Side {
       decisions,
       loads: new LoadBoard(this.context),
       views: { agent },
+      guard: new DeletionGuard(this.context, decisions, (operation, done) => this.#ask(operation, done)),
       preview: undecided,
       logUpgrade: { raiseUnasked: () => undefined },
       ask: (operation, done) => this.#ask(operation, done),

@@ -219,7 +219,12 @@ describe("a site's log", () => {
     site.apply({ kind: 'groupSet', ...needs, agentType: 'trading', group: 'b', replicas: 1, versioned: true });
     expect([site.state.agents.size, site.state.home.agents.size, site.state.home.groups.size]).toEqual([2, 0, 0]);
     const events = pair.run().home.eventsOf('siteEvent');
-    expect(events.map(({ details }) => details.event).slice(2)).toEqual(['agentDeleted', 'agentGone', 'groupSet']);
+    expect(events.map(({ details }) => details.event).slice(2)).toEqual([
+      'deletionBegun',
+      'agentDeleted',
+      'agentGone',
+      'groupSet',
+    ]);
   });
 
   it("an agent of home sends messages only to home's agents, and gets none for the owner's type", () => {

@@ -76,6 +76,7 @@ const signs: { [K in FaultKind]: (stage: Stage) => boolean } = {
   atSwitchOver: (stage) => stage.isStruckAt('switch-over'),
   atMerge: (stage) => stage.acts.some(({ text }) => text === 'struck at a merge'),
   atRareStep: (stage) => stage.acts.some(({ text }) => text === 'struck at a rare step'),
+  atDeletion: (stage) => stage.isStruckAt('deletion'),
   lateActivation: (stage) =>
     ['held back', 'mended'].every((what) => stage.acts.some(({ text }) => text.includes(what))),
   overtakenActivation: (stage) =>

@@ -68,6 +68,7 @@ const critical: readonly Message[] = [
       entries: [
         entry(entryKinds.configuration, {}),
         entry(entryKinds.command, place),
+        entry(entryKinds.command, { kind: 'agentsClose', agents: ['a'] }),
         entry(entryKinds.command, { ...place, migration: 7 }),
       ],
       round: 1,

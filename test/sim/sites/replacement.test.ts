@@ -6,6 +6,7 @@ import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import { backupOf } from '../../../sim/clients/backup/backup-operator.ts';
 import { Restorer } from '../../../sim/clients/backup/restorer.ts';
 import { takeBackup } from '../../../sim/clients/backup/taking.ts';
+import { needs } from '../../core/sites/pair.ts';
 import { deployAt, Roaming, roamer, said, task } from './roaming.ts';
 
 /** Takes a backup at the site. Returns the operation that replaces the agent by its copy there, and the checkpoint. */
@@ -73,4 +74,24 @@ test('a site does not replace an agent whose seal for a move home is proposed', 
   sites.runUntil(() => isProposed);
   expect(said(site.ask(operation, site.leader))).toMatch(/^agentSealed/);
   sites.runUntil(() => roaming.runsOn().some((node) => home.world.nodes.includes(node)));
+});
+
+test('an agent at a site is neither deleted nor replaced while it has work, unless that is forced', () => {
+  const roaming = new Roaming('guarded', { nodes: 1 });
+  const { home, site, sites } = roaming;
+  deployAt(roaming, 'eu-1');
+  const { operation } = backUp(roaming, 'envoy-1');
+  const stuck = { kind: 'deploy', ...needs, agentType: 'envoy', replicas: 1 } as const;
+  home.result({ type: 'siteOrder', site: 'eu-1', order: { ...stuck, group: 'stuck', capabilities: ['missing'] } });
+  sites.poll(() => site.ask({ type: 'agent', agent: 'stuck-1' }).ok);
+  home.result(task('envoy-1', 1, { send: { to: 'stuck-1', serial: 2 } }));
+  const refusal = expect.stringContaining('workUnfinished: The deletion would lose 1 undelivered message.');
+  expect(home.result({ type: 'unfinishedWork', agent: 'eu-1:envoy-1', ttlMs: 5_000 })).toMatchObject({ messages: 1 });
+  expect(said(site.ask(operation))).toEqual(refusal);
+  expect(said(home.ask({ type: 'delete', agent: 'eu-1:envoy-1' }))).toEqual(refusal);
+  home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'scale', group: 'envoy', replicas: 0 } });
+  home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'delete', name: 'stuck' } });
+  sites.poll(() => !site.ask({ type: 'agent', agent: 'stuck-1' }).ok);
+  expect(site.result({ type: 'group', group: 'envoy', consistency: 'leader' }).replicas).toBe(1);
+  expect(said(home.ask({ type: 'delete', agent: 'eu-1:envoy-1', force: true }))).toBe('ok');
 });

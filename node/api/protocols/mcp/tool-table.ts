@@ -61,7 +61,12 @@ export const toolTable: Readonly<Record<string, ToolChoice>> = {
     hint: 'The type has to be one of `list_types`.',
   },
   move_agent: { route: `POST ${agent}/migrate`, effect: 'changes', fields: ['target', 'wait'] },
-  delete_agent: { route: `DELETE ${agent}`, effect: 'destroys', isIdempotent: true },
+  delete_agent: {
+    route: `DELETE ${agent}`,
+    effect: 'destroys',
+    isIdempotent: true,
+    hint: 'A refusal names the unfinished work that would be lost. Give `force` only after your user has agreed to that.',
+  },
 
   list_flows: reads('/api/v1/flows'),
   start_run: {

@@ -96,6 +96,7 @@ export const restoreRoutes: readonly Route[] = [
       'restoreRefused',
       'agentExists',
       'agentSealed',
+      'workUnfinished',
       'agentsTooMany',
       'versionsTooMany',
       'commandInvalid',

@@ -4,8 +4,8 @@ import { errors } from '../../../core/model/errors.ts';
 import { limits } from '../../../core/model/settings.ts';
 import { type Manifest, whatIsWrongWithManifest } from '../../../flows/model/manifest.ts';
 import { flag, list, number, text } from '../../json/fields.ts';
-import { GroupBody, idPattern } from '../../json/schemas.ts';
-import type { Api, Route } from '../route.ts';
+import { ForceQuery, GroupBody, idPattern } from '../../json/schemas.ts';
+import { type Api, consentIn, type Route } from '../route.ts';
 import { deleteFlows, deployFlows, replicasDefault } from './flow-deployment.ts';
 
 const { Optional: maybe } = Type;
@@ -65,12 +65,8 @@ export const FlowsDeployed = Type.Object({
 export type FlowsDeployed = Static<typeof FlowsDeployed>;
 
 const TypeOfFlows = Type.Object({ flow: Type.String({ pattern: idPattern, description: 'name of the type' }) });
-const ForceQuery = Type.Object({
-  force: maybe(Type.Enum(['true', 'false'], { description: '`true`: deletes agents even with unfinished runs' })),
-});
 
 const typeIn = (request: FastifyRequest): string => (request.params as Static<typeof TypeOfFlows>).flow;
-const isForced = (request: FastifyRequest): boolean => (request.query as Static<typeof ForceQuery>).force === 'true';
 
 /** Throws `bodyMalformed` unless agents could run the flows. */
 async function checkManifest(api: Api, manifest: Manifest): Promise<void> {
@@ -96,7 +92,7 @@ export const flowDeployRoutes: readonly Route[] = [
     errors: [
       'commandInvalid',
       'blobUnknown',
-      'runsUnfinished',
+      'workUnfinished',
       'flowsNotReady',
       'groupChanged',
       'versionsTooMany',
@@ -110,7 +106,7 @@ export const flowDeployRoutes: readonly Route[] = [
       const { code, flows, ...placement } = request.body as FlowsBody;
       const manifest = { code: { blob: code.blob, runtime: code.runtime }, flows } as Manifest;
       await checkManifest(api, manifest);
-      return deployFlows(api, { type, manifest, placement, isForced: isForced(request) });
+      return deployFlows(api, { type, manifest, placement, consent: consentIn(request) });
     },
   },
   {
@@ -118,9 +114,9 @@ export const flowDeployRoutes: readonly Route[] = [
     url: '/api/v1/flows/:flow',
     summary: 'Deletes a type of flows with its agents and their runs',
     answer: Type.Object({ type: text(), agents: list(text(), 'they end one after the other') }),
-    errors: ['flowUnknown', 'runsUnfinished', 'groupChanged'],
+    errors: ['flowUnknown', 'workUnfinished', 'groupChanged'],
     params: TypeOfFlows,
     querystring: ForceQuery,
-    handle: (api, request) => deleteFlows(api, typeIn(request), isForced(request)),
+    handle: (api, request) => deleteFlows(api, typeIn(request), consentIn(request)),
   },
 ];

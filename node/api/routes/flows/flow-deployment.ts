@@ -2,14 +2,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { NodeCodeType } from '../../../core/interface/flow-operations.ts';
 import { type AgentSpec, agentSpecOf } from '../../../core/model/agent-spec.ts';
+import { type DeletionConsent, deletionLimits } from '../../../core/model/deletion.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { GroupView } from '../../../core/model/group.ts';
 import type { TypeView } from '../../../core/model/rollout.ts';
 import { limits } from '../../../core/model/settings.ts';
 import { interpreterCapability } from '../../../core/model/type-capability.ts';
-import { fromBytes } from '../../../core/primitives/text.ts';
 import { type Manifest, manifestIn, sourceOf } from '../../../flows/model/manifest.ts';
-import type { Answers, Query } from '../../../flows/model/requests.ts';
 import { constraintsIn, nameIn } from '../../json/constraints-json.ts';
 import { type GroupBody, holdersDefault } from '../../json/schemas.ts';
 import { strategyDefault, strategyText } from '../../json/strategy-text.ts';
@@ -24,14 +23,12 @@ export interface FlowDeployment {
   type: string;
   manifest: Manifest;
   placement: Placement;
-  /** Whether agents may be deleted although they have unfinished runs. */
-  isForced: boolean;
+  consent: DeletionConsent;
 }
 
 const readyWithinMs = 25_000;
 /** An agent that has had no node for this long needs an operator. */
 const placedWithinMs = 5_000;
-const countsWithinMs = 5_000;
 const pollMs = { min: 15, max: 250 };
 const consistency = 'leader';
 const python = interpreterCapability('python3');
@@ -56,20 +53,6 @@ const viewOf = (api: Api, agentType: string): Promise<TypeView> =>
 
 async function deployedAs(api: Api, type: string): Promise<NodeCodeType | undefined> {
   return (await perform(api, { type: 'nodeCodeTypes', code: 'flows', consistency })).find((each) => each.type === type);
-}
-
-async function countsOf(api: Api, agent: string): Promise<Answers['counts']> {
-  const question = JSON.stringify({ kind: 'counts' } satisfies Query);
-  return JSON.parse(fromBytes(await perform(api, { type: 'query', agent, question, ttlMs: countsWithinMs })));
-}
-
-/** Throws `runsUnfinished` unless each of the agents answers that all its runs have ended. */
-async function refuseLoss(api: Api, type: string, agents: readonly string[]): Promise<void> {
-  const answers = await Promise.allSettled(agents.map((agent) => countsOf(api, agent)));
-  const counts = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-  const runs = counts.reduce((sum, { queued, running, waiting }) => sum + queued + running + waiting, 0);
-  const silent = agents.filter((_, at) => answers[at]?.status === 'rejected');
-  if (runs > 0 || silent.length > 0) throw errors.runsUnfinished({ type, runs, silent });
 }
 
 /** Asks until `whyNot` has no reason left. Throws `flowsNotReady` at the deadline. */
@@ -157,21 +140,20 @@ async function untilReady(api: Api, type: string, since: number | undefined, end
 
 /** Creates a type of flows with its group, or brings both to what the deployment says. */
 export async function deployFlows(api: Api, deployment: FlowDeployment) {
-  const { type, placement, isForced } = deployment;
+  const { type, placement, consent } = deployment;
   const endMs = performance.now() + readyWithinMs;
   const { group, known } = await settled(api, type, endMs);
   const source = await sourceFor(api, deployment, known);
   refuseAbove(limits.sourceBytesMax, Buffer.byteLength(source), '"flows"');
   // A group that was scaled to nothing would run no flows.
   const replicas = placement.replicas ?? (group?.replicas || replicasDefault);
-  if (!isForced) await refuseLoss(api, type, group?.agents.slice(replicas) ?? []);
   const spec = specOf(deployment, group);
   const hasAgents = (known?.agents.length ?? 0) > 0;
   const isGroupSame = group?.replicas === replicas && isDeepStrictEqual(agentSpecOf(group), spec);
   const isGroupSet = !isGroupSame || (!hasAgents && source !== known?.source);
   if (isGroupSet) {
     const size = { group: type, replicas, ifReplicas: group?.replicas ?? 0 };
-    await perform(api, { type: 'setGroup', ...size, ...spec, ...(!hasAgents && { source }) });
+    await perform(api, { type: 'setGroup', ...size, ...consent, ...spec, ...(!hasAgents && { source }) });
   }
   let changed = isGroupSet;
   try {
@@ -188,21 +170,28 @@ export async function deployFlows(api: Api, deployment: FlowDeployment) {
 }
 
 /** Deletes the group of a type of flows, and the agents of the type that were deployed beside it. */
-export async function deleteFlows(api: Api, type: string, isForced: boolean) {
+export async function deleteFlows(api: Api, type: string, consent: DeletionConsent) {
   const [named, known] = await Promise.all([groupOf(api, type), deployedAs(api, type)]);
   const group = named?.agentType === type ? named : undefined;
   const agents = known?.agents.map(({ id }) => id) ?? [];
   if (known === undefined || (group === undefined && agents.length === 0)) throw errors.flowUnknown({ flow: type });
-  if (!isForced && !group?.isLeaving) await refuseLoss(api, type, agents);
   const groups = (await perform(api, { type: 'groups', consistency })).filter(({ agentType }) => agentType === type);
   let changed = false;
+  // The first request answers for the work of all agents, so that a refusal leaves the type whole.
+  const staying = agents.filter((id) => !groups.some((each) => each.isLeaving && each.agents.includes(id)));
+  const guarded = (): DeletionConsent => ({
+    ...consent,
+    along: changed ? [] : staying.slice(0, deletionLimits.agentsMax),
+  });
   try {
     for (const { group, replicas } of groups) {
-      await perform(api, { type: 'deleteGroup', group, ifReplicas: replicas }).catch(unless('groupUnknown'));
+      await perform(api, { type: 'deleteGroup', group, ifReplicas: replicas, ...guarded() }).catch(
+        unless('groupUnknown'),
+      );
       changed = true;
     }
     for (const agent of agents.filter((id) => !groups.some((each) => each.agents.includes(id)))) {
-      await perform(api, { type: 'delete', agent }).catch(unless('agentUnknown'));
+      await perform(api, { type: 'delete', agent, ...guarded() }).catch(unless('agentUnknown'));
       changed = true;
     }
   } catch (error) {

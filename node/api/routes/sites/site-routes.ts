@@ -3,9 +3,9 @@ import { type Static, Type } from 'typebox';
 import { errors } from '../../../core/model/errors.ts';
 import type { Order } from '../../../core/model/sites/intent.ts';
 import { list } from '../../json/fields.ts';
-import { GroupBody, GroupWriteQuery, Id, ReadQuery, UpgradeBody } from '../../json/schemas.ts';
+import { ForceQuery, GroupBody, GroupWriteQuery, Id, ReadQuery, UpgradeBody } from '../../json/schemas.ts';
 import { codeIn, conditionIn, declarationIn } from '../group-routes.ts';
-import { type Api, base, consistencyIn, namedBy, perform, type Route, read } from '../route.ts';
+import { type Api, base, consentIn, consistencyIn, namedBy, perform, type Route, read } from '../route.ts';
 import { IntentAnswer, intentJson, PartedAnswer, SiteAnswer, siteJson } from './site-json.ts';
 
 const SiteParams = Type.Object({ site: Id });
@@ -105,7 +105,9 @@ export const siteRoutes: readonly Route[] = [
     url: `${base}/sites/:site/groups/:name`,
     summary: 'Asks a site to delete a group with its agents, or a single agent',
     errors: [...intent.errors, 'agentSealed'],
-    handle: (api, request, reply) => submit(api, request, reply, { kind: 'delete', name: paramsOf(request).name }),
+    querystring: ForceQuery,
+    handle: (api, request, reply) =>
+      submit(api, request, reply, { kind: 'delete', name: paramsOf(request).name, ...consentIn(request) }),
   },
   {
     ...intent,

@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { Option } from 'commander';
 import type { FullAgent } from '../../../api/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
@@ -15,6 +16,7 @@ import { CommandRefused } from '../../output/command-error.ts';
 import { colors, print } from '../../output/output.ts';
 import { noteAgentFile } from '../../packaging/bundle.ts';
 import { flowFolderOf } from '../../packaging/flow-folder.ts';
+import { Deletion, forced, yesOption } from '../deletion.ts';
 import { deployFlows, flowSettingsOf } from '../flows/deploy-flows.ts';
 import { atOption, deleteAt, deployAt } from '../sites/intents.ts';
 import { agentsTable, agentText } from '../status.ts';
@@ -59,11 +61,13 @@ export function registerAgentCommands(program: Command, session: Session): void 
     .argument('<agent>')
     .description('delete an agent and its state; at a remote site also a group')
     .option(...atOption)
-    .option('--yes', 'confirm the deletion of a group')
+    .option(...yesOption)
     .action((agent: string, { at, yes }: { at?: string; yes?: boolean }) =>
       session.withClient(async (client, { json }) => {
         if (at !== undefined) return deleteAt(session, client, at, agent, yes);
-        const answer = await client.delete<{ agent: string }>(pathOf(agent));
+        const answer = await new Deletion({ yes }, console).send((force) =>
+          client.delete<{ agent: string }>(forced(pathOf(agent), force)),
+        );
         print(console, json, answer, () => `${answer.agent} is deleted.`);
       }),
     );
@@ -72,17 +76,18 @@ export function registerAgentCommands(program: Command, session: Session): void 
 function registerDeploy(program: Command, session: Session): void {
   withRemoteOptions(withDeployOptions(program.command('deploy')))
     .description('create agents and place them on nodes, or deploy a folder of flows')
-    .option('--force', 'for flows: a lower --count may delete unfinished runs')
+    .option('--yes', 'for flows: confirm that a lower --count deletes unfinished runs')
+    .addOption(new Option('--force').implies({ yes: true }).hideHelp())
     .option(...atOption)
     .addHelpText(
       'after',
       '\nExamples:\n  conclave deploy examples/trading --count 5\n  conclave deploy examples/conversation\n  conclave deploy counter --as clicks --capability gpu\n  conclave deploy tally --remote --count 4\n  conclave deploy trading --at eu-1 --count 2\n  conclave deploy trading --count 6 --resource memory=200 cpu=0.5 --with label:disk=ssd --spread',
     )
-    .action((argument: string, options: DeployOptions & { at?: string }, command: Command) =>
+    .action((argument: string, options: DeployOptions & { at?: string; yes?: boolean }, command: Command) =>
       session.withClient(async (client, { json }) => {
         if (!options.remote) noteAgentFile(argument, session.console);
         const flows = options.remote ? undefined : await flowFolderOf(argument);
-        if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command));
+        if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command), options.yes);
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
         const answer = await noteRaisedLog(client, session.console, async () =>
           client.post<{ agents: FullAgent[] }>('/agents/deploy', await deploymentOf(argument, options, client)),

@@ -5,6 +5,7 @@ import type { OpenedBackup } from '../../../restore/opened-backup.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused } from '../../output/command-error.ts';
 import { plural } from '../../output/output.ts';
 import type { StatusLine } from '../../output/status-line.ts';
+import type { Deletion } from '../deletion.ts';
 import type { Restoring, Waiting } from './restoring.ts';
 
 const waitingToldMax = 10;
@@ -138,7 +139,11 @@ export interface AgentWish {
   replace: boolean | undefined;
 }
 
-export function agentRestore(backup: OpenedBackup, { agent, as: name = agent, replace }: AgentWish): Job {
+export function agentRestore(
+  backup: OpenedBackup,
+  { agent, as: name = agent, replace }: AgentWish,
+  deletion: Deletion,
+): Job {
   const { id, type, checkpoint, step } = backup.oneAgent(agent, name);
   const forecastFor = ({ agent: there }: RestoreJson): Forecast => {
     const what = `the agent ${agent} of type ${type} from the backup`;
@@ -158,7 +163,8 @@ export function agentRestore(backup: OpenedBackup, { agent, as: name = agent, re
       const { action, text } = forecastFor(status);
       if (action === 'refuse')
         throw new CallRefused({ code: 'agentExists', message: text, details: { agent: name } }, 409);
-      await cluster.step(step(status.cluster, action === 'replace' ? status.agent?.created : undefined));
+      const declaration = step(status.cluster, action === 'replace' ? status.agent?.created : undefined);
+      await deletion.send((force) => cluster.step({ ...declaration, ...(force && { force }) }));
       await midway(() => cluster.send(id, name, checkpoint));
       const waiting = await cluster.awaitActive([name], () => {});
       const restored = `Restored ${agent}${name === agent ? '' : ` as ${name}`} from ${backup.id}.`;

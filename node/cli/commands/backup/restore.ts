@@ -11,6 +11,7 @@ import { backupText, backupWarnings } from '../../output/backup-text.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { StatusLine } from '../../output/status-line.ts';
+import { Deletion, yesOption } from '../deletion.ts';
 import { loadBundle } from '../load-bundle.ts';
 import { openBackup } from './backup-input.ts';
 import { type AgentWish, agentRestore, clusterRestore, dryRun, type Job } from './restore-jobs.ts';
@@ -31,6 +32,7 @@ Examples:
 interface Given extends Partial<AgentWish> {
   dryRun?: boolean;
   takeOver?: boolean;
+  yes?: boolean;
   passphraseFile?: string;
 }
 
@@ -43,6 +45,7 @@ export function registerRestore(program: Command, session: Session): void {
     .option('--agent <name>', 'restore only this agent, with its type if that is missing')
     .option('--as <name>', 'give that agent another name')
     .option('--replace', 'delete an agent that has the name, with its state')
+    .option(...yesOption)
     .option('--take-over', 'the old cluster is gone: restore its sites, its link to home and its backup schedule too')
     .option('--dry-run', 'say what is in the backup and what would happen')
     .addOption(passphraseOption())
@@ -93,7 +96,11 @@ async function restore(session: Session, globals: Globals, bundle: typeof Bundle
             line,
             given.takeOver,
           )
-        : agentRestore(backup, { agent, as, replace });
+        : agentRestore(
+            backup,
+            { agent, as, replace },
+            new Deletion({ yes: given.yes, mayAsk: location !== '-' }, session.console),
+          );
     if (cluster === undefined) {
       const { text, ...would } = await dryRun(job, () => connect({ timeout: 3, ...globals }));
       line.clear();

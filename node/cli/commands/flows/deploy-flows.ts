@@ -8,16 +8,17 @@ import { UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import type { FlowFolder } from '../../packaging/flow-folder.ts';
 import { deployPackage, type FlowPackage, type FlowSettings, packFlows } from '../../packaging/flow-package.ts';
+import { Deletion } from '../deletion.ts';
 
 const notForFlows = ['as', 'topic', 'isolation', 'partition', 'at'] as const;
 
 /** Only options that the user gave are sent: the others keep the values that the cluster has. */
 export function flowSettingsOf(command: Command): FlowSettings {
-  const options = command.opts<DeployOptions & { at?: string; force?: true }>();
+  const options = command.opts<DeployOptions & { at?: string }>();
   const unfit = notForFlows.find((option) => options[option] !== undefined);
   if (unfit !== undefined) throw new UsageError(`--${unfit} is not possible for flows. Nothing was changed.`);
   const isGiven = (option: string): boolean => command.getOptionValueSource(option) === 'cli';
-  const { count, strategy, holders, capability, priority, preempt, together, force } = options;
+  const { count, strategy, holders, capability, priority, preempt, together } = options;
   const constraints = constraintsOf(options);
   return {
     ...(isGiven('count') && { replicas: count }),
@@ -28,14 +29,21 @@ export function flowSettingsOf(command: Command): FlowSettings {
     ...(priority !== undefined && { priority }),
     ...(preempt && { preempt }),
     ...(together && { together }),
-    ...(force && { force }),
   };
 }
 
 /** `conclave deploy` and `conclave upgrade` for a folder of flows. */
-export async function deployFlows(session: Session, client: Client, folder: FlowFolder, settings: FlowSettings = {}) {
+export async function deployFlows(
+  session: Session,
+  client: Client,
+  folder: FlowFolder,
+  settings: FlowSettings = {},
+  yes?: boolean,
+) {
   const packed = await packFlows(folder);
-  const answer = await deployPackage(client, packed, settings);
+  const answer = await new Deletion({ yes }, session.console).send((force) =>
+    deployPackage(client, packed, { ...settings, force }),
+  );
   const flows = packed.flows.map(({ name }) => name);
   print(session.console, session.globals.json, { ...answer, flows }, () => deployedText(answer, packed));
 }

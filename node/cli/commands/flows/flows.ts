@@ -2,12 +2,15 @@ import { randomBytes } from 'node:crypto';
 import { text as readAll } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import type { FlowAnswer, FlowsAnswer, RunAnswer } from '../../../api/json/run-json.ts';
+import { partOf } from '../../client/agent-path.ts';
+import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { print, tableOf } from '../../output/output.ts';
 import { printable } from '../../output/printable.ts';
 import { costText } from '../../output/run-text.ts';
 import { clipped } from '../../output/terminal-text.ts';
 import { parseTask } from '../agents/task-commands.ts';
+import { Deletion, forced, yesOption } from '../deletion.ts';
 import { registerApprovals } from './approvals.ts';
 import { followRun } from './follow-run.ts';
 import { registerRuns } from './runs.ts';
@@ -52,13 +55,24 @@ async function startRun(
   });
 }
 
+async function deleteType({ console, globals }: Session, client: Client, type: string, yes: boolean | undefined) {
+  const { flows } = await client.api<FlowsAnswer>('GET', '/flows');
+  const deletion = new Deletion({ yes }, console);
+  await deletion.confirmAgents(client, flows.find((flow) => flow.type === type)?.agents ?? []);
+  const answer = await deletion.send((force) => client.api('DELETE', forced(`/flows/${partOf(type)}`, force)));
+  print(console, globals.json, answer, () => `${type} is deleted; its agents end one after the other.`);
+}
+
 /** Registers the commands for flows, their runs and their approvals. */
 export function registerFlowCommands(program: Command, session: Session): void {
   program
     .command('flows')
     .description('list the deployed flows')
-    .action(() =>
+    .option('--delete <type>', 'delete a type of flows with its agents and all their runs')
+    .option(...yesOption)
+    .action(({ delete: type, yes }: { delete?: string; yes?: boolean }) =>
       session.withClient(async (client, { json }) => {
+        if (type !== undefined) return deleteType(session, client, type, yes);
         const answer = await client.api<FlowsAnswer>('GET', '/flows');
         print(session.console, json, answer, () => flowsText(answer));
       }),

@@ -1,13 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { IntentAnswer, SiteAnswer } from '../../../api/routes/sites/site-json.ts';
+import { lostIn } from '../../../core/model/deletion.ts';
+import { errors, toErrorBody } from '../../../core/model/errors.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { type DeployOptions, deploymentOf } from '../../options/deploy-options.ts';
-import { CommandRefused, UsageError } from '../../output/command-error.ts';
-import { confirmLoss } from '../../output/confirm.ts';
+import { CallRefused, CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
 import { printable } from '../../output/printable.ts';
+import { Deletion, forced } from '../deletion.ts';
 import { intentLine, siteAgentsTable, stateText } from './site-text.ts';
 
 export const atOption = ['--at <site>', 'do it at a remote site, also while its line is cut'] as const;
@@ -46,6 +48,8 @@ async function order(session: Session, client: Client, name: string, submit: Pro
     const isOver = intent.outcome === 'applied' ? !wanted || isSettled(site, wanted) : intent.outcome !== 'pending';
     if (isOver || site.state !== 'connected' || performance.now() >= untilMs) break;
   }
+  const lost = intent.outcome === 'refused' ? lostIn(intent.reason ?? '') : undefined;
+  if (lost !== undefined) throw new CallRefused(toErrorBody(errors.workUnfinished({ lost })), 409);
   const agents = wanted && intent.outcome === 'applied' ? agentsOf(site, wanted.group) : [];
   const waits = `${name} is ${stateText(site)}. The intent waits for it: "conclave site show ${name}" has the outcome.`;
   print(session.console, json, { site: name, intent, agents }, () =>
@@ -86,16 +90,35 @@ export async function scaleAt(session: Session, client: Client, site: string, wa
   const seen = groups.find((one) => one.group === group)?.replicas ?? 0;
   // Agents that the report lacks may have started since.
   const surplus = Array.from({ length: seen }, (_, at) => `${group}-${at + 1}`).slice(replicas);
-  await confirmLoss(surplus, { yes }, session.console);
-  const condition = yes ? '' : `?if-replicas=${seen}`;
-  await order(session, client, site, client.put(pathOfGroup(site, group) + condition, { replicas }), wanted);
+  const path = pathOfGroup(site, group) + (yes ? '' : `?if-replicas=${seen}`);
+  await deleteThere(session, client, site, { agents: surplus, yes }, (force) =>
+    order(session, client, site, client.put(forced(path, force), { replicas }), wanted),
+  );
 }
 
 /** `name`: a group, or a single agent. */
 export async function deleteAt(session: Session, client: Client, site: string, name: string, yes?: boolean) {
   const agents = agentsOf(await client.get<SiteAnswer>(pathOfSite(site)), name).map(({ id }) => id);
-  await confirmLoss(agents, { yes }, session.console);
-  await order(session, client, site, client.delete(pathOfGroup(site, name)));
+  await deleteThere(session, client, site, { agents, yes }, (force) =>
+    order(session, client, site, client.delete(forced(pathOfGroup(site, name), force))),
+  );
+}
+
+/** `--yes` goes with the first intent: the line may be cut, and nobody would see a later refusal in time to force it. */
+async function deleteThere(
+  { console }: Session,
+  client: Client,
+  site: string,
+  { agents, yes }: { agents: readonly string[]; yes: boolean | undefined },
+  send: (force: boolean) => Promise<void>,
+): Promise<void> {
+  if (yes === true) return send(true);
+  const deletion = new Deletion({}, console);
+  await deletion.confirmAgents(
+    client,
+    agents.map((agent) => `${site}:${agent}`),
+  );
+  await deletion.send(send);
 }
 
 export const upgradeAt = (session: Session, client: Client, site: string, type: string, body: object): Promise<void> =>

@@ -1,19 +1,22 @@
 import type { CodeSpec } from '../agent-spec.ts';
 import type { NamedRequest } from '../asked-before.ts';
+import type { DeletionConsent } from '../deletion.ts';
 import type { GroupCondition, GroupSpec } from '../group.ts';
 import type { MoveOrder } from './move.ts';
 
 /** `isFallback`: home added the code by itself, so a site that offers the type runs its own code instead. */
 export type OrderCode = CodeSpec & { isFallback?: boolean | undefined };
 
+type Forced = Pick<DeletionConsent, 'force'>;
+
 /** What home wants at a site. Deployed agents form a group there, so the site keeps their number by itself. */
 export type Order =
   | MoveOrder
-  | ({ kind: 'deploy' } & GroupSpec & GroupCondition & OrderCode)
-  | ({ kind: 'scale'; group: string; replicas: number } & GroupCondition)
+  | ({ kind: 'deploy' } & GroupSpec & GroupCondition & OrderCode & Forced)
+  | ({ kind: 'scale'; group: string; replicas: number } & GroupCondition & Forced)
   | ({ kind: 'upgrade'; agentType: string; maxFailures?: number | undefined; settleMs?: number | undefined } & CodeSpec)
   /** `name`: a group of home, or a single agent of home. `isAgent`: a group of the same name is not meant. */
-  | { kind: 'delete'; name: string; isAgent?: boolean };
+  | ({ kind: 'delete'; name: string; isAgent?: boolean } & Forced);
 
 export type OrderOf<K extends Order['kind']> = Extract<Order, { kind: K }>;
 

@@ -1,4 +1,5 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
+import type { DeletionGuard } from '../../controllers/deletion-guard.ts';
 import type { Manager } from '../../controllers/manager.ts';
 import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf } from '../../interface/operation.ts';
@@ -6,6 +7,7 @@ import type { RestoreStatus } from '../../interface/restore-operations.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { RestoredRecord } from '../../model/backup/restore.ts';
 import { indexAfterBackup, numberedDifferently, restoredVersion } from '../../model/backup/restore.ts';
+import type { Clearance } from '../../model/deletion.ts';
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
@@ -23,7 +25,7 @@ import {
 } from '../../state-machine/backup/restore-apply.ts';
 import { typeWithCode } from '../../state-machine/backup/restored-code.ts';
 import { hasNewMembers, whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
-import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
 import type { CodeProposals } from '../code-proposals.ts';
@@ -47,10 +49,19 @@ export class Restores {
   readonly #decisions: Decisions;
   readonly #manager: Pick<Manager, 'logUpgrade'>;
   readonly #codeProposals: CodeProposals;
+  readonly #guard: DeletionGuard;
   /** Number of `restoreBegin` commands on their way to the log. */
   #beginning = 0;
 
-  constructor(context: Context, decisions: Decisions, manager: Manager, holder: Holder, codeProposals: CodeProposals) {
+  constructor(
+    context: Context,
+    decisions: Decisions,
+    manager: Manager,
+    holder: Holder,
+    codeProposals: CodeProposals,
+    guard: DeletionGuard,
+  ) {
+    this.#guard = guard;
     this.#codeProposals = codeProposals;
     this.#context = context;
     this.#decisions = decisions;
@@ -65,7 +76,7 @@ export class Restores {
 
   /** Creates the records of agents. */
   declare(restoration: Declared, by: Serial, done: Done<'restoreAgents'>): void {
-    const { code, agents, replaces, writtenBy } = restoration;
+    const { id, above, code, agents, replaces, writtenBy } = restoration;
     const { state } = this.#decisions;
     const answer = (result: Result): void => {
       const records = agents.flatMap(({ name }) => state.agents.get(name) ?? []);
@@ -75,19 +86,32 @@ export class Restores {
     // A replacement deletes an agent, so it has to know for certain whether the checkpoint fits the versions.
     const interferes = (draft: Draft): boolean =>
       replaces !== undefined && writtenBy !== undefined && mayChangeVersions(state, draft, code);
-    this.#afterProposed(interferes, by, answer, () => this.#declare(restoration, by, answer));
+    const declare = (cleared: Clearance | undefined, then: OnResult): void =>
+      this.#afterProposed(interferes, by, then, () => this.#declare(restoration, { by, cleared }, then));
+    // An agent that a move needs is refused now: the move could take it away during its review.
+    if (replaces === undefined) declare(undefined, answer);
+    else if (this.#movingIn(restoration) !== undefined) declare({ index: state.index, agents: [] }, answer);
+    else
+      this.#guard.propose(
+        { kind: 'agentsRestore', id, above, code, agents, replaces, by },
+        restoration,
+        answer,
+        declare,
+      );
   }
 
-  #declare(restoration: Declared, by: Serial, answer: OnResult): void {
+  #declare(
+    restoration: Declared,
+    { by, cleared }: { by: Serial; cleared: Clearance | undefined },
+    answer: OnResult,
+  ): void {
     const { id, above, code, agents, replaces } = restoration;
     const { state } = this.#decisions;
     const taken = takenName(state, restoration);
     if (taken !== undefined) return conclude(this.#decisions, errors.agentExists({ agent: taken }), by, answer);
-    // The replacement would not be sealed, and would run beside the agent on the other side. The leader checks this,
-    // since nodes of all versions must apply an entry alike.
-    const replaced = agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
-    if (replaced !== undefined && (isNeededByMove(state, replaced) || this.#isSealProposed(replaced.id)))
-      return conclude(this.#decisions, errors.agentSealed({ agent: replaced.id }), by, answer);
+    const moving = this.#movingIn(restoration);
+    if (moving !== undefined) return conclude(this.#decisions, errors.agentSealed({ agent: moving }), by, answer);
+    const replaced = replacedBy(state, restoration);
     const isOfHome = replaced !== undefined && state.home.agents.has(replaced.id);
     const feature = isOfHome ? 'replacedAgentsOfHome' : featureOf([{ kind: 'code', code }]);
     const added = newAgentsOf(state, restoration);
@@ -101,8 +125,18 @@ export class Restores {
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
     if (needsType && !this.#makeRoom([code.type], by, answer)) return;
     if (!this.#prepare(isNew ? above : undefined, by, answer, feature)) return;
-    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, by } as const;
+    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, by, cleared } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
+  }
+
+  /**
+   * The replaced agent, if a move needs it. Its replacement would not be sealed, and would run beside the agent on the
+   * other side. The leader checks this, since nodes of all versions must apply an entry alike.
+   */
+  #movingIn(restoration: Declared): string | undefined {
+    const { state } = this.#decisions;
+    const replaced = replacedBy(state, restoration);
+    return replaced && (isNeededByMove(state, replaced) || this.#isSealProposed(replaced.id)) ? replaced.id : undefined;
   }
 
   /** Whether home's order to seal an agent for its move is on its way to the log of this site. */
@@ -216,6 +250,9 @@ function mayChangeVersions({ types }: ClusterState, draft: Draft, code: Declared
   if (draft.kind !== 'agentsCreate' && draft.kind !== 'groupSet') return true;
   return hasCode(draft) && (draft.source === undefined || draft.source !== types.get(type)?.source);
 }
+
+const replacedBy = (state: ClusterState, { agents, replaces }: Declared): AgentRecord | undefined =>
+  agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
 
 /** Whether a checkpoint can be stored with the number that its agent's code would get now, as far as that is known. */
 function fitsNumbering(state: ClusterState, { code, writtenBy }: Declared): boolean {

@@ -23,6 +23,7 @@ export function nodeCodeTypes(state: ClusterState, code: NodeCode): NodeCodeType
         id: agent.id,
         created: agent.created,
         ...(agent.origin && { firstCreated: firstCreatedOf(agent.origin) }),
+        ...(state.closedAgents.has(agent.id) && { isClosed: true as const }),
         host: isAnswering(state, agent) ? agent.placement?.host : undefined,
       }))
       .sort((a, b) => a.created - b.created || (a.id < b.id ? -1 : 1)),

@@ -3,6 +3,7 @@ import type { Context } from '../../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { LogUpgrade } from '../../membership/log-upgrade.ts';
+import { lostIn } from '../../model/deletion.ts';
 import { errors, refusal } from '../../model/errors.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import { hasEnded } from '../../model/sites/move.ts';
@@ -100,13 +101,13 @@ export class SiteAgentRequests {
   }
 
   /** Deletes an agent at a site, by an intent. Returns false for any other agent. */
-  delete(agent: string, by: Serial, done: Done<'delete'>): boolean {
+  delete(agent: string, force: boolean | undefined, by: Serial, done: Done<'delete'>): boolean {
     const away = atSite(this.#state, agent);
     if (away === undefined) return false;
     const { name: site, link, sinceMs } = away.site;
     const onResult = (result: Result): void =>
       result.ok ? this.#await((isLate) => this.#answerDelete(agent, site, result.index, isLate, done)) : done(result);
-    const order = { kind: 'delete', name: away.agent.id, isAgent: true } as const;
+    const order = { kind: 'delete', name: away.agent.id, isAgent: true, ...(force && { force }) } as const;
     const isBusy = this.#state.siteMoves.openOf(away.agent.id).some((move) => move.site === site);
     if (isBusy) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
     else if (link === undefined) conclude(this.#decisions, errors.siteUnreachable({ site, sinceMs }), by, onResult);
@@ -117,7 +118,9 @@ export class SiteAgentRequests {
   #answerDelete(agent: string, name: string, index: number, isLate: boolean, done: Done<'delete'>): boolean {
     const site = this.#state.sites.get(name);
     const { outcome = 'unknown', reason = '' } = (site && intentsOf(site).find((each) => each.index === index)) ?? {};
+    const lost = outcome === 'refused' ? lostIn(reason) : undefined;
     if (outcome === 'applied') done({ ok: true, result: { agent } });
+    else if (lost !== undefined) done(refusal(errors.workUnfinished({ lost })));
     else if (outcome === 'refused') done(refusal(errors.siteRefuses({ site: name, reason })));
     else if (site !== undefined && site.link === undefined)
       done(refusal(errors.siteUnreachable({ site: name, sinceMs: site.sinceMs, mayHaveHappened: true })));

@@ -59,6 +59,7 @@ const results: Record<CrossingType, Reader> = {
     meanTaskMs: amount,
     silent: optional(whole),
   }),
+  unfinishedWork: fields({ runs: whole, approvals: whole, tasks: whole, messages: whole, forks: whole }),
   state: fields({ epoch: whole, sequence: whole, state: bytes, ...provisional }),
   history: fields({ ...fromHost, begins, steps: listOf(fields(pastStep)) }),
   output: fields({ ...fromHost, begins, lines: listOf(fields({ atMs: amount, text })) }),

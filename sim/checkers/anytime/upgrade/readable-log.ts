@@ -14,7 +14,7 @@ import { logWritesIn } from '../../../oracle/written.ts';
  */
 const releasedCommands = [
   `agentActive agentCrashLooping agentDelete agentGone agentHealed agentPending agentPlace agentRecover agentTopics
-   agentsCreate agentsSeat branchEnd branchFound clusterRecovered drainBegin drainDone drainOverdue drainUndo forkDelete
+   agentsClose agentsReopen agentsCreate agentsSeat branchEnd branchFound clusterRecovered drainBegin drainDone drainOverdue drainUndo forkDelete
    groupAdopt groupDelete groupScale groupSet kvDelete kvPut memberDead memberJoin memberLeft membersForget migrationBegin
    migrationCancel migrationFail migrationPrepared planApply rebalanceOrder rolloutBegin rolloutEnd rolloutLeave
    rolloutSettled rolloutTurn outcome skip voterNote eventReported leaderRequested nodeEnded logVersionRaise`,

@@ -344,7 +344,7 @@ describe('an agent that is created from a checkpoint', () => {
     expect.soft(drain(third)).toMatchObject(waiting);
     for (const node of [second, third]) scene.result({ type: 'undrain', node });
     expect.soft(drain(first)).toMatchObject(waiting);
-    scene.result({ type: 'delete', agent });
+    scene.result({ type: 'delete', agent, force: true });
     world.runFor(2_000);
     expect(drainOf(first)?.done).toBe(true);
   });

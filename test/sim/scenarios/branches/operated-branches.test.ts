@@ -324,3 +324,13 @@ test('a branch becomes a fork if an operator went back to other steps with the n
   expect(scene.counts()).toMatchObject({ both: 1, 'astray-3': 1 });
   expect(scene.view().branches).toMatchObject([{ end: { outcome: 'forked' } }]);
 });
+
+test('an agent with a fork is deleted only by force', () => {
+  const scene = new Scene('guarded fork', 'plain-tally');
+  scene.give('theirs', scene.cut());
+  scene.give('ours');
+  scene.heal();
+  const deletion = { type: 'delete', agent: scene.agent } as const;
+  expect(scene.cluster.ask(scene.cluster.leader, deletion)).toMatchObject({ error: { details: { lost: '1 fork' } } });
+  scene.result({ ...deletion, force: true });
+});

@@ -211,7 +211,7 @@ describe('a deleted agent', () => {
       const host = world.instances()[0]?.node ?? '';
       world.cut(leader, host);
       world.cut(host, leader);
-      const deleted = ask(world, leader, { type: 'delete', agent: 'c' }, 15_000);
+      const deleted = ask(world, leader, { type: 'delete', agent: 'c', force: true }, 15_000);
       expect(deleted.outcome?.ok).toBe(true);
       const task = world.request(host, {
         type: 'task',

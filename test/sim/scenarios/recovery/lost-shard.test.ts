@@ -31,6 +31,6 @@ test('a shard of blobs can be deleted only when it is stuck, and the next write 
   for (const holder of holders) world.crash(holder);
   const areDead = () => holders.every((node) => simulation.ledger.members.get(node)?.membership === 'dead');
   world.runUntil(areDead, 30_000, 'the death of the holders');
-  expect(cluster.ask(entry, { type: 'delete', agent })).toMatchObject({ ok: true });
+  expect(cluster.ask(entry, { type: 'delete', agent, force: true })).toMatchObject({ ok: true });
   expect(cluster.ask(entry, put(2))).toMatchObject({ ok: true });
 });

@@ -109,7 +109,7 @@ describe('an agent that lost most of its holders', () => {
     const asked = world.request(entry, { type: 'recoverAgent', agent, epoch, sequence });
     world.runFor(100);
     expect(scene.ask({ type: 'agent', agent }, leader)).toMatchObject({ result: { loss: { epoch, sequence } } });
-    world.request(leader, { type: 'delete', agent });
+    world.request(leader, { type: 'delete', agent, force: true });
     world.runFor(100);
     world.heal();
     world.runUntil(() => asked.state !== 'waiting', 30_000, 'the answer');
@@ -330,7 +330,7 @@ describe('an agent that lost most of its holders', () => {
     const [survivor] = scene.stuck().survivors;
     expect(scene.recover(survivor?.epoch ?? 0, survivor?.sequence ?? 0)).toMatchObject({ ok: true });
     const sinceMs = world.nowMs;
-    expect(scene.ask({ type: 'delete', agent })).toMatchObject({ ok: true });
+    expect(scene.ask({ type: 'delete', agent, force: true })).toMatchObject({ ok: true });
     expect(world.nowMs - sinceMs).toBeGreaterThanOrEqual(fenceMs);
   });
 

@@ -59,7 +59,7 @@ test('a host that learns from a snapshot of a new agent with the same name gives
     world.nodes.map((node) => [node, host] as const),
     'the host hears nothing',
   );
-  expect(cluster.ask(leader, { type: 'delete', agent: 'asker' }).ok).toBe(true);
+  expect(cluster.ask(leader, { type: 'delete', agent: 'asker', force: true }).ok).toBe(true);
   expect(cluster.ask(leader, deploy).ok).toBe(true);
   world.runFor(30);
   world.heal();
@@ -149,7 +149,7 @@ test('a late answer of a deleted agent does not end a task of the new agent that
   world.network.cut([[host, entry]], true);
   world.request(entry, { ...task, ttlMs: 50 });
   world.runFor(100);
-  result({ type: 'delete', agent: guest });
+  result({ type: 'delete', agent: guest, force: true });
   const constraints = { affinities: [{ kind: 'node' as const, to: leader, weight: 100, required: true }] };
   result(deployment(guest, { constraints }));
   world.runFor(50);
@@ -216,7 +216,7 @@ test('a new agent that a host learns of from a snapshot shows no output of a pre
   const affinities = [{ kind: 'node' as const, to: host, weight: 100, required: true }];
   const needsPort = { constraints: { affinities, ports: [80] } };
   const lines = () => result({ type: 'output', agent: guest, ttlMs: 5_000 }).lines;
-  result({ type: 'delete', agent: guest });
+  result({ type: 'delete', agent: guest, force: true });
   result(deployment(guest, { ...needsPort, priority: 1 }));
   world.runFor(500);
   world.host(host).receive({ type: 'agentPrinted', agent: guest, atMs: 0, line: 'of the old agent' });

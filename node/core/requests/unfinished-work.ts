@@ -1,0 +1,72 @@
+import type { Hosting } from '../hosting/hosting.ts';
+import type { Instance } from '../hosting/instance.ts';
+import { isInbox } from '../hub/inbox-name.ts';
+import type { InboxState } from '../hub/inbox-state.ts';
+import type { Done, OperationOf } from '../interface/operation.ts';
+import type { Decisions } from '../log/decisions.ts';
+import { type FlowWork, forksIn, noWork, type UnfinishedWork, unfinishedQuery } from '../model/deletion.ts';
+import { errors, refusal } from '../model/errors.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
+import { joined } from '../primitives/bytes.ts';
+import { fromBytes } from '../primitives/text.ts';
+import type { Queries } from './flows/queries.ts';
+
+interface HostParts {
+  hosting: Pick<Hosting, 'get'>;
+  queries: Pick<Queries, 'ask'>;
+  decisions: Pick<Decisions, 'state' | 'mayLead'>;
+}
+
+type Asked = OperationOf<'unfinishedWork'>;
+
+/**
+ * Reports at an agent's host what a deletion would destroy. The answer is a linearizable read, so a host that was
+ * replaced gives none. With `closedBy`, only a closed instance answers, after its drain.
+ */
+export function reportWork(at: HostParts, request: string, asked: Asked, done: Done<'unfinishedWork'>): void {
+  const { agent, closedBy } = asked;
+  const { state } = at.decisions;
+  if (state.agents.get(agent)?.active === undefined && at.decisions.mayLead())
+    return done({ ok: true, result: noWork });
+  const instance = at.hosting.get(agent);
+  const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+  // A node that lags may still know an earlier closure, after which the agent admitted work again.
+  const isClosed = (): boolean => state.index >= (closedBy ?? 0) && instance?.closure.index !== undefined;
+  const mayReport = (): boolean => instance?.isActive === true && (closedBy === undefined || isClosed());
+  if (instance === undefined || !mayReport()) return refuse();
+  const report = (): void => {
+    if (!mayReport()) return refuse();
+    // Counted first: a task that ends during the read may turn into a message or a run that the read does not see.
+    const tasks = instance.closure.tasksLeft;
+    const letters = instance.mailbox.letters.length;
+    readOwnWork(at, request, asked, instance, (own) => {
+      if (own === undefined) return refuse();
+      const messages = Math.max(letters, instance.mailbox.letters.length) + (own.messages ?? 0);
+      const forks = forksIn(state.agents.get(agent)?.branches);
+      done({ ok: true, result: { ...noWork, ...own, tasks, messages, forks } });
+    });
+  };
+  if (closedBy === undefined) report();
+  else instance.closure.whenDrained(report);
+}
+
+/** The work in the state of a flow agent or an inbox. Only the code of another agent knows what its state means. */
+function readOwnWork(
+  { queries }: HostParts,
+  request: string,
+  { agent, ttlMs }: Asked,
+  instance: Instance,
+  done: (own: Partial<UnfinishedWork> | undefined) => void,
+): void {
+  if (nodeCodeOf(instance.assignment.source) === 'flows') {
+    const query = { type: 'query', agent, question: JSON.stringify(unfinishedQuery), ttlMs } as const;
+    return queries.ask(request, query, (answer) =>
+      done(answer.ok ? (JSON.parse(fromBytes(answer.result)) as FlowWork) : undefined),
+    );
+  }
+  const began = instance.read((read) => {
+    if (read === undefined || !isInbox(agent)) return done(read && {});
+    done({ messages: (JSON.parse(fromBytes(joined(read.state()))) as InboxState).waiting.length });
+  });
+  if (!began) done(undefined);
+}

@@ -1,0 +1,91 @@
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { Testbed } from '../harness/testbed.ts';
+
+const source = `
+import { flow } from 'conclave/flow';
+export default flow('refund', async (run) => (await run.approval('Pay it?')).approved);
+`;
+const lost = '1 unfinished run and 1 open approval';
+
+let directory: string;
+let testbed: Testbed;
+const at = (name: string): string => join(directory, name);
+
+async function succeed(...args: string[]): Promise<string> {
+  const { code, out, err } = await testbed.conclave(...args);
+  expect(code, err).toBe(0);
+  return out;
+}
+
+const approvals = async (): Promise<{ id: string }[]> => JSON.parse(await succeed('approvals', '--json')).approvals;
+
+/** Two agents, of which the younger one has a run that waits for a person. */
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), 'conclave-deletions-'));
+  await mkdir(at('refund'));
+  await writeFile(at('refund/agent.ts'), source);
+  await writeFile(at('empty.yaml'), 'groups: {}\n');
+  testbed = await Testbed.open('processes');
+  await testbed.up(1);
+  await succeed('deploy', at('refund'), '--count', '2');
+  await succeed('backup', '--out', at('before.backup'));
+  await succeed('task', 'refund-2', 'null');
+  await vi.waitUntil(async () => (await approvals()).length === 1, 30_000);
+});
+
+afterAll(async () => {
+  await testbed?.close();
+  await rm(directory, { recursive: true, force: true });
+});
+
+test.each([
+  ['delete', () => ['refund-2']],
+  ['scale', () => ['refund', '1']],
+  ['groups', () => ['--delete', 'refund']],
+  ['apply', () => ['-f', at('empty.yaml'), '--prune']],
+  ['deploy', () => [at('refund'), '--count', '1']],
+  ['flows', () => ['--delete', 'refund']],
+  ['restore', () => [at('before.backup'), '--agent', 'refund-2', '--replace']],
+] as const)('%s names the run that waits for approval, and asks for --yes', async (command, args) => {
+  const { code, err } = await testbed.conclave(command, ...args());
+  expect(err).toContain(`loses ${lost}. Nothing was changed. Add --yes to confirm.`);
+  expect(code).not.toBe(0);
+});
+
+test.each<[string, string, object?]>([
+  ['DELETE', 'cluster/agents/refund-2'],
+  ['DELETE', 'cluster/groups/refund'],
+  ['PUT', 'cluster/groups/refund', { replicas: 1 }],
+  ['DELETE', 'flows/refund'],
+  [
+    'POST',
+    '../../mcp',
+    { jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'delete_agent', arguments: { agent: 'refund-2' } } },
+  ],
+])('%s %s is refused with the same loss', async (method, path, body) => {
+  const answer = await fetch(`${testbed.nodes[0]?.admin}/api/v1/${path}`, {
+    method,
+    headers: {
+      authorization: `Bearer ${testbed.token}`,
+      accept: 'application/json, text/event-stream',
+      ...(body && { 'content-type': 'application/json' }),
+    },
+    body: body === undefined ? null : JSON.stringify(body),
+  });
+  expect(await answer.text()).toContain(`The deletion would lose ${lost}.`);
+});
+
+test('the run has outlived all that, and a confirmed deletion says what it loses', async () => {
+  const [approval] = await approvals();
+  await succeed('approve', approval?.id ?? '');
+  await succeed('task', 'refund-1', 'null');
+  await expect.poll(approvals, { timeout: 30_000 }).toEqual([expect.not.objectContaining({ id: approval?.id })]);
+  await expect.poll(() => succeed('runs')).toContain('succeeded');
+  expect(await testbed.conclave('delete', 'refund-2')).toMatchObject({ code: 0, err: '' });
+  const { code, err } = await testbed.conclave('flows', '--delete', 'refund', '--yes');
+  expect([code, err]).toEqual([0, `The deletion loses ${lost}.\n`]);
+  await expect.poll(() => succeed('flows'), { timeout: 30_000 }).toContain('No flows are deployed');
+});
