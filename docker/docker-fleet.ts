@@ -280,7 +280,7 @@ class ContainerFleet implements DockerFleet {
     if (used !== 0 && portFirst !== undefined && portFirst !== used) {
       throw new FleetError(
         `Cluster "${this.name}" has its admin ports from ${used} on, which cannot be changed to ${portFirst}. ` +
-          `Nothing was changed. Leave "--port" out, or "conclave down --name ${this.name}" first, which removes its data.`,
+          `Nothing was changed. Leave "--port" out, or "conclave down --volumes --name ${this.name}" first, which removes its data.`,
       );
     }
     const volumes = new Set(others.volumes.map(({ Name }) => Name));
@@ -372,7 +372,7 @@ class ContainerFleet implements DockerFleet {
     if (present.length > 0) {
       throw new FleetError(
         `The secrets of cluster "${this.name}" are no longer in ${home.directory}, so no node can be added. Nothing was ` +
-          `changed. Restore them, or remove the cluster and its data with "conclave down --name ${this.name}".`,
+          `changed. Restore them, or remove the cluster and its data with "conclave down --volumes --name ${this.name}".`,
       );
     }
     undo.push(() => home.forget());
@@ -600,16 +600,37 @@ class ContainerFleet implements DockerFleet {
     return found.filter((one) => one.Labels[labels.owner]?.startsWith(`${this.name}/`)).map(({ Id }) => Id);
   }
 
+  async #removeAgentContainers(): Promise<string[]> {
+    const agents = await this.#agentContainers();
+    await inParallel(agents, inFlightMax, (Id) =>
+      unlessStatus(this.engine.getContainer(Id).remove({ force: true, v: true }), 404),
+    );
+    return agents;
+  }
+
+  async stopAll(): Promise<string[]> {
+    const nodes = await readNodes(this.engine, (await this.#find()).infos);
+    await Promise.all(
+      nodes.map(async ({ handle, state }) => {
+        const container = this.engine.getContainer(handle);
+        if (state === 'paused') await container.unpause();
+        // A node takes the signal of `stop` for its second one, which ends it without a drain.
+        if (state === 'running' || state === 'paused') await unlessStatus(container.kill({ signal: 'SIGINT' }), 409);
+        // Also for a held node, whose container runs. The engine does not restart a container that was stopped.
+        await unlessStatus(container.stop(), 304);
+      }),
+    );
+    await this.#removeAgentContainers();
+    return nodes.filter((node) => !isDown(node)).map(({ name }) => name);
+  }
+
   async down({ images = false, onNotice }: DownOptions = {}): Promise<string[]> {
     const { engine } = this;
     const { infos, volumes, networks } = await this.#find();
     await inParallel(infos, inFlightMax, ({ Id }) =>
       unlessStatus(engine.getContainer(Id).remove({ force: true }), 404),
     );
-    const agents = await this.#agentContainers();
-    await inParallel(agents, inFlightMax, (Id) =>
-      unlessStatus(engine.getContainer(Id).remove({ force: true, v: true }), 404),
-    );
+    const agents = await this.#removeAgentContainers();
     await inParallel(volumes, inFlightMax, ({ Name }) => unlessStatus(engine.getVolume(Name).remove(), 404));
     const removedNetworks: string[] = [];
     for (const network of networks) {
@@ -645,7 +666,7 @@ async function removeNetwork(engine: Engine, { Id, Name }: NetworkInspectInfo): 
   if (connected.length === 0) return false;
   throw new FleetError(
     `Docker does not remove the network ${Name}, since it is in use by ${connected.join(', ')}. The nodes and their ` +
-      `data are removed. Run "docker network disconnect --force ${Name} ${connected[0]}", and then "conclave down" again.`,
+      `data are removed. Run "docker network disconnect --force ${Name} ${connected[0]}", and then "conclave down --volumes" again.`,
   );
 }
 

@@ -127,7 +127,12 @@ export interface Fleet {
   unpause(node: string): Promise<void>;
   /** Returns the last lines of the node's log. */
   logs(node: string, linesMax?: number): Promise<string>;
-  /** Removes everything that `up` created for this cluster, secrets included; returns one line for each removed item. */
+  /**
+   * `conclave down`: stops all nodes at once, without a drain, since no node is left to take their agents. Keeps their data
+   * and settings for `up`. Returns the names of the nodes that ran.
+   */
+  stopAll(): Promise<string[]>;
+  /** `conclave down --volumes`: removes everything that `up` created for this cluster, secrets included; returns one line for each removed item. */
   down(options?: DownOptions): Promise<string[]>;
 }
 
@@ -230,7 +235,7 @@ export function checkCount(name: string, count: number, present: number): void {
   throw new FleetError(
     `Cluster "${name}" has ${present} nodes, and "up" does not make it smaller. Nothing was changed. ` +
       `"conclave up ${present} --name ${name}" starts those that are down; for a cluster of ${count}, ` +
-      `"conclave down --name ${name}" removes this one with its data and "conclave up ${count} --name ${name}" makes a new one.`,
+      `"conclave down --volumes --name ${name}" removes this one with its data and "conclave up ${count} --name ${name}" makes a new one.`,
   );
 }
 

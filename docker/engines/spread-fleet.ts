@@ -256,6 +256,12 @@ export class SpreadFleet implements Fleet {
     return this.#parts();
   }
 
+  async stopAll(): Promise<string[]> {
+    const stopped = await onEach(await this.#parts(), ({ fleet }) => fleet.stopAll());
+    await this.#allParts('The nodes on the other engines are stopped. Run this again when the engine is back.');
+    return stopped.flat().sort(byName);
+  }
+
   async down({ images = false, onNotice }: DownOptions = {}): Promise<string[]> {
     const { home } = this.#options;
     const removed = await onEach(await this.#parts(), async ({ fleet, record: { host } }) => {

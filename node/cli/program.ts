@@ -16,7 +16,7 @@ import { registerApply } from './commands/apply.ts';
 import { registerBackup } from './commands/backup/backup.ts';
 import { registerRestore } from './commands/backup/restore.ts';
 import { registerDev } from './commands/dev/dev.ts';
-import { down } from './commands/down.ts';
+import { type DownOptions, down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
 import { registerFlowCommands } from './commands/flows/flows.ts';
@@ -202,7 +202,7 @@ function registerFleetCommands(program: Command, session: Session): void {
   const { console } = session;
   const upCommand = program
     .command('up')
-    .argument('<count>', 'number of nodes', whole(1, 100))
+    .argument('[count]', 'number of nodes (default: those that the cluster has)', whole(1, 100))
     .description('start a cluster on this machine, or its missing nodes')
     // The option has no default, because an existing cluster keeps its ports.
     .option('--port <port>', 'admin port of the first node of a new cluster (default: 8000)', whole(1, 65_535))
@@ -217,18 +217,20 @@ function registerFleetCommands(program: Command, session: Session): void {
     .option('--rolling', 'give running nodes these settings too, by restarting one after the other')
     .addOption(allowPauseOption())
     .addHelpText('after', upExamples)
-    .action(async (count: number, options: UpOptions) => {
+    .action(async (count: number | undefined, options: UpOptions) => {
       const { name, json, token, timeout = upTimeoutS } = session.globals;
       session.exitCode = await up(count, { ...options, name, json, token, timeoutMs: timeout * 1_000 }, console);
     });
   registerUpgradeNodes(program, session);
   program
     .command('down')
-    .description('remove a cluster that "up" started, with all its data')
+    .description('stop the nodes that "up" or "join" started; "up" brings them back')
+    .option('--volumes', 'delete the nodes, with all states and the keys of the cluster')
+    .option('--yes', 'confirm the deletion')
     .addOption(forgetHostOption())
-    .action(async ({ forgetHost }: Pick<UpOptions, 'forgetHost'>) => {
+    .action(async (options: DownOptions) => {
       const { name, json } = session.globals;
-      session.exitCode = await down({ name, json, forgetHost }, console);
+      session.exitCode = await down({ ...options, name, json }, console);
     });
   program
     .command('kill')

@@ -5,10 +5,13 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { given } from '../../docker/node-settings.ts';
+import { dockerAvailable } from '../docker-engine.ts';
 import { freePorts } from '../ports.ts';
 
 const command = fileURLToPath(new URL('../../bin/conclave.js', import.meta.url));
+const hasDocker = await dockerAvailable();
 
 let directory: string;
 beforeEach(async () => {
@@ -43,10 +46,43 @@ describe('conclave up', () => {
     const refused = await conclave(['up', ...args], env);
     expect([refused.code, refused.text]).toEqual([69, expect.stringMatching(/none\.sock.*unset DOCKER_HOST/)]);
     const up = await conclave(['up', ...args, '--processes', '--json'], env);
-    const down = await conclave(['down', '--name', 'no-docker'], env);
+    const down = await conclave(['down', '--volumes', '--yes', '--name', 'no-docker'], env);
     expect([up.code, down.code], up.text).toEqual([0, 0]);
     expect(JSON.parse(up.out)).toMatchObject({ ok: true, kind: 'processes' });
   });
+
+  for (const kind of ['processes', 'docker'] as const) {
+    test.skipIf(kind === 'docker' && !hasDocker)(
+      `down keeps the states and keys of ${kind} for up, and down --volumes asks first`,
+      async () => {
+        const env = { CONCLAVE_HOME: directory, ...given(['HOME', 'DOCKER_HOST', 'DOCKER_CONTEXT']) };
+        const run = (...args: string[]): Promise<Ended> => conclave([...args, '--name', `kept-${process.pid}`], env);
+        const succeed = async (...args: string[]): Promise<string> => {
+          const { code, text, out } = await run(...args);
+          expect(code, text).toBe(0);
+          return out;
+        };
+        onTestFinished(async () => void (await run('down', '--volumes', '--yes')));
+        const pull = kind === 'docker' ? ['--pull', 'never'] : [];
+        await succeed('up', '3', `--${kind}`, ...pull, '--port', String(await freePorts()));
+        const token = (await succeed('token')).trim();
+        await succeed('deploy', 'trading', '--as', 'clicks');
+        await succeed('task', 'clicks', '{"symbol":"MSFT","price":39.81}');
+        const { state } = JSON.parse(await succeed('state', 'clicks', '--json'));
+        expect(await succeed('down')).toContain('Stopped node-1, node-2, node-3. All data and keys are kept');
+        expect((await run('status', '--timeout', '1')).code).not.toBe(0);
+        const asked = await run('down', '--volumes');
+        expect([asked.code, asked.text]).toEqual([4, expect.stringMatching(/deletes node-1.*signs its tokens.*--yes/)]);
+        const { revived, nodes } = JSON.parse(await succeed('up', '--json'));
+        expect(revived).toHaveLength(3);
+        expect(nodes).toMatchObject([{ status: 'active' }, { status: 'active' }, { status: 'active' }]);
+        expect(JSON.parse(await succeed('state', 'clicks', '--json', '--token', token)).state).toEqual(state);
+        expect(await succeed('down', '--volumes', '--yes')).toContain('Removed, with all data');
+        expect(await succeed('down')).toContain('There is nothing');
+      },
+      240_000,
+    );
+  }
 
   test('up names the taken port, and leaves nothing behind', async () => {
     const port = await freePorts();
@@ -80,7 +116,7 @@ describe('conclave up', () => {
       const up = await run('up', '1', '--processes', '--port', String(await freePorts()), '--json');
       const nodes = await run('nodes', '--json');
       const events = await run('events', '--json');
-      await run('down');
+      await run('down', '--volumes', '--yes');
       expect([up.code, nodes.code, events.code], up.text + nodes.text + events.text).toEqual([0, 0, 0]);
       expect(JSON.parse(up.out)).toMatchObject({ ok: true });
       expect(asked).toEqual([]);

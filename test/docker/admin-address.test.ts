@@ -107,7 +107,7 @@ describe('nodes on a remote engine', () => {
     await expect(bringUp({ fleet, home, count: 1 })).rejects.toMatchObject({
       exitCode: 69,
       message: expect.stringMatching(
-        /node-1 answers inside its container, but http:\/\/127\.0\.0\.1:\d+ cannot be reached.*down --name far/,
+        /node-1 answers inside its container, but http:\/\/127\.0\.0\.1:\d+ cannot be reached.*down --volumes --name far/,
       ),
     });
     const server = createServer();

@@ -29,7 +29,7 @@ async function measureJoins(bench: Bench, host: string, kind: '--processes' | '-
     '--join-address',
     `${host}:${portFirst + hostsMax + at}`,
   ];
-  const endCluster = bench.scratch.defer(() => conclave('first', 'down'));
+  const endCluster = bench.scratch.defer(() => conclave('first', 'down', '--volumes', '--yes'));
   await conclave('first', 'up', String(founders), '--processes', ...portsOf(0));
   const values: number[] = [];
   // The first host is not measured and stays: it builds the image, which "down" keeps while a container has it.
@@ -38,7 +38,7 @@ async function measureJoins(bench: Bench, host: string, kind: '--processes' | '-
     bench.signal.throwIfAborted();
     const name = `guest-${i}`;
     const { text } = JSON.parse(await conclave('first', 'invite', '--no-vote', '--json')) as { text: string };
-    const end = bench.scratch.defer(() => conclave(name, 'down'));
+    const end = bench.scratch.defer(() => conclave(name, 'down', '--volumes', '--yes'));
     ends.push(end);
     const start = performance.now();
     await conclave(name, 'join', text, kind, '--node-name', name, ...portsOf(founders + i));

@@ -25,7 +25,7 @@ export const siteJoinContainer: Figure = {
 async function measureJoins(bench: Bench, host: string, kind: '--processes' | '--docker'): Promise<Measured> {
   const conclave = commandLineIn(bench, `sites${kind}`, { CONCLAVE_SITE_PROXY: 'off' });
   const port = await freePortsFrom(3 * nodes + 1);
-  const endHome = bench.scratch.defer(() => conclave('home', 'down'));
+  const endHome = bench.scratch.defer(() => conclave('home', 'down', '--volumes', '--yes'));
   await conclave(
     'home',
     'up',
@@ -37,14 +37,14 @@ async function measureJoins(bench: Bench, host: string, kind: '--processes' | '-
     `${host}:${port + nodes}`,
   );
   // It builds the image, which "down" keeps while a container has it.
-  const endKeeper = bench.scratch.defer(() => conclave('keeper', 'down'));
+  const endKeeper = bench.scratch.defer(() => conclave('keeper', 'down', '--volumes', '--yes'));
   if (kind === '--docker') await conclave('keeper', 'up', '1', kind, '--port', `${port + 3 * nodes}`);
   const values: number[] = [];
   for (let i = 1; i <= repetitions; i++) {
     bench.signal.throwIfAborted();
     const site = `site-${i}`;
     const { text } = JSON.parse(await conclave('home', 'site', 'invite', site, '--json')) as { text: string };
-    const end = bench.scratch.defer(() => conclave(site, 'down'));
+    const end = bench.scratch.defer(() => conclave(site, 'down', '--volumes', '--yes'));
     const start = performance.now();
     await conclave(site, 'site', 'join', text, kind, '--port', `${port + 2 * nodes}`, '--code', 'yes');
     await conclave('home', 'deploy', 'trading', '--at', site);

@@ -42,7 +42,7 @@ async function upgradeRepeatedly(bench: Bench): Promise<Run[]> {
   }
   const place = { name: `bench-${process.pid}-upgrade`, directory: join(bench.scratch.directory, 'upgrade') };
   const cluster = new FirstReleaseCluster({ ...place, kind: 'processes', portFirst: await freePortsFrom(5) });
-  const end = bench.scratch.defer(() => cluster.conclave('down'));
+  const end = bench.scratch.defer(() => cluster.conclave('down', '--volumes', '--yes'));
   await cluster.up();
   const all: Run[] = [];
   for (let i = 1; i <= repetitions; i++) {

@@ -9,7 +9,7 @@ import { type ChosenFleet, type FleetOptions, openFleet } from '../local-cluster
 import { joinCluster } from '../local-cluster/join-cluster.ts';
 import { afterJoin, afterUp, clusterTable, plainApiLines, roleOf } from '../output/cluster-table.ts';
 import { onInterrupt } from '../output/interrupt.ts';
-import { type Console, guarded, print, standardConsole } from '../output/output.ts';
+import { type Console, exitCodes, guarded, print, standardConsole } from '../output/output.ts';
 import { printableLines } from '../output/printable.ts';
 import { progressOn } from '../output/progress-view.ts';
 import { RollStopped } from '../rolling/roll.ts';
@@ -81,11 +81,16 @@ export function fleetOptions(options: ClusterOptions): FleetOptions {
   return { name, kind: processes ? 'processes' : docker ? 'docker' : undefined, home, distDirectory, forgetHost };
 }
 
-/** `conclave up <count>`: starts a cluster of `count` nodes on this machine. Returns the exit code. */
-export async function up(count: number, options: UpOptions = {}, console = standardConsole): Promise<number> {
+/** `conclave up [count]`: starts a cluster on this machine, by default with the nodes that it has. Returns the exit code. */
+export async function up(
+  wanted: number | undefined,
+  options: UpOptions = {},
+  console = standardConsole,
+): Promise<number> {
   return guarded(console, options.json, async () => {
     const startedMs = performance.now();
     const chosen = await chooseFleet(options, console);
+    const count = wanted ?? (await sizeOf(chosen));
     const { nodeName } = await chosen.home.hostSettings();
     if (nodeName !== undefined && count === 1) return joinAndPrint(chosen, options, console, startedMs);
     if (nodeName !== undefined) {
@@ -110,6 +115,13 @@ export async function up(count: number, options: UpOptions = {}, console = stand
       console.out.write(`${httpsText(https)}${afterUp(result.status, result.nodes, chosen.fleet.name)}\n`);
     }
   });
+}
+
+async function sizeOf({ fleet }: ChosenFleet): Promise<number> {
+  const size = Math.max(0, ...(await fleet.list()).map(({ number }) => number));
+  if (size > 0) return size;
+  const advice = 'Give the number of its nodes, as in "conclave up 3".';
+  throw new FleetError(`There is no cluster "${fleet.name}" here yet. Nothing was changed. ${advice}`, exitCodes.usage);
 }
 
 export interface JoinOptions extends UpOptions {
@@ -222,7 +234,7 @@ function interrupted(name: string, again: string, left: readonly FleetNode[]): F
       ? 'No node was started'
       : `${left.map((node) => node.name).join(', ')} ${left.length === 1 ? 'remains' : 'remain'}`;
   return new FleetError(
-    `Interrupted. ${what}. ${again} continues; "conclave down --name ${name}" removes everything.`,
+    `Interrupted. ${what}. ${again} continues; "conclave down --volumes --name ${name}" removes everything.`,
     130,
   );
 }

@@ -287,7 +287,7 @@ export async function exitedEarly(fleet: Fleet, node: FleetNode): Promise<FleetE
   return new FleetError(
     `${node.name} ended${code} while the cluster was coming up. The other nodes are left as they are. Its last output:\n` +
       `${await lastOutputOf(fleet, node.name)}\n` +
-      `Correct the cause and run "conclave up" again, or remove everything with "conclave down --name ${fleet.name}".`,
+      `Correct the cause and run "conclave up" again, or remove everything with "conclave down --volumes --name ${fleet.name}".`,
     70,
   );
 }
@@ -308,7 +308,7 @@ function plainLines(log: string): string {
 function unreachable(fleet: Fleet, why: string): FleetError {
   return new FleetError(
     `The nodes run, but this command cannot talk to them: ${why}. Open their admin ports there, or run "conclave" on the engine's ` +
-      `machine. The nodes are left running; "conclave down --name ${fleet.name}" removes them.`,
+      `machine. The nodes are left running; "conclave down --volumes --name ${fleet.name}" removes them.`,
     69,
   );
 }

@@ -133,7 +133,7 @@ async function joinedAlready(options: JoinClusterOptions, stored: InvitationCont
   const recovered = isOther ? ' After a recovery, a stopped survivor takes an invitation of the new cluster.' : '';
   return new FleetError(
     `This host has joined already, as ${nodeName}${which}. Nothing was changed. "conclave join" without an invitation starts ` +
-      `that node. To join anew, delete it with "conclave down --name ${fleet.name}" first; to add a node, give another "--name".${recovered}`,
+      `that node. To join anew, delete it with "conclave down --volumes --name ${fleet.name}" first; to add a node, give another "--name".${recovered}`,
   );
 }
 
@@ -212,7 +212,7 @@ async function waitUntilMember(options: JoinClusterOptions, startedMs: number, i
 async function whyEnded(fleet: Fleet, node: FleetNode, lines: readonly LogLine[], isNew: boolean): Promise<FleetError> {
   if (isRemoved(node)) {
     return new FleetError(
-      `${node.name} was removed from the cluster for good. Delete it with "conclave down --name ${fleet.name}", and join with a ` +
+      `${node.name} was removed from the cluster for good. Delete it with "conclave down --volumes --name ${fleet.name}", and join with a ` +
         'new invitation.',
       node.exitCode,
     );
@@ -228,7 +228,7 @@ function outOfTime(fleet: Fleet, { name }: FleetNode, lastLine: string | undefin
   return new FleetError(
     `${name} is not a member after ${timeoutMs / 1_000} s${lastLine === undefined ? '' : `: ${lastLine}`}. It keeps trying, ` +
       `and "conclave logs ${name} --name ${fleet.name}" shows how. If the cluster has removed it, ` +
-      `delete it with "conclave down --name ${fleet.name}", and join with a new invitation.`,
+      `delete it with "conclave down --volumes --name ${fleet.name}", and join with a new invitation.`,
     124,
   );
 }

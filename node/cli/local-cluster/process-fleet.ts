@@ -308,7 +308,7 @@ class ProcessFleet implements Fleet {
     if (portFirst === undefined || portFirst === used) return used;
     throw new FleetError(
       `Cluster "${this.name}" has its admin ports from ${used} on, which cannot be changed to ${portFirst}. ` +
-        `Nothing was changed. Leave "--port" out, or "conclave down --name ${this.name}" first, which removes its data.`,
+        `Nothing was changed. Leave "--port" out, or "conclave down --volumes --name ${this.name}" first, which removes its data.`,
     );
   }
 
@@ -551,12 +551,16 @@ class ProcessFleet implements Fleet {
     return `${lines.slice(-linesMax).join('\n')}\n`;
   }
 
-  async down(): Promise<string[]> {
-    const records = await this.#records.list();
-    const nodes = await this.list();
-    const alive = nodes.filter((node) => node.state !== 'exited');
+  async stopAll(): Promise<string[]> {
+    const alive = (await this.list()).filter((node) => node.state !== 'exited');
     // All at the same time, since those that are left would replace the others.
     await Promise.all(alive.map(({ name, state }) => (state === 'paused' ? this.kill(name) : this.#end(name))));
+    return alive.map(({ name }) => name);
+  }
+
+  async down(): Promise<string[]> {
+    const records = await this.#records.list();
+    await this.stopAll();
     await this.#options.home.forget();
     return records.map(
       (record) => `process of ${nameOf(record)}${record.process ? ` (pid ${record.process.pid})` : ''} and its data`,
@@ -605,6 +609,6 @@ async function wasRefused(log: string): Promise<boolean> {
 function secretsLost(name: string, directory: string): FleetError {
   return new FleetError(
     `The secrets of cluster "${name}" are no longer in ${directory}, so its nodes cannot be started. Nothing was changed. ` +
-      `Restore them, or remove the cluster and its data with "conclave down --name ${name}".`,
+      `Restore them, or remove the cluster and its data with "conclave down --volumes --name ${name}".`,
   );
 }

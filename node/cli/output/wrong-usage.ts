@@ -4,10 +4,7 @@ import { type Console, exitCodes, print } from './output.ts';
 /** Commands of other tools. commander suggests by spelling alone, which leads to `state` and `top`. */
 const hintsByCommand = new Map([
   ['start', '"conclave up 5" starts a cluster on this machine.'],
-  [
-    'stop',
-    '"conclave drain <node>" prepares a node to be switched off. "conclave down" removes the cluster with all its data.',
-  ],
+  ['stop', '"conclave drain <node>" prepares a node to be switched off. "conclave down" stops the whole cluster.'],
 ]);
 
 const withSubcommands = (command: Command): Command[] => [command, ...command.commands.flatMap(withSubcommands)];

@@ -354,7 +354,7 @@ describe('errors', () => {
 
   it.each([
     ['start', '"conclave up 5" starts'],
-    ['stop', '"conclave down" removes the cluster with all its data'],
+    ['stop', '"conclave down" stops the whole cluster'],
   ])('the unknown command %s leads to the right one', async (word, hint) => {
     expect(await conclave('--name', 'shop', word)).toMatchObject({ code: 2, err: expect.stringContaining(hint) });
   });

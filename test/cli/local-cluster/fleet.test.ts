@@ -59,6 +59,8 @@ beforeEach(async () => {
   port = await freePorts(6);
   printed = { out: '', err: '' };
 });
+const removal = () => ({ ...options(), volumes: true, yes: true });
+
 afterEach(async () => {
   await openProcesses().down();
   await standIn.remove();
@@ -86,13 +88,13 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
     ])
       expect(printed.out).toContain(part);
     const pids = (await openProcesses().list()).map((node) => Number(node.handle));
-    expect(await down(options(), console())).toBe(0);
+    expect(await down(removal(), console())).toBe(0);
     // A process that has ended stays visible until its parent has read its exit code.
     await vi.waitFor(() => {
       for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
     }, waitedMs);
     await expect(stat(home.directory)).rejects.toThrow('ENOENT');
-    expect(await down(options(), console())).toBe(0);
+    expect(await down(removal(), console())).toBe(0);
     expect(printed.out).toContain('nothing of cluster "local" to remove');
   });
 
@@ -330,7 +332,7 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
   it('up prints the last output of a node that exits at once', async () => {
     await standIn.failOn('node-2');
     expect(await up(2, options(), console())).toBe(70);
-    expect(printed.err).toMatch(/node-2 ended.*Its last output:.*told to fail.*conclave down --name local/s);
+    expect(printed.err).toMatch(/node-2 ended.*Its last output:.*told to fail.*conclave down --volumes --name local/s);
   });
 
   it('up names the taken port and the option, and leaves nothing', async () => {
@@ -392,8 +394,8 @@ describe('a fleet of local processes', { timeout: 60_000 }, () => {
     };
     expect(await up(2, options(), console(interruptTwice))).toBe(130);
     expect(isHeard).toEqual([true, true]);
-    expect(printed.err).toMatch(/Interrupted\. node-1, node-2 remain.*conclave down --name local/);
-    expect(await down({ ...options(), processes: undefined }, console())).toBe(0);
+    expect(printed.err).toMatch(/Interrupted\. node-1, node-2 remain.*conclave down --volumes --name local/);
+    expect(await down({ ...removal(), processes: undefined }, console())).toBe(0);
     await expect(stat(home.directory)).rejects.toThrow('ENOENT');
   });
 
@@ -484,7 +486,7 @@ describe('the state directory', () => {
     await writeFile(home.directory, '');
     for (const command of [
       up(1, options(), console()),
-      down(options(), console()),
+      down(removal(), console()),
       kill('node-1', options(), console()),
     ])
       expect(await command).toBe(1);
@@ -515,11 +517,11 @@ describe('the state directory', () => {
     const note = join(home.directory, 'cluster.json');
     await rm(note);
     const keys = await readdir(join(home.directory, 'secrets'));
-    expect(await down(options(), console())).toBe(0);
+    expect(await down(removal(), console())).toBe(0);
     expect(await up(1, options(), console())).toBe(1);
     expect(printed.err).toMatch(/has keys that "conclave up" did not make.*Nothing was changed.*"--name"/);
     expect(await openProcesses().list()).toEqual([]);
-    expect(await down(options(), console())).toBe(0);
+    expect(await down(removal(), console())).toBe(0);
     expect(await readdir(home.directory)).toEqual(['secrets']);
     expect(await readdir(join(home.directory, 'secrets'))).toEqual(keys);
   });
@@ -528,7 +530,7 @@ describe('the state directory', () => {
     await home.makeSecrets();
     await writeFile(join(home.directory, 'cluster.json'), '{"kind":"processes","name":"local","founded":true}');
     expect(await up(1, options(), console())).toBe(0);
-    expect(await down(options(), console())).toBe(0);
+    expect(await down(removal(), console())).toBe(0);
     await expect(stat(home.directory)).rejects.toThrow('ENOENT');
   });
 

@@ -100,7 +100,7 @@ describe.skipIf(!hasAddresses)('hosts as processes on 127.0.0.x', () => {
     await (await fleetIn(host.home)).kill(name);
     await succeed(host.home, ['join']);
     expect(await succeed(host.home, ['nodes', '--token', (await conclave('token')).trim()])).toContain(host.admin);
-    await succeed(host.home, ['down']);
+    await succeed(host.home, ['down', '--volumes', '--yes']);
     expect(await readdir(host.home)).toEqual([]);
   });
 

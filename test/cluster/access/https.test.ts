@@ -17,7 +17,7 @@ test('a cluster of "up --https" is used by its fingerprint, records who asked, a
   const directory = await mkdtemp(join(tmpdir(), 'conclave-https-'));
   vi.stubEnv('CONCLAVE_HOME', directory);
   onTestFinished(async () => {
-    await conclave('down').finally(() => vi.unstubAllEnvs());
+    await conclave('down', '--volumes', '--yes').finally(() => vi.unstubAllEnvs());
     expect(existsSync(join(directory, 'conclave'))).toBe(false);
     await rm(directory, { recursive: true });
   });

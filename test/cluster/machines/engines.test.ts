@@ -101,9 +101,12 @@ test.skipIf(!canHaveLab('sshd', 'ssh'))(
     expect(await containersOn(second)).toEqual(['node-2', 'node-4', 'node-5']);
 
     await second.shutDown();
-    expect(await attempt('down')).toMatchObject({ code: 69, err: expect.stringContaining(byTcp(second)) });
+    expect(await attempt('down --volumes --yes')).toMatchObject({
+      code: 69,
+      err: expect.stringContaining(byTcp(second)),
+    });
     await second.boot();
-    await conclave('down');
+    await conclave('down --volumes --yes');
     expect([await containersOn(first), await containersOn(second), existsSync(join(home, 'conclave'))]).toEqual([
       [],
       [],

@@ -41,7 +41,7 @@ test.skipIf(!canHaveLab())(
       }
     }
     expect(printed).toContainEqual(expect.stringMatching(/"count": ?2/));
-    for (const machine of machines) await outputOf(machine.shell('npx conclave down'));
+    for (const machine of machines) await outputOf(machine.shell('npx conclave down --volumes --yes'));
   },
 );
 
@@ -117,7 +117,7 @@ test.skipIf(!canHaveLab('/usr/lib/systemd/systemd'))(
       process.stdout.write((await second.shell('docker exec os journalctl -u conclave -n 30')).out);
       throw error;
     } finally {
-      await conclave('down');
+      await conclave('down --volumes --yes');
     }
   },
 );

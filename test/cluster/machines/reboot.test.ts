@@ -47,7 +47,7 @@ test.skipIf(!canHaveLab())(
     const hasFailedCheck = async () => (await inspect(5)).State.Health?.FailingStreak;
     await expect.poll(hasFailedCheck, patience).toBeGreaterThan(0);
 
-    await conclave('down');
+    await conclave('down --volumes --yes');
     const engine = await machine.engine();
     expect([await engine.listContainers({ all: true }), (await engine.listVolumes()).Volumes]).toEqual([[], []]);
   },

@@ -47,7 +47,7 @@ async function thereAndBack(kind: Place['kind']): Promise<void> {
       expect(now.filter(({ program }) => program?.build)).toHaveLength(args.length === 0 ? 5 : 0);
     }
   } finally {
-    await cluster.conclave('down');
+    await cluster.conclave('down', '--volumes', '--yes');
     await rm(directory, { recursive: true, force: true });
   }
 }

@@ -64,7 +64,7 @@ async function running(name: string): Promise<ChosenFleet> {
   if ((await chosen.fleet.list()).some(({ state }) => state === 'running')) return chosen;
   throw new CommandRefused(
     `Cluster "${name}" exists here, but none of its nodes runs. Nothing was changed. Start it with "conclave up", remove ` +
-      'it with "conclave down", or give "dev" another cluster with "--name".',
+      'it with "conclave down --volumes", or give "dev" another cluster with "--name".',
   );
 }
 
@@ -85,7 +85,7 @@ export async function pythonPath(): Promise<string> {
 
 async function remove({ fleet, home }: ChosenFleet, screen: DevScreen): Promise<void> {
   const release = await claimHome(home);
-  let text = `The cluster has got more nodes meanwhile, so it stays. "conclave down --name ${fleet.name}" removes it.`;
+  let text = `The cluster has got more nodes meanwhile, so it stays. "conclave down --volumes --name ${fleet.name}" removes it.`;
   try {
     if ((await fleet.list()).length <= 1) {
       await fleet.down({ images: false });
