@@ -42,8 +42,8 @@ export interface StepOptions {
   /** The time of one try; an hour by default. */
   timeout?: Duration;
   /**
-   * How often the step is tried again after it has thrown; 3 by default. An error with the `status` 429 or 503 is waited
-   * out and does not count. One with another `status` from 400 to 499 but 408, or with `retry: false`, is final.
+   * How often the step is tried again after it has thrown; 3 by default. An error with the `status` 429, 503 or 529 is
+   * waited out and does not count. One with another `status` from 400 to 499 but 408, or with `retry: false`, is final.
    */
   retries?: number;
 }

@@ -117,8 +117,8 @@ class Run:
     def step(self, name: str, work: Any, *, timeout: Duration = _STEP_TIMEOUT, retries: int = _RETRIES) -> Any:
         """Does the work at least once. When its result is kept, the function goes on, and the work is never done again.
 
-        `timeout` is the time of one try. An error with the HTTP status 429 or 503 is waited out and does not count
-        against `retries`. One with another status from 400 to 499 but 408 is final, as is a `FinalError`.
+        `timeout` is the time of one try. An error with the HTTP status 429, 503 or 529 is waited out and does not
+        count against `retries`. One with another status from 400 to 499 but 408 is final, as is a `FinalError`.
         """
         return self._step("step", name, work, timeout, retries)
 
