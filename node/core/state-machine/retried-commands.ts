@@ -1,6 +1,5 @@
 import { errors, refusal, statusOf } from '../model/errors.ts';
 import type { Result } from './applied.ts';
-import type { Command } from './command.ts';
 
 export const retryLimits = {
   /** A result is kept at least this long, by the leaders' clocks. */
@@ -29,7 +28,7 @@ export class RetriedCommands {
   }
 
   /** Forgets old results. Returns a refusal if there is still no room, since a result that a retry needs is never dropped. */
-  makeRoom({ kind, atMs }: Command): Result | undefined {
+  makeRoom({ kind, atMs }: { kind: string; atMs: number }): Result | undefined {
     for (const [retryId, decidedMs] of this.#results.values()) {
       if (this.#results.size < retryLimits.countMin || atMs - decidedMs < retryLimits.keptMs) break;
       this.#results.delete(retryId);
