@@ -243,8 +243,10 @@ export class Execution {
   }
 
   #endWaitFor(key: string): void {
-    for (const done of this.#awaitingOpen.get(key) ?? []) done();
+    const waiting = this.#awaitingOpen.get(key) ?? [];
+    // A callback may end the run, and `drop` must not call it again.
     this.#awaitingOpen.delete(key);
+    for (const done of waiting) done();
   }
 
   drop(reason: string): void {
