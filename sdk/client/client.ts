@@ -127,6 +127,6 @@ export class Client {
 
   #answer(approval: string, approved: boolean, { comment, signal }: AnswerOptions): Promise<RunInfo> {
     const path = `/approvals/${encodeURIComponent(approval)}`;
-    return this.#nodes.json({ method: 'POST', path, body: { approved, comment }, signal });
+    return this.#nodes.json({ method: 'POST', path, body: { approved, comment }, id: newId(), signal });
   }
 }

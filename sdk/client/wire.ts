@@ -72,6 +72,10 @@ export interface StepInfo {
   error: Failure | null;
   child: { type: string; agent: string; run: string } | null;
   approval: string | null;
+  /** Of an approval. `by` is null if it has timed out. */
+  answer: { approved: boolean; by: string | null; comment: string | null } | null;
+  /** How long the step did nothing because its run lay failed or cancelled until a retry. */
+  halted_ms: number;
 }
 
 export interface RunDetail<Output = unknown> extends RunInfo {

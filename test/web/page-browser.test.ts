@@ -336,7 +336,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
 
     await here.server.close();
     await page.getByText('The page keeps trying').waitFor();
-    expect(await link(page, 'node-3').count()).toBe(1);
+    expect(await page.getByRole('row', { name: 'node-3' }).count()).toBe(1);
     nodes[2] = nodeView(3, { membership: 'dead', reachable: false, status: 'inactive' });
     here.server = await here.node.serve({ pageDirectory });
     await here.server.listen({ host: '127.0.0.1', port: Number(new URL(here.url).port) });
@@ -368,7 +368,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
       ]);
       await page.getByRole('row', { name: 'node-2 unknown' }).waitFor();
       expect(await page.locator('body').innerText()).not.toMatch(/Nothing needs attention|live from|3 of 3/);
-      expect(await page.locator('.status.good, main :is(button, a.button)').allInnerTexts()).toEqual([]);
+      expect(await page.locator('.status.good, main :is(button, a.button)').allInnerTexts()).toEqual(['Close']);
       await link(page, 'Agents').click();
       await page.getByRole('row', { name: 'counter unknown' }).waitFor();
       if (fate === 'dead') return;
@@ -505,5 +505,56 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.getByLabel('Status').selectOption('succeeded');
     expect(page.url()).not.toContain('before');
     await link(page, 'new').waitFor();
+  });
+
+  test('of two persons with one token name the second is told that the answer was dropped, and the verdict is shown', async () => {
+    const cluster = hostFlows(here.node);
+    const ask = flow('ask', async (run) => [await run.approval('Ship?', {}), await run.approval('Refund?', {})]);
+    cluster.deploy('ask', [ask]);
+    await cluster.service.start('ask', 'null', { id: 'q', by: 'test' });
+    const [first, second] = [await open(await tokenFor('operate')), await open(await tokenFor('operate'))];
+    for (const page of [first, second]) {
+      await page.goto(`${here.url}/#/runs/q?type=ask`);
+      await button(page, 'Approve…').click();
+    }
+    await button(first, 'Approve').click();
+    await first.getByText('The run q has your answer').waitFor();
+    await button(second, 'Approve').click();
+    const told = await second.locator('dialog .note.bad, .outcome:not(:empty)').innerText();
+    expect.soft(told).toMatch(/was given by operator before this answer came. Nothing was changed/);
+    await first.getByRole('listitem').filter({ hasText: 'Refund?' }).getByText('Reject…').click();
+    await first.getByLabel('Comment').fill(hostile);
+    await button(first, 'Reject').click();
+    await first.locator('.details .status', { hasText: 'succeeded' }).waitFor();
+    const notes = first.getByRole('table', { name: 'Steps' }).locator('small');
+    expect(await notes.allInnerTexts()).toEqual(['approved by operator', `rejected by operator: ${hostile}`]);
+    expect(await first.locator('.step-bar.rejected').count()).toBe(1);
+  });
+
+  test('the duration of a step leaves out the time in which its run lay failed', async () => {
+    const cluster = hostFlows(here.node);
+    let isBroken = true;
+    const flaky = flow('flaky', (run) =>
+      run.step(
+        'fetch',
+        () => {
+          if (isBroken) throw new Error('down');
+        },
+        { retries: 0 },
+      ),
+    );
+    cluster.deploy('flaky', [flaky]);
+    await cluster.service.start('flaky', 'null', { id: 'f', by: 'test' });
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/runs/f?type=flaky`);
+    await button(page, 'Retry…').click();
+    await cluster.pass(600_000);
+    isBroken = false;
+    await button(page, 'Retry').click();
+    await page.locator('.details .status', { hasText: 'succeeded' }).waitFor();
+    expect(await page.getByRole('row', { name: 'fetch' }).locator('.number').first().innerText()).toMatch(
+      /^[\d.]+ m?s$/,
+    );
+    await page.getByText('Hatched stretches had no step').waitFor();
   });
 });

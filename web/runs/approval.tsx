@@ -2,7 +2,7 @@ import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Approvals } from '../client/answers.ts';
-import { apiPath, request } from '../client/request.ts';
+import { apiPath, newIdempotencyKey, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
 import { plainText, timeText } from '../parts/format.ts';
@@ -11,8 +11,8 @@ import { Value } from './run-parts.tsx';
 /** Counts the changes that this page has made to runs, so that their views ask again at once. */
 export const changes = signal(0);
 
-export async function post(path: string, body: object, outcome: string): Promise<string> {
-  await request(path, { method: 'POST', body });
+export async function post(path: string, body: object, outcome: string, idempotencyKey?: string): Promise<string> {
+  await request(path, { method: 'POST', body, ...(idempotencyKey && { idempotencyKey }) });
   changes.value += 1;
   return outcome;
 }
@@ -30,7 +30,12 @@ interface ApprovalProps {
 /** A question with its details, which are read once because they may be large, and the two answers. */
 export function Approval({ id, run, question, children }: ApprovalProps) {
   const [version, setVersion] = useState(0);
-  const answer = useAnswer<Approvals>(apiPath(`/approvals?run=${encodeURIComponent(run)}`), { exact: true, version });
+  // The key tells a repetition after a lost answer from the answer of another person with a token of the same name.
+  const [idempotencyKey] = useState(newIdempotencyKey);
+  const answer = useAnswer<Approvals>(apiPath(`/approvals?partial=true&run=${encodeURIComponent(run)}`), {
+    exact: true,
+    version,
+  });
   const whole = answer.value?.approvals.find((one) => one.id === id);
   // The agent may not have answered in time, and a person should not decide without the details.
   useEffect(() => {
@@ -50,6 +55,7 @@ export function Approval({ id, run, question, children }: ApprovalProps) {
           apiPath(`/approvals/${encodeURIComponent(id)}`),
           { approved, comment: fields.get('comment') || undefined },
           `The run ${run} has your answer.`,
+          idempotencyKey,
         )
       }
     >

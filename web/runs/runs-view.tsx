@@ -42,11 +42,14 @@ const columns: readonly Column<Run>[] = [
 
 function Waiting() {
   const options = { everyMs, version: changes.value };
-  const { value } = useAnswer<Approvals>(apiPath('/approvals?values=false&limit=10'), options);
-  if (!value?.approvals.length) return null;
+  const { value } = useAnswer<Approvals>(apiPath('/approvals?partial=true&values=false&limit=10'), options);
+  if (value === undefined || value.approvals.length + value.silent_agents.length === 0) return null;
   return (
     <section class="card stack tight" aria-labelledby="waiting-title">
       <h2 id="waiting-title">Waiting for a person</h2>
+      {value.silent_agents.length > 0 && (
+        <p class="note warn">The questions of {namesText(value.silent_agents)} are missing: no answer came in time.</p>
+      )}
       <ul>
         {value.approvals.map(({ id, flow, type, run, question, asked_at: at }) => (
           <Approval key={id} id={id} run={run} question={question}>
@@ -67,6 +70,7 @@ function RunList({ flows }: { flows: readonly Flow[] }) {
   const before = query.before ?? '';
   // The runs of a flow that only others call would never be listed otherwise.
   const search = new URLSearchParams({
+    partial: 'true',
     ...(flow ? { flow } : { root: 'true' }),
     ...(status && { status }),
     ...(before && { before }),

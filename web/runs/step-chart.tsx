@@ -7,7 +7,13 @@ const placed = ({ from, to }: Pick<ChartRow, 'from' | 'to'>) => ({
   width: `${(to - from) * 100}%`,
 });
 
-function noteOf({ kind, state, error, due_at: due, tries }: ChartRow): string {
+function verdictText({ approved, by, comment }: NonNullable<ChartRow['answer']>): string {
+  if (by === null) return 'timed out';
+  return plainText(`${approved ? 'approved' : 'rejected'} by ${by}${comment === null ? '' : `: ${comment}`}`);
+}
+
+function noteOf({ kind, state, error, due_at: due, tries, answer }: ChartRow): string {
+  if (answer !== null) return verdictText(answer);
   const until = due === null ? '' : ` until ${timeText(Date.parse(due))}`;
   const waits = `${kind === 'approval' ? 'waits for a person' : 'waits'}${until}`;
   const said = state === 'waiting' ? waits : state !== 'done' && state;

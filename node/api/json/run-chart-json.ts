@@ -15,10 +15,11 @@ const ChartRow = Type.Object(
     ...StepAnswer.properties,
     run: text('the run that has this operation'),
     depth: number('0 in the run itself, 1 in a run that it called, and so on'),
-    state: Type.Enum(['working', 'waiting', 'done', 'failed', 'dropped'], {
-      description: '`dropped`: its run ended first',
+    state: Type.Enum(['working', 'waiting', 'done', 'rejected', 'failed', 'dropped'], {
+      description: '`rejected`: an approval that was refused or has timed out; `dropped`: its run ended first',
     }),
     ...span,
+    duration_ms: number('so far, without `halted_ms`'),
   },
   { title: 'RunChartRow' },
 );
@@ -52,6 +53,7 @@ const idleMsMin = 250;
 const isWork = ({ kind }: OperationView): boolean => kind === 'step' || kind === 'stream';
 
 function stateOf(step: OperationView, hasEnded: boolean): ChartRow['state'] {
+  if (step.answer?.approved === false) return 'rejected';
   if (step.closedMs !== undefined) return step.error === undefined ? 'done' : 'failed';
   if (hasEnded) return 'dropped';
   return isWork(step) && step.tries > 0 && step.dueMs === undefined ? 'working' : 'waiting';
@@ -71,6 +73,15 @@ const isComplete = ({ run, steps }: RunTree): boolean =>
   steps.every(({ step, called }) => (called === undefined ? step.child === undefined : isComplete(called)));
 
 const lengthOf = ({ fromMs, toMs }: Stretch): number => toMs - fromMs;
+
+/** The stretches of a row between the halts of its run. */
+function activeIn({ step, fromMs, toMs }: Row): Stretch[] {
+  const halts = step.halts?.latest ?? [];
+  return [fromMs, ...halts.map((halt) => halt.toMs)].map((startMs, at) => ({
+    fromMs: startMs,
+    toMs: halts[at]?.fromMs ?? toMs,
+  }));
+}
 
 /** A time axis on which a wait of days leaves room for steps of seconds. */
 function axisOf(whole: Stretch, work: readonly Stretch[]) {
@@ -99,7 +110,7 @@ export function runChartJson(tree: RunTree, nowMs: number): RunChartAnswer {
   // The clocks of the agents' hosts may differ, so the axis is as long as the rows need.
   const fromMs = Math.min(startedMs, ...rows.map((row) => row.fromMs));
   const toMs = Math.max(startedMs, endedMs ?? nowMs, ...rows.map((row) => row.toMs));
-  const work = rows.filter(({ step }) => isWork(step));
+  const work = rows.filter(({ step }) => isWork(step)).flatMap(activeIn);
   const { spanOf, shortened } = axisOf({ fromMs, toMs }, work);
   const { steps: _, ...run } = runDetailJson({ ...tree.run, steps: [] });
   return {
@@ -111,6 +122,7 @@ export function runChartJson(tree: RunTree, nowMs: number): RunChartAnswer {
       depth: row.depth,
       state: row.state,
       ...spanOf(row),
+      duration_ms: Math.max(0, lengthOf(row) - (row.step.halts?.totalMs ?? 0)),
     })),
     shortened,
     complete: isComplete(tree),

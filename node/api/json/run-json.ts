@@ -131,6 +131,11 @@ export const StepAnswer = Type.Object(
     error: orNull(RunFailure, 'of a step that is not closed: the failure of its last try'),
     child: orNull(Type.Object({ type: text(), agent: text(), run: text() }), 'the run that a call began'),
     approval: orNull(text(), 'the id of an approval'),
+    answer: orNull(
+      Type.Object({ approved: flag(), by: orNull(text(), '`null`: it has timed out'), comment: orNull(text()) }),
+      'of an approval',
+    ),
+    halted_ms: number('how long it did nothing because its run lay failed or cancelled until a retry'),
   },
   { title: 'RunStep' },
 );
@@ -148,6 +153,8 @@ export const stepJson = (step: OperationView): StepAnswer => ({
   error: failureJson(step.error),
   child: step.child ?? null,
   approval: step.approval ?? null,
+  answer: step.answer ? { ...step.answer, comment: step.answer.comment ?? null } : null,
+  halted_ms: step.halts?.totalMs ?? 0,
 });
 
 export const RunDetailAnswer = Type.Object(

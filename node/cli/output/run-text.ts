@@ -58,7 +58,13 @@ export const runSpanMs = ({ started_at: started, ended_at: ended }: RunAnswer, n
 export const runNote = ({ current, error }: RunAnswer): string =>
   error?.message ?? (current === null ? '' : `${current.kind} ${current.name}`);
 
-function rowNote({ kind, state, error, due_at: due, child }: ChartRow): string {
+function verdictText({ approved, by, comment }: NonNullable<ChartRow['answer']>): string {
+  if (by === null) return 'timed out';
+  return `${approved ? 'approved' : 'rejected'} by ${by}${comment === null ? '' : `: ${comment}`}`;
+}
+
+function rowNote({ kind, state, error, due_at: due, child, answer }: ChartRow): string {
+  if (answer !== null) return verdictText(answer);
   const until = due === null ? '' : ` until ${momentText(due)}`;
   if (state === 'dropped') return 'dropped';
   if (state !== 'waiting') return error?.message ?? (child === null ? '' : `run ${child.run}`);
@@ -67,7 +73,14 @@ function rowNote({ kind, state, error, due_at: due, child }: ChartRow): string {
   return `waits${until}${error === null ? '' : ` after: ${error.message}`}`;
 }
 
-const rowTones = { working: 'cyan', waiting: 'yellow', done: 'green', failed: 'red', dropped: 'gray' } as const;
+const rowTones = {
+  working: 'cyan',
+  waiting: 'yellow',
+  done: 'green',
+  rejected: 'red',
+  failed: 'red',
+  dropped: 'gray',
+} as const;
 const isWork = ({ kind }: ChartRow): boolean => kind === 'step' || kind === 'stream';
 
 /** The signs differ, too, for a terminal without colours. */
@@ -75,7 +88,7 @@ function barOf(row: ChartRow, columns: number): string {
   const first = Math.min(columns - 1, Math.floor(row.from * columns));
   const length = Math.max(1, Math.round(row.to * columns) - first);
   const body = isWork(row) ? '█' : row.kind === 'call' ? '━' : '┈';
-  const end = { working: '▶', waiting: '▷', done: body, failed: '✗', dropped: '╴' }[row.state];
+  const end = { working: '▶', waiting: '▷', done: body, rejected: '✗', failed: '✗', dropped: '╴' }[row.state];
   const bar = colors[rowTones[row.state]](body.repeat(length - 1) + end);
   return ' '.repeat(first) + bar + ' '.repeat(columns - first - length);
 }

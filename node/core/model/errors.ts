@@ -215,7 +215,8 @@ const definitions = {
     (d) =>
       `No run asks for the approval "${d.approval}". Nothing was changed. "conclave approvals" lists the open ones.`,
   ),
-  approvalAnswered: define<{ approval: string; answer: string }>(
+  /** `alikeIn`: the run, if it has the same verdict under the same name from another request. */
+  approvalAnswered: define<{ approval: string; answer: string; alikeIn?: string }>(
     409,
     'the approval has another answer already',
     (d) => `The approval "${d.approval}" ${d.answer}. Nothing was changed. "conclave approvals" lists the open ones.`,

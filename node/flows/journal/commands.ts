@@ -53,9 +53,13 @@ function answer(journal: Journal, { approval, approved, by, comment, request }: 
     return errors.approvalAnswered({ approval, answer: 'is not needed: its run was cancelled' });
   if (operation.closed !== undefined) {
     const before = JSON.parse(operation.closed.value as string) as ApprovalAnswer;
-    if (before.approved === approved && before.by === by) return { run, isNew: false };
+    const isAlike = before.approved === approved && before.by === by;
+    // Several persons may have tokens of one name, so only the same request counts as a repetition.
+    if (isAlike && (before.comment ?? '') === (comment ?? '') && operation.closed.request === request)
+      return { run, isNew: false };
     const given = before.by === null ? 'has timed out' : `was ${before.approved ? 'given' : 'refused'} by ${before.by}`;
-    return errors.approvalAnswered({ approval, answer: given });
+    if (!isAlike) return errors.approvalAnswered({ approval, answer: given });
+    return errors.approvalAnswered({ approval, answer: `${given} before this answer came`, alikeIn: run.id });
   }
   if (run.end !== undefined) {
     const until = run.end.status === 'succeeded' ? '' : ' until a retry';

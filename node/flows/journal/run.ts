@@ -3,7 +3,7 @@ import type { Failure } from '../model/executor-protocol.ts';
 import { approvalIdOf } from '../model/requests.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
-import type { RunEvent } from '../model/views.ts';
+import type { Halts, RunEvent } from '../model/views.ts';
 import {
   type Closing,
   type Denial,
@@ -16,6 +16,13 @@ import {
 } from './records.ts';
 
 type RecordOf<T extends RunRecord['t']> = Extract<RunRecord, { t: T }>;
+
+const haltsKeptMax = 8;
+
+const withHalt = (before: Halts | undefined, fromMs: number, toMs: number): Halts => ({
+  totalMs: (before?.totalMs ?? 0) + Math.max(0, toMs - fromMs),
+  latest: [...(before?.latest ?? []), { fromMs, toMs }].slice(-haltsKeptMax),
+});
 
 /** Something that a run has asked for. */
 export interface Operation extends Omit<Opening, 'dueMs'> {
@@ -31,6 +38,7 @@ export interface Operation extends Omit<Opening, 'dueMs'> {
   round: number;
   /** How often an operator's retry has opened it again after a failure. */
   reopenings: number;
+  halts?: Halts;
   hasPieces?: boolean;
   usage: Usage;
   /** The answers of models, by request. */
@@ -267,7 +275,12 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     const { atMs, error } = outcome;
     // The result of a call may arrive after the run was killed.
     const isInterrupted = run.cancellation !== undefined && run.cancellation.dueMs === undefined;
-    operation.closed = { ...outcome, operations: run.operations.size, ...(isInterrupted && { isInterrupted }) };
+    operation.closed = {
+      ...outcome,
+      operations: run.operations.size,
+      ...(isInterrupted && { isInterrupted }),
+      ...(request && { request }),
+    };
     run.events.push({ type: 'closed', atMs, key, kind, name, ...(error && { error }), ...(request && { request }) });
     if (signal !== undefined) run.signals?.set(signal, undefined);
     if (operation.approval?.isForBudget) return;
@@ -320,6 +333,10 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.events.push({ type: 'ended', atMs: end.atMs, status: end.status, ...(end.error && { error: end.error }) });
   },
   retried(run, { atMs, reopened = [], postponedMs = 0, isUncancelled, dueMs }) {
+    // `uncancel` and the loop below forget when the operations stopped.
+    const stoppedMs = new Map(
+      [...run.operations.values()].map((one) => [one, one.closed?.atMs ?? run.end?.atMs ?? atMs]),
+    );
     if (isUncancelled) uncancel(run);
     if (dueMs !== undefined) (run.cancellation as Cancellation).dueMs = dueMs;
     run.end = undefined;
@@ -336,7 +353,10 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
       Object.assign(operation, { closed: undefined, failures: 0, answers: undefined, dueMs: undefined });
     }
     run.outcomes = run.outcomes.filter(({ closed }) => closed !== undefined);
-    for (const operation of run.open()) operation.round = run.retries;
+    for (const operation of run.open()) {
+      operation.round = run.retries;
+      operation.halts = withHalt(operation.halts, stoppedMs.get(operation) ?? atMs, atMs);
+    }
     for (const wait of run.open().filter(isTimedWait)) wait.dueMs += postponedMs;
   },
   round: (run, { round }) => void (run.round = round),

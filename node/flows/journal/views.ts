@@ -173,7 +173,8 @@ export class Views {
 }
 
 function operationView(run: Run, operation: Operation): OperationView {
-  const { key, kind, name, atMs: openedMs, dueMs, tries, usage, closed, child, approval } = operation;
+  const { key, kind, name, atMs: openedMs, dueMs, tries, usage, closed, child, approval, halts } = operation;
+  const answer = approval && typeof closed?.value === 'string' && (JSON.parse(closed.value) as OperationView['answer']);
   const error = closed === undefined ? operation.lastFailure : closed.error;
   return {
     key,
@@ -186,5 +187,7 @@ function operationView(run: Run, operation: Operation): OperationView {
     ...(error && { error }),
     ...(child && { child: { agent: child.agent, run: child.run, type: child.type } }),
     ...(approval && { approval: approvalIdOf(run.agent, approval.code) }),
+    ...(answer && { answer }),
+    ...(halts && { halts }),
   };
 }

@@ -58,6 +58,15 @@ export interface OperationView {
   child?: RunAddress & { type: string };
   /** The id of an approval. */
   approval?: string;
+  /** Of an approval that is closed. `by` is null after its timeout. */
+  answer?: { approved: boolean; by: string | null; comment?: string };
+  halts?: Halts;
+}
+
+/** The times from a run's end to an operator's retry, in which one of its operations did nothing. */
+export interface Halts {
+  totalMs: number;
+  latest: { fromMs: number; toMs: number }[];
 }
 
 export interface RunDetail extends RunSummary {

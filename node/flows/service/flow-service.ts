@@ -205,8 +205,17 @@ export class FlowService {
     answer: { approved: boolean; by: string; comment?: string; request?: string },
   ): Promise<Changed> {
     await this.typeOfApproval(approval);
-    const changed = await this.#command(readApprovalId(approval).agent, { kind: 'answer', approval, ...answer });
-    await this.#note(answerNote(changed.run, approval, answer.approved, answer.by));
+    const { agent } = readApprovalId(approval);
+    const note = (run: RunSummary): Promise<void> => this.#note(answerNote(run, approval, answer.approved, answer.by));
+    const changed = await this.#command(agent, { kind: 'answer', approval, ...answer }).catch(
+      async (error: unknown) => {
+        // The earlier request may have ended with `auditMissing`, which asks for this one.
+        const run = error instanceof ConclaveError ? error.details['alikeIn'] : undefined;
+        if (typeof run === 'string') await note(await this.detail({ agent, run }));
+        throw error;
+      },
+    );
+    await note(changed.run);
     return changed;
   }
 

@@ -3,7 +3,7 @@ import { flowLimits } from '../../../flows/model/limits.ts';
 import type { TypeFilter } from '../../../flows/service/flow-service.ts';
 import { ApprovalsAnswer, approvalJson, RunAnswer, runJson } from '../../json/run-json.ts';
 import { withRaw } from '../../json/views.ts';
-import { type Api, nameOfCaller, type Route } from '../route.ts';
+import { type Api, idempotencyKey, nameOfCaller, type Route } from '../route.ts';
 import {
   AnswerBody,
   ApprovalParams,
@@ -59,8 +59,10 @@ export const approvalRoutes: readonly Route[] = [
     url: `${url}/:approval`,
     summary: 'Approves or rejects what a run asks',
     description:
-      "The run gets the answer with the token's name, and the audit trail and the events record it. The same answer with " +
-      'a token of the same name changes nothing, so send the request again until it is answered.',
+      "The run gets the answer with the token's name, and the audit trail and the events record it. Only the first answer " +
+      'counts. The same request may be sent again until it is answered; an `Idempotency-Key` tells it from an equal ' +
+      'answer of another person whose token has the same name.',
+    takesKey: true,
     answer: RunAnswer,
     errors: [
       'approvalUnknown',
@@ -75,7 +77,12 @@ export const approvalRoutes: readonly Route[] = [
     body: AnswerBody,
     async handle(api, request) {
       const { approval } = request.params as Static<typeof ApprovalParams>;
-      const answer = { ...(request.body as Static<typeof AnswerBody>), by: nameOfCaller(request) };
+      const key = idempotencyKey(request);
+      const answer = {
+        ...(request.body as Static<typeof AnswerBody>),
+        by: nameOfCaller(request),
+        ...(key && { request: key }),
+      };
       return runJson((await api.flows.answer(approval, answer)).run);
     },
   },
