@@ -1,14 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import { parseEnv } from 'node:util';
-import { defaultProvider, gatewayAddressNames } from './core/model/gateway/provider.ts';
 import { fileText, isGarbled, withLineFeeds } from './core/primitives/file-text.ts';
 import { EnvironmentError } from './environment-error.ts';
 
 const bytesMax = 64 * 1024;
 const example = '/etc/conclave/agents.env';
-const modelsAdvice =
-  'Remove the line. Then give the cluster the key with "conclave secret put OPENAI_API_KEY", and an address other ' +
-  `than OpenAI's with "conclave provider set openai --url <url> --secret OPENAI_API_KEY".`;
 
 /**
  * Reads the environment variables for agents on this node, such as keys of services, from a file with one `NAME=value`
@@ -31,11 +27,6 @@ export async function readAgentVariables(file: string | undefined): Promise<Reco
   const garbled = Object.keys(variables).find((name) => isGarbled(name + variables[name]));
   if (garbled !== undefined)
     throw wrong(`names a file that is not UTF-8, as the variable ${garbled} shows: save it as UTF-8`);
-  const bypassing = [defaultProvider.secret, ...gatewayAddressNames].find((name) => Object.hasOwn(variables, name));
-  if (bypassing !== undefined) {
-    const problem = `names a file that sets ${bypassing}, so that calls of models would escape budgets, limits and stored answers`;
-    throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', problem, { advice: modelsAdvice });
-  }
   const zone = variables['TZ'] ?? '';
   if (!isTimeZone(zone)) throw wrong(`has TZ=${zone}, which is no time zone that is known here`);
   return variables;

@@ -30,6 +30,7 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
+import { gatewayBypassIn } from './flows/model/gateway-bypass.ts';
 import type { BlobStore } from './flows/model/value.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
@@ -193,6 +194,8 @@ async function openParts(environment: Environment) {
   const keyFiles = await readKeyFiles(environment, { networkKey: readNetworkKey, publicKeys: checkPublicKeys });
   const builtinTypes = await readTypes(environment.typesDirectory);
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
+  const bypass = gatewayBypassIn(agentVariables);
+  if (bypass !== undefined) throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', bypass.problem, bypass);
   const { webhook } = environment;
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined)

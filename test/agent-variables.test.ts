@@ -55,11 +55,3 @@ test('an unusable file is named, without its content', async () => {
   );
   await expect(readAgentVariables(join(directory, 'none'))).rejects.toThrow(/cannot be read .*Nothing was started/);
 });
-
-test.each(['OPENAI_API_KEY', 'OPENAI_BASE_URL', 'OPENAI_API_BASE'])('%s would bypass the gateway', async (name) => {
-  const file = join(directory, 'models.env');
-  await writeFile(file, `${name}=hidden\n`);
-  const { message } = await readAgentVariables(file).catch((error) => error);
-  expect(message).toMatch(new RegExp(`sets ${name}, .*Nothing was started.*"conclave secret put OPENAI_API_KEY"`));
-  expect(message).not.toContain('hidden');
-});

@@ -48,6 +48,18 @@ describe('a node that cannot start says why, what is unchanged, and what to do',
     expect(text).toContain(`for example: CONCLAVE_INTERPRETERS=node=${process.execPath}`);
   });
 
+  test("the agents' variables that would bypass the model gateway are refused", async () => {
+    const { directory, env } = await newNode();
+    const file = join(directory, 'agents.env');
+    for (const name of ['OPENAI_API_KEY', 'OPENAI_BASE_URL', 'OPENAI_API_BASE']) {
+      await writeFile(file, `${name}=hidden\n`);
+      const { code, text } = await start({ ...env, CONCLAVE_AGENT_ENV_FILE: file }).ended;
+      const advice = new RegExp(`sets ${name}, .*Nothing was started.*"conclave secret put OPENAI_API_KEY"`);
+      expect([code, text]).toEqual([64, expect.stringMatching(advice)]);
+      expect(text).not.toContain('hidden');
+    }
+  });
+
   test('invalid settings are named', async () => {
     const { env } = await newNode();
     for (const [name, value] of unusable) {

@@ -1,4 +1,6 @@
+import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { parseEnv } from 'node:util';
 import {
   type FindLeader,
   type Fleet,
@@ -10,8 +12,9 @@ import {
   type OnProgress,
 } from '../../../docker/fleet.ts';
 import { agentVariablesName } from '../../../docker/node-settings.ts';
-import { readAgentVariables } from '../../agent-variables.ts';
 import type { StatusView } from '../../core/interface/operation.ts';
+import { fileText, withLineFeeds } from '../../core/primitives/file-text.ts';
+import { gatewayBypassIn } from '../../flows/model/gateway-bypass.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
 import { refreshNetworkKey } from './home-keys.ts';
@@ -67,13 +70,17 @@ export interface BroughtUp {
   status: Status;
 }
 
+/** Each node would refuse such a file too, but only after it has been created. Fleets report a file that is missing. */
+async function checkAgentVariables(file: string | undefined): Promise<void> {
+  const bytes = file ? await readFile(file).catch(() => undefined) : undefined;
+  const bypass = bytes && gatewayBypassIn(parseEnv(withLineFeeds(fileText(bytes))));
+  if (bypass) throw new FleetError(`${agentVariablesName} ${bypass.problem}. Nothing was changed. ${bypass.advice}`);
+}
+
 /** Starts the fleet and waits until all its nodes are members and one leads. Throws `FleetError`. */
 export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
   const { fleet, home, count, signal } = options;
-  // Each node would refuse the file, but only after it has been created.
-  await readAgentVariables(process.env[agentVariablesName] || undefined).catch((error: Error) => {
-    throw new FleetError(error.message);
-  });
+  await checkAgentVariables(process.env[agentVariablesName]);
   const release = await claimHome(home);
   let founded = false;
   let nodes: FleetNode[] | undefined;
