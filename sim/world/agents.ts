@@ -1,7 +1,7 @@
 import type { EffectOf } from '../../node/core/interface/effect.ts';
 import type { Event, ReturnCause } from '../../node/core/interface/event.ts';
 import { changeBetween } from '../../node/core/model/state-change.ts';
-import { noWayBack, type VersionChange } from '../../node/core/model/version-change.ts';
+import { isRollback, noWayBack, type VersionChange } from '../../node/core/model/version-change.ts';
 import type { Instant } from '../../node/core/node.ts';
 import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
 import { reasonBytes, whyIn } from '../../node/core/primitives/text.ts';
@@ -505,7 +505,7 @@ const noMerge = new TextEncoder().encode('{"reason":"its code has no merge funct
 const cannotMerge = ({ state }: Running): Answer => ({ ok: false, value: noMerge, state });
 /** Converts the state of a newer version for an older version, by the rules of production. */
 function broughtBack(state: Uint8Array, change: VersionChange | undefined, newer: Program | undefined): Uint8Array {
-  if (change === undefined || change.to > change.from) return state;
+  if (change === undefined || !isRollback(change)) return state;
   if (newer === undefined) throw new Error(`${noWayBack}: version ${change.from} is not kept any more`);
   if (newer.rollback !== undefined) return newer.rollback(state, change);
   if (newer.migrates === true) throw new Error(`${noWayBack}: version ${change.from} has migrate and no rollback`);

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { readDeclaration } from '../../node/cli/commands/declaration.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { largeCodeOf } from '../../node/core/model/flows/blob-references.ts';
-import { agentView } from '../api/fake-node.ts';
+import { agentTypeView, agentView, rolloutView } from '../api/fake-node.ts';
 import { atNode } from './run.ts';
 
 const here = atNode();
@@ -130,6 +130,15 @@ describe('the code of an agent', () => {
     expect(err).toMatch(/bad-1 does not run: its module cannot be used: no\. .*"conclave delete bad-1"/);
     const { json } = await conclave('deploy', 'bad', '--json');
     expect(json()).toMatchObject({ agents: [{ id: 'bad-1' }] });
+  });
+
+  it('upgrade --wait fails if the rollout has left an agent out, and names it', async () => {
+    const left = [{ agent: 't-2', reason: 'it keeps failing' }];
+    const rolloutEnd = { since: 40, from: 1, to: 2, outcome: 'complete' as const, reason: '', stays: [], left };
+    here.node.answers.upgrade = () => ({ type: agentTypeView({ type: 't', rollout: rolloutView() }) });
+    here.node.answers.agentType = () => agentTypeView({ type: 't', rolloutEnd });
+    const { code, err } = await conclave('upgrade', 't', '--rollback', '--wait');
+    expect([code, err]).toEqual([1, expect.stringContaining('has ended without t-2 (it keeps failing)')]);
   });
 
   it('code can be rolled back even if the folder cannot be read', async () => {

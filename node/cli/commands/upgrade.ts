@@ -130,7 +130,7 @@ async function begin(client: Client, argument: string, options: UpgradeOptions):
 
 /**
  * Waits for the end of the rollout, and prints its progress. Throws `CommandRefused` when it was rolled back without a
- * request.
+ * request, or has ended without an agent.
  */
 export async function untilOver(
   client: Client,
@@ -154,6 +154,13 @@ export async function untilOver(
     throw new CommandRefused(
       `Version ${end.to} of ${answer.type} was rolled back: ${end.failed_agent ?? 'it'}: ${end.reason}.${stays} ` +
         'The agents continue with the previous version. Correct the code and upgrade again.',
+    );
+  }
+  if (end !== null && end.since === since && end.left.length > 0) {
+    const left = end.left.map(({ agent, reason }) => `${agent} (${reason})`).join(', ');
+    throw new CommandRefused(
+      `The rollout of version ${end.to} of ${answer.type} has ended without ${left}. All other agents are done. ` +
+        `See "conclave type ${answer.type}", correct the cause, and upgrade again.`,
     );
   }
   return answer;

@@ -10,6 +10,7 @@ import { isTransientRefusal } from '../state-machine/applied.ts';
 import { isAway, isBusy, isDone, whyNotVersion, writersAfterRollout } from '../state-machine/appliers/rollout-apply.ts';
 import type { AgentRecord, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { capabilitiesAt, versionOf } from '../state-machine/type-version.ts';
+import { isLater } from '../state-machine/version-order.ts';
 import { isOnItsWayBack, versionThatGives } from '../state-machine/version-rollback.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { type MigrationController, tooLate } from './migration-controller.ts';
@@ -330,7 +331,10 @@ export class RolloutController {
   #isConfirmedReturn(type: string, { since, from, to }: Rollout): boolean {
     const hasSettled = ({ upgrade }: AgentRecord): boolean =>
       upgrade?.rollout === since && upgrade.settled && upgrade.left === undefined;
-    return to < from && this.#decisions.state.agents.ofType(type).some(hasSettled);
+    return (
+      isLater(this.#decisions.state.types.get(type), from, to) &&
+      this.#decisions.state.agents.ofType(type).some(hasSettled)
+    );
   }
 
   /** Whether an agent fails in its old version while others are upgraded before it. */

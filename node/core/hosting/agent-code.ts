@@ -1,4 +1,4 @@
-import { noWayBack, type Versions } from '../model/version-change.ts';
+import { isRollback, noWayBack, type Versions } from '../model/version-change.ts';
 import { whyNotJson } from '../primitives/plain-json.ts';
 import { cutText, fromBytes, reasonBytes, toBytes } from '../primitives/text.ts';
 import type { TraceContext } from '../wire/message.ts';
@@ -121,7 +121,7 @@ export class AgentCode {
    * them. `context` describes the agent to its code and belongs to the code's realm. Ends in `started` or `failed`.
    */
   start(load: () => unknown, context: object, state: Uint8Array | undefined, change?: CodeChange): void {
-    if (change !== undefined && change.to < change.from && change.newer === undefined) {
+    if (change !== undefined && isRollback(change) && change.newer === undefined) {
       this.#events.failed(`${noWayBack}: version ${change.from} is not kept any more`);
     } else if (state !== undefined && change?.newer !== undefined)
       this.#goBack(change.newer, load, context, state, change);

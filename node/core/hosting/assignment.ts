@@ -11,6 +11,7 @@ import { all } from '../replication/replication.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { codeIn, runnableCodeOf, versionOf } from '../state-machine/type-version.ts';
+import { isLater } from '../state-machine/version-order.ts';
 import { senderOf } from '../tasks/mail.ts';
 import type { NodeId } from '../wire/message.ts';
 
@@ -47,6 +48,8 @@ export interface Assignment extends RunnableCode {
   isWatched?: boolean;
   /** The code of another version, if it is still kept. */
   codeOf?(version: number): TypeCode | undefined;
+  /** Whether version `a` follows version `b`; by their numbers when omitted. */
+  isLater?(a: number, b: number): boolean;
   /** Where a remote agent runs. */
   target?: RemoteTarget | undefined;
 }
@@ -70,6 +73,7 @@ export function workOf(state: ClusterState, agent: AgentRecord) {
     created,
     version,
     codeOf: (other: number) => codeIn(state, agentType, other),
+    isLater: (a: number, b: number) => isLater(state.types.get(agentType), a, b),
     ...(agent.remote && { target: targetOf(state, agent) }),
   };
 }

@@ -9,7 +9,7 @@ import type { Migration } from '../model/migration.ts';
 import { limits } from '../model/settings.ts';
 import type { StatePart, StateUpdate, StepChanges } from '../model/state-change.ts';
 import { isThread } from '../model/type-capability.ts';
-import { changeFor, type VersionChange } from '../model/version-change.ts';
+import { changeFor, isRollback, type VersionChange } from '../model/version-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import { reasonBytes, toBytes, whyIn } from '../primitives/text.ts';
 import type { Holder, Kept } from '../replication/holder.ts';
@@ -470,9 +470,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
    */
   #onConverted(own: Uint8Array, chunks: readonly StatePart[]): void {
     if (this.#conversion === undefined) return;
-    const { from, to } = this.#conversion;
-    this.#history.state.startedAs(own, to, chunks);
-    if (to < from) this.#recordConversion();
+    this.#history.state.startedAs(own, this.#conversion.to, chunks);
+    if (isRollback(this.#conversion)) this.#recordConversion();
     else if (this.#isUpgradeSettled) this.#recordUpgrade();
   }
 

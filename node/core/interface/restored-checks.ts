@@ -1,4 +1,5 @@
 import { restoreLimits } from '../model/backup/restore.ts';
+import { followsMax } from '../model/version-change.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
 import { checkDeploy, isId, isIndex } from './operation-check.ts';
 
@@ -8,7 +9,9 @@ const deployment = { agentType: 'any', count: 1, strategy: '', holders: 1, capab
 /** Checks a `RestoredCode` from outside. */
 export function checkCode(code: unknown): string | undefined {
   if (!isObject(code) || !isId(code.type) || !isIndex(code.version) || code.version === 0) return 'code';
-  const { source, interpreter, container, remote, isolation } = code;
+  const { source, interpreter, container, remote, isolation, follows = [] } = code;
+  const isHash = (hash: unknown): boolean => typeof hash === 'string' && /^[0-9a-f]{16}$/.test(hash);
+  if (!Array.isArray(follows) || follows.length > followsMax || !follows.every(isHash)) return 'order of versions';
   if (typeof source !== 'string') return 'source';
   const hasSource = source !== '' || (container ?? remote) === undefined;
   return checkDeploy({ ...deployment, ...(hasSource && { source }), interpreter, container, remote, isolation });

@@ -18,12 +18,17 @@ export interface TypeVersion extends TypeCode {
   version: number;
 }
 
+/** Maximum number of hashes that a version follows. They may name code that its type no longer keeps. */
+export const followsMax = 32;
+
 /** A start from a state that another version of the code wrote. */
 export interface VersionChange {
   /** The version that wrote the state. */
   from: number;
   /** The version that is started. */
   to: number;
+  /** Present only where the numbers suggest the other direction; see `isRollback`. */
+  isBack?: boolean;
   /** Code of `from`, when that is the newer version: only the newer code can convert the state back. */
   newer?: TypeCode | undefined;
 }
@@ -36,15 +41,24 @@ export function changeFor(
   {
     version: to = firstVersion,
     codeOf,
-  }: { version?: number | undefined; codeOf?(version: number): TypeCode | undefined },
+    isLater,
+  }: {
+    version?: number | undefined;
+    codeOf?(version: number): TypeCode | undefined;
+    isLater?(a: number, b: number): boolean;
+  },
   from: number,
 ): VersionChange | undefined {
   if (from === to) return undefined;
-  return from > to ? { from, to, newer: codeOf?.(from) } : { from, to };
+  const isBack = isLater?.(from, to) ?? from > to;
+  return { from, to, ...(isBack !== from > to && { isBack }), ...(isBack && { newer: codeOf?.(from) }) };
 }
 
+/** Whether the newer code's `rollback` converts the state. Otherwise the `migrate` of the code that starts does. */
+export const isRollback = ({ from, to, isBack = to < from }: Versions): boolean => isBack;
+
 /** Versions between which a state is converted. */
-export type Versions = Pick<VersionChange, 'from' | 'to'>;
+export type Versions = Pick<VersionChange, 'from' | 'to' | 'isBack'>;
 
 /** Beginning of the reason when a start fails because the state cannot be converted back to an older version. */
 export const noWayBack = 'there is no way back';

@@ -61,6 +61,7 @@ import { isNeededByMove, moveAppliers } from './sites/move-apply.ts';
 import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
 import { oldestUnused, versionOf, whyNotKind, withAdded, withCode, withPresent } from './type-version.ts';
+import { asTarget } from './version-order.ts';
 
 type Appliers = { [K in CommandKind]: (state: ClusterState, command: CommandOf<K>, index: number) => Applied };
 
@@ -438,7 +439,11 @@ function defineVersion(
   if (found instanceof Error) return { ok: false, error: found };
   if (isolation !== undefined && code.interpreter !== undefined)
     return refuse(`the type ${known.type} has no threads to share`);
-  const defined = { ...found.type, defined: index, ...(isolation !== undefined && { isolation }) };
+  const defined = {
+    ...asTarget(found.type, found.version),
+    defined: index,
+    ...(isolation !== undefined && { isolation }),
+  };
   state.types.set(known.type, withPresent(state, defined, found.version, versionOf(known)));
   return undefined;
 }

@@ -47,6 +47,8 @@ export interface TypeRecord extends RunnableCode {
   others?: TypeVersion[];
   /** The version before the present one. */
   previous?: number;
+  /** By version, the hashes of the code that it follows; only once code has come from another cluster. */
+  follows?: Record<number, string[]>;
   rollout?: Rollout;
   rolloutEnd?: RolloutEnd;
 }

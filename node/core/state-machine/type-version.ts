@@ -6,6 +6,7 @@ import { limits, logVersionFor } from '../model/settings.ts';
 import { isSameCode, isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode, TypeVersion } from '../model/version-change.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
+import { withKeptOrder } from './version-order.ts';
 
 /** The version of a type or an agent; records leave out the first one. */
 export const versionOf = ({ version = firstVersion }: { version?: number | undefined }): number => version;
@@ -113,7 +114,7 @@ export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
   }
   const others = type.others?.filter(({ version }) => needed.has(version) && version !== versionOf(type));
   const { others: _, ...rest } = type;
-  return others === undefined || others.length === 0 ? rest : { ...rest, others };
+  return withKeptOrder(others === undefined || others.length === 0 ? rest : { ...rest, others });
 }
 
 /**

@@ -1,7 +1,7 @@
 import { progressBytesMax, progressPerSMax } from '../../core/hosting/agent-code.ts';
 import { unkept } from '../../core/model/flows/blob-references.ts';
 import type { StateUpdate } from '../../core/model/state-change.ts';
-import { noWayBack, type Versions } from '../../core/model/version-change.ts';
+import { isRollback, noWayBack, type Versions } from '../../core/model/version-change.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { reasonBytes } from '../../core/primitives/text.ts';
 import type { LineLimits } from '../runner/line-limits.ts';
@@ -146,7 +146,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     };
     this.#instances.add(instance);
     const newer = state === undefined ? undefined : change?.newer;
-    if (newer === undefined && change !== undefined && change.to < change.from) {
+    if (newer === undefined && change !== undefined && isRollback(change)) {
       this.#instances.failSoon(instance, `${noWayBack}: version ${change.from} is not kept any more`);
       return;
     }

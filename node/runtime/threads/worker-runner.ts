@@ -1,6 +1,7 @@
 import { totalmem } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import type { Worker } from 'node:worker_threads';
+import { isRollback } from '../../core/model/version-change.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
 import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
 import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
@@ -181,7 +182,7 @@ class WorkerRunner implements Runner {
     instance.place = { thread, slot };
     this.#init.assigned?.(agent, epoch, thread.id);
     const newerUrl = change?.newer && this.#urlOf(change.newer);
-    const versions = change && { from: change.from, to: change.to, newerUrl };
+    const versions = change && { from: change.from, to: change.to, isBack: isRollback(change), newerUrl };
     const context = { agent: identity?.agent ?? agent, type, epoch: identity?.epoch ?? epoch };
     thread.start(slot, { moduleUrl, context, state, change: versions, variables: order.variables }, more);
   }

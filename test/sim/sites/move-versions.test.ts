@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { logVersionFor } from '../../../node/core/model/settings.ts';
+import { isRollback } from '../../../node/core/model/version-change.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { needs } from '../../core/sites/pair.ts';
@@ -11,7 +12,7 @@ function withVersions(seed: string) {
   const changes = new Set<string>();
   const version = (source: string): Program => ({
     start(context, state, change) {
-      if (change !== undefined) changes.add(`${context.agent} ${change.to > change.from ? 'up' : 'down'} to ${source}`);
+      if (change !== undefined) changes.add(`${context.agent} ${isRollback(change) ? 'down' : 'up'} to ${source}`);
       return counter.start({ ...context, version: 1 }, state);
     },
   });
@@ -46,12 +47,29 @@ test('code that home deploys at a site again keeps its number there', () => {
   expect(roaming.site.result({ type: 'agentType', agentType: 'roamer' })).toMatchObject({ version: 1, previous: 2 });
 });
 
-test('an upgrade to a changed copy migrates older code that has got the higher number at a site', () => {
+test('an upgrade migrates older code that has got the higher number at a site, and keeps the order from then on', () => {
   const { roaming, changes, deployAt, upgradeAt } = withVersions('unknown');
   deployAt('new');
   expect([roaming.move('eu-1'), roaming.view(roamer, roaming.site).version]).toEqual(['ok', 2]);
-  upgradeAt('new, changed');
-  expect([...changes].sort()).toEqual([`${roamer} up to new, changed`, 'team-1 up to new, changed']);
+  upgradeAt('new');
+  expect([...changes]).toEqual([`${roamer} up to new`]);
+  changes.clear();
+  upgradeAt('newer');
+  upgradeAt('new');
+  expect([...changes].filter((change) => change.startsWith(roamer))).toEqual([
+    `${roamer} up to newer`,
+    `${roamer} down to new`,
+  ]);
+});
+
+test('newer code that has got the lower number at a site is rolled back by an upgrade to the older code', () => {
+  const { roaming, changes, deployAt, upgradeAt } = withVersions('reversed');
+  roaming.deploy('second', { source: 'new' });
+  // Home's version 2 is free at the site, whose numbers are beyond it.
+  for (const source of ['a', 'b', 'c', 'd', 'roamer']) deployAt(source);
+  expect([roaming.move('eu-1', 'second'), roaming.view('second', roaming.site).version]).toEqual(['ok', 2]);
+  upgradeAt('roamer');
+  expect([...changes].filter((change) => change.startsWith('second'))).toEqual(['second down to roamer']);
 });
 
 /** An agent whose starts fail on demand. */

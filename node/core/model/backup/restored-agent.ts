@@ -8,6 +8,8 @@ import type { RunnableCode } from '../version-change.ts';
 export interface RestoredCode extends RunnableCode {
   type: string;
   version: number;
+  /** Hashes of the code that this version follows; see `version-order.ts`. Missing in older log entries. */
+  follows?: string[] | undefined;
 }
 
 /** Fields of an agent's record that its creator sets. */

@@ -7,6 +7,7 @@ import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
 import type { Command, CommandOf } from '../command.ts';
 import { codeOf, pruned, versionOf, whyNotKind, withCode, withPresent } from '../type-version.ts';
+import { asTarget, isLater } from '../version-order.ts';
 
 type RolloutAppliers = {
   [K in RolloutCommand['kind']]: (
@@ -39,7 +40,7 @@ export const rolloutAppliers: RolloutAppliers = {
       return { ok: false, error: errors.typeUnchanged({ type: name, version: to }) };
     const from = versionOf(type);
     const rollout: Rollout = { since: index, sinceMs: atMs, from, to, maxFailures, settleMs, phase: 'forward' };
-    state.types.set(name, { ...next, rollout });
+    state.types.set(name, { ...asTarget(next, to), rollout });
     state.rememberRequest(command, []);
     const text = `version ${to} of ${name} is rolled out`;
     return accepted('rolloutBegun', text, { type: name, since: index, from, to });
@@ -191,7 +192,8 @@ export function writersAfterRollout(
   const { upgrade, writtenBy: before, firstWrittenBy } = agent;
   const version = versionOf(agent);
   const cameFrom = upgrade && versionBefore(upgrade.from, version, rollout);
-  const writtenBy = cameFrom !== undefined && cameFrom > version ? cameFrom : before;
+  const writtenBy =
+    cameFrom !== undefined && isLater(state.types.get(agent.type), cameFrom, version) ? cameFrom : before;
   return { writtenBy, firstWrittenBy: firstWrittenBy ?? (writtenBy === before ? undefined : before) };
 }
 

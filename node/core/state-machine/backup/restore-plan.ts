@@ -13,6 +13,7 @@ import { toJson } from '../../primitives/text.ts';
 import type { Checkpoint } from '../../wire/message.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { capabilitiesAt, codeOf, versionOf } from '../type-version.ts';
+import { isLater } from '../version-order.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
 import { mergedInto } from './restored-code.ts';
 import { tiesOf } from './restored-ties.ts';
@@ -136,7 +137,8 @@ export function withoutMessages(checkpoint: Checkpoint): Checkpoint {
 function asRestored({ state, steps }: BackupIndex, agent: AgentRecord): AgentRecord {
   const version = steps.get(agent.id)?.version ?? 0;
   const type = state.types.get(agent.type);
-  if (version <= versionOf(agent) || type === undefined || codeOf(type, version) === undefined) return agent;
+  if (!isLater(type, version, versionOf(agent)) || type === undefined || codeOf(type, version) === undefined)
+    return agent;
   return { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
 }
 

@@ -3,6 +3,7 @@ import { type RestoredAgent, type RestoredCode, restoreLimits } from '../../mode
 import type { StepName } from '../../model/branch.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { runnableCodeOf, versionOf } from '../type-version.ts';
+import { followedBy } from '../version-order.ts';
 
 /** Describes an agent for the cluster that is to create it from the checkpoint of `step`. */
 export function restoredAgentOf(record: AgentRecord, step: StepName | undefined): RestoredAgent {
@@ -28,5 +29,5 @@ export function restoredCodeOf(
   const type = types.get(record.type);
   const version = versionOf(record);
   const code = type && runnableCodeOf(type, version);
-  return code && { ...code, type: record.type, version };
+  return type && code && { ...code, type: record.type, version, follows: followedBy(type, version) };
 }

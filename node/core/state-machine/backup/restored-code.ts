@@ -7,19 +7,21 @@ import type { TypeCode } from '../../model/version-change.ts';
 import { typesMaxOf } from '../cluster-limits.ts';
 import type { ClusterState, TypeRecord } from '../cluster-state.ts';
 import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../type-version.ts';
+import { followsAfterArrival } from '../version-order.ts';
 
 /**
  * The type with the code that restored agents ran. The present version of a known type stays. The code keeps its number
- * if that is free, because the numbers tell `migrate` and `rollback` the direction. Changes nothing.
+ * if that is free, because `migrate` and `rollback` are told the numbers. Changes nothing.
  */
 export function typeWithCode(state: ClusterState, restored: RestoredCode, index: number): TypeWithCode | ConclaveError {
-  const { type: name, version: wanted, isolation } = restored;
+  const { type: name, version: wanted, isolation, follows } = restored;
   const code: TypeCode = { source: restored.source, ...runtimeOf(restored) };
   const known = state.types.get(name);
+  const orderWith = (version: number) => follows && { follows: followsAfterArrival(known, version, follows) };
   if (known === undefined) {
     if (state.types.size >= typesMaxOf(state)) return refused('the cluster has reached its limit of agent types');
     const more = { ...(wanted !== firstVersion && { version: wanted }), ...(isolation !== undefined && { isolation }) };
-    return { type: { ...code, type: name, defined: index, ...more }, version: wanted };
+    return { type: { ...code, type: name, defined: index, ...more, ...orderWith(wanted) }, version: wanted };
   }
   const isSame = (other: TypeCode): boolean => isSameCode(other, code) && isSameRuntime(other, code);
   const own = codeOf(known, wanted);
@@ -32,7 +34,7 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   const last = known.lastVersion ?? versionOf(known);
   const version = own === undefined ? wanted : last + 1;
   const others = [...(known.others ?? []), { version, ...code }];
-  return { type: { ...known, lastVersion: Math.max(last, version), others }, version };
+  return { type: { ...known, lastVersion: Math.max(last, version), others, ...orderWith(version) }, version };
 }
 
 /** The number that `typeWithCode` gives a version when all versions of its type are restored, the present one first. */
