@@ -273,12 +273,12 @@ module.exports = {
     {
       name: 'outside-takes-types-only',
       severity: 'error',
-      comment: 'How numbers, files, names and invitations are read, and states compared, is the same on all sides.',
+      comment: 'How numbers, files, names and invitations are read, states compared, and losses named, is the same on all sides.',
       from: { path: '^(docker|node/backup|node/cli|web)/' },
       to: {
         path: '^(node/(core|api|recover|restore)|sim)/',
         pathNot:
-          '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|name-text|site-invitation-text)\\.ts$',
+          '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|loss-text|name-text|site-invitation-text)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

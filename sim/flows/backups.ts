@@ -4,8 +4,8 @@ import { backupOf } from '../clients/backup/backup-operator.ts';
 import type { Backup } from '../clients/backup/restorer.ts';
 import { type Taken, takeBackup } from '../clients/backup/taking.ts';
 import type { Random } from '../engine/random.ts';
+import { journalOf } from '../oracle/journal-of.ts';
 import type { World } from '../world/world.ts';
-import { journalOf } from './journal-of.ts';
 
 const pauseMsMax = 2_000;
 

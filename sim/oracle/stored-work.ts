@@ -2,8 +2,8 @@ import { keys } from '../../node/core/log/records.ts';
 import { decodeMailbox } from '../../node/core/model/mailbox.ts';
 import type { Settings } from '../../node/core/model/settings.ts';
 import { readHolders, stateOnDisk } from '../../node/core/replication/restored.ts';
-import { journalOf } from '../flows/journal-of.ts';
 import type { World } from '../world/world.ts';
+import { journalOf } from './journal-of.ts';
 import type { Ledger } from './ledger.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { lossesOf, lossesText, type UnfinishedWork } from '../../node/core/model/deletion.ts';
+import { lossesOf, lossesText, type UnfinishedWork } from '../../node/core/primitives/loss-text.ts';
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent } from '../client/answers.ts';
 import { may } from '../client/caller.ts';

@@ -1,18 +1,9 @@
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
-import {
-  type Clearance,
-  type DeletionConsent,
-  deletionLimits,
-  forksIn,
-  type Losses,
-  lossesOf,
-  lossesText,
-  noWork,
-  type UnfinishedWork,
-} from '../model/deletion.ts';
+import { type Clearance, type DeletionConsent, deletionLimits, forksIn } from '../model/deletion.ts';
 import { errors, refusal, toErrorBody } from '../model/errors.ts';
+import { type Losses, lossesOf, lossesText, noWork, type UnfinishedWork } from '../primitives/loss-text.ts';
 import type { Result } from '../state-machine/applied.ts';
 import { deletedBy, surplusAmong } from '../state-machine/closures.ts';
 import type { Draft } from '../state-machine/command.ts';

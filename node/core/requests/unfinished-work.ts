@@ -4,10 +4,11 @@ import { isInbox } from '../hub/inbox-name.ts';
 import type { InboxState } from '../hub/inbox-state.ts';
 import type { Done, OperationOf } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { type FlowWork, forksIn, noWork, type UnfinishedWork, unfinishedQuery } from '../model/deletion.ts';
+import { type FlowWork, forksIn, unfinishedQuery } from '../model/deletion.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { joined } from '../primitives/bytes.ts';
+import { noWork, type UnfinishedWork } from '../primitives/loss-text.ts';
 import { fromBytes } from '../primitives/text.ts';
 import type { Queries } from './flows/queries.ts';
 

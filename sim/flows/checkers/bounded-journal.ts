@@ -1,8 +1,8 @@
 import type { JournalLimits } from '../../../node/flows/journal/journal.ts';
 import type { Run } from '../../../node/flows/journal/run.ts';
 import { Violation } from '../../engine/checker.ts';
+import { journalOf } from '../../oracle/journal-of.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
-import { journalOf } from '../journal-of.ts';
 
 /** A limit is not checked at every record. Apart from the inputs of calls, runs pass it by about 1 kB. */
 const slackBytes = 3_000;

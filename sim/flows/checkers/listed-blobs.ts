@@ -1,8 +1,8 @@
 import { Views } from '../../../node/flows/journal/views.ts';
 import type { Answers } from '../../../node/flows/model/requests.ts';
 import { Violation } from '../../engine/checker.ts';
+import { journalOf } from '../../oracle/journal-of.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
-import { journalOf } from '../journal-of.ts';
 
 /** A journal lists the code of each of its runs among its blobs, since a sweep removes what no list has. */
 export class ListedBlobs implements FlowChecker {

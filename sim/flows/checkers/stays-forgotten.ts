@@ -1,6 +1,6 @@
 import { Violation } from '../../engine/checker.ts';
+import { journalOf } from '../../oracle/journal-of.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
-import { journalOf } from '../journal-of.ts';
 
 /**
  * An agent says that it has no such run only from a state whose restore does not bring the run back. The checker restores

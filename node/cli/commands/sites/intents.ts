@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { IntentAnswer, SiteAnswer } from '../../../api/routes/sites/site-json.ts';
-import { lostIn } from '../../../core/model/deletion.ts';
-import { errors, toErrorBody } from '../../../core/model/errors.ts';
+import { lostIn } from '../../../core/primitives/loss-text.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
@@ -49,7 +48,11 @@ async function order(session: Session, client: Client, name: string, submit: Pro
     if (isOver || site.state !== 'connected' || performance.now() >= untilMs) break;
   }
   const lost = intent.outcome === 'refused' ? lostIn(intent.reason ?? '') : undefined;
-  if (lost !== undefined) throw new CallRefused(toErrorBody(errors.workUnfinished({ lost })), 409);
+  if (lost !== undefined)
+    throw new CallRefused(
+      { code: 'workUnfinished', message: `${name} refused it: ${intent.reason}.`, details: { lost } },
+      409,
+    );
   const agents = wanted && intent.outcome === 'applied' ? agentsOf(site, wanted.group) : [];
   const waits = `${name} is ${stateText(site)}. The intent waits for it: "conclave site show ${name}" has the outcome.`;
   print(session.console, json, { site: name, intent, agents }, () =>

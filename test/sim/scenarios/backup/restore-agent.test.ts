@@ -316,8 +316,9 @@ describe('an agent that is created from a checkpoint', () => {
     // The first restore raises the log's version and index, so that the second one needs only one entry.
     expect(scene.restore()).toBeUndefined();
     const replacing = declaration({ id: 'second', replaces: scene.created('team-1') }, 'team-1');
-    world.request(leader, { type: 'deleteGroup', group: 'team' });
-    const asked = world.request(leader, replacing);
+    // Without a review, the two entries follow each other.
+    world.request(leader, { type: 'deleteGroup', group: 'team', force: true });
+    const asked = world.request(leader, { ...replacing, force: true });
     world.runFor(1);
     if (isDeclared) world.request(leader, { type: 'setGroup', ...spec, group: 'team', replicas: 0 });
     world.runUntil(() => asked.state !== 'waiting', 5_000, 'the declaration');
