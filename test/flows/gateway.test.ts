@@ -7,11 +7,16 @@ const never = (): Promise<never> => new Promise(() => {});
 
 test("a model's answer is wanted after a crash of the executor, but not after a timeout or a cancellation", async () => {
   const cluster = new SmallCluster();
-  cluster.deploy('work', [flow('work', (run) => run.step('model', never, { timeout: 10_000 }))]);
+  let header = '';
+  const work = (): Promise<never> => {
+    header = cluster.header();
+    return never();
+  };
+  cluster.deploy('work', [flow('work', (run) => run.step('model', work, { timeout: 10_000 }))]);
   const run = await cluster.start('work');
   const begin = async (): Promise<ModelCall> => {
     await cluster.pass(2_000);
-    return cluster.agents.get(run.agent)?.code.beginModelCall(undefined, 'question') as ModelCall;
+    return cluster.agents.get(run.agent)?.code.beginModelCall(header, 'question') as ModelCall;
   };
   const first = await begin();
   for (const executor of [...cluster.executors]) executor.broken('it was killed');
@@ -39,12 +44,17 @@ test('a run that begins after a secret has changed gets a new executor, and a st
 
 test('the answer of a model is wanted while a new version of the agent starts, and not for ever', async () => {
   const cluster = new SmallCluster();
-  const flows = [flow('work', (run) => run.step('model', never))];
+  let header = '';
+  const work = (): Promise<never> => {
+    header = cluster.header();
+    return never();
+  };
+  const flows = [flow('work', (run) => run.step('model', work))];
   cluster.deploy('work', flows);
   const run = await cluster.start('work');
   const begin = async (): Promise<ModelCall> => {
     await cluster.pass(2_000);
-    return cluster.agents.get(run.agent)?.code.beginModelCall(undefined, 'question') as ModelCall;
+    return cluster.agents.get(run.agent)?.code.beginModelCall(header, 'question') as ModelCall;
   };
   const first = await begin();
   cluster.deploy('work', flows);
@@ -57,7 +67,7 @@ test('the cost of streams that end after their steps counts for the caller', asy
   const cluster = new SmallCluster();
   const leaveStream = async (): Promise<void> => {
     await cluster.pause(10);
-    const call = cluster.agents.get('work-1')?.code.beginModelCall(undefined, 'question') as ModelCall;
+    const call = cluster.agents.get('work-1')?.code.beginModelCall(cluster.header(), 'question') as ModelCall;
     cluster.later(500, () => call.charge({ tokens: 60, usd: 0 }));
   };
   const skim = flow('skim', async (run) => {
@@ -87,7 +97,7 @@ test('a request whose step is never reported waits until its run ends, and is th
   expect(calls.slice(2)).toEqual(['over']);
 });
 
-test('a request that a failed try sends during the next one is refused, unless its header has no number of a try', async () => {
+test('a request that a failed try sends during the next one is refused', async () => {
   const cluster = new SmallCluster();
   const answers: string[] = [];
   const work = (context: StepContext): Promise<never> => {
@@ -96,17 +106,16 @@ test('a request that a failed try sends during the next one is refused, unless i
     return context.try === 1 ? Promise.reject(new Error('The tool has failed.')) : never();
   };
   cluster.deploy('work', [flow('work', (run) => run.step('model', work))]);
-  const run = await cluster.start('work');
+  await cluster.start('work');
   await cluster.until(() => answers.length === 2);
   expect(answers).toEqual(['1: the gateway says: over', '2: paid']);
-  expect(cluster.agents.get(run.agent)?.code.beginModelCall('1/1', 'question')).toMatchObject({ run: run.run });
 });
 
 test('an answer that is too large to keep counts for the run in each try that pays for it', async () => {
   const cluster = new SmallCluster();
   const work = async (context: StepContext): Promise<void> => {
     await cluster.pause(100);
-    const call = cluster.agents.get('work-1')?.code.beginModelCall(undefined, 'question') as ModelCall;
+    const call = cluster.agents.get('work-1')?.code.beginModelCall(cluster.header(), 'question') as ModelCall;
     await new Promise((done) => call.keep('', { tokens: 60, usd: 0 }, done));
     if (context.try === 1) throw new Error('The tool has failed.');
   };

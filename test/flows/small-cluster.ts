@@ -134,7 +134,7 @@ export class SmallCluster {
     usage: Usage = { tokens: 100, usd: 0.01 },
     { outputMax }: { outputMax?: number } = { outputMax: usage.tokens },
   ): Promise<string> {
-    const { agent = '', header } = this.#steps.getStore() ?? {};
+    const { agent = '', header = '' } = this.#steps.getStore() ?? {};
     const { code } = this.agents.get(agent) ?? {};
     await new Promise<void>((known) => (code ? code.whenStepKnown(header, known) : known()));
     const call = code?.beginModelCall(header, request);
@@ -161,6 +161,11 @@ export class SmallCluster {
       release();
       throw error;
     }
+  }
+
+  /** In a step: the header of its requests. */
+  header(): string {
+    return this.#steps.getStore()?.header ?? '';
   }
 
   later(afterMs: number, run: () => void): () => void {

@@ -81,10 +81,6 @@ export class Executions {
     return this.#byNumber.get(number)?.execution;
   }
 
-  all(): Iterable<Execution> {
-    return this.#byRun.values();
-  }
-
   activityOf(run: Run): 'running' | 'waiting' | undefined {
     const execution = this.#byRun.get(run);
     return execution && (execution.isIdle ? 'waiting' : 'running');
@@ -163,7 +159,8 @@ export class Executions {
     open.cancelTimer?.();
     open.cancelTimer = undefined;
     if (!run.hasBegun) this.#init.journal.write(run, { t: 'began' });
-    const execution = new Execution(++this.#count, run, open.executor, this.#init);
+    const number = this.#init.ports.nextExecution?.() ?? ++this.#count;
+    const execution = new Execution(number, run, open.executor, this.#init);
     open.executions.add(execution);
     lane.queued.delete(run);
     lane.suspects.delete(run);

@@ -305,29 +305,20 @@ export class FlowAgent implements NodeAgent {
    * Calls `done` when `beginModelCall` can judge a request with this header. An executor begins a new step at once, so the
    * step's request may overtake the report of the step, above all while an earlier report waits for its blob.
    */
-  whenStepKnown(header: string | undefined, done: () => void): void {
-    const [number, key = ''] = header?.split('/') ?? [];
+  whenStepKnown(header: string, done: () => void): void {
+    const [number, key = ''] = header.split('/');
     const execution = this.#executions.get(Number(number));
     if (execution === undefined) done();
     else execution.whenOpened(key, done);
   }
 
-  /** See `BeginModelCall`. A request without the header belongs to a step only if no other one works. */
-  beginModelCall(header: string | undefined, request: string): ModelCall | 'over' | undefined {
-    if (header === undefined) {
-      const working = [...this.#executions.all()].flatMap(({ run, tries }) =>
-        [...tries.values()].map((one) => ({ run, one })),
-      );
-      const [only] = working;
-      return only !== undefined && working.length === 1
-        ? this.#modelCalls.begin(only.run, only.one, request)
-        : undefined;
-    }
+  /** See `BeginModelCall`. */
+  beginModelCall(header: string, request: string): ModelCall | 'over' {
     const [number, key = '', tries] = header.split('/');
     const execution = this.#executions.get(Number(number));
     const working = execution?.tries.get(key);
     // The code of a failed try may go on. Its requests would count as further ones of the present try, and be paid again.
-    const isPresent = working !== undefined && (tries === undefined || Number(tries) === working.step.tries);
+    const isPresent = working !== undefined && Number(tries) === working.step.tries;
     return execution && isPresent && !execution.run.isInterrupted
       ? this.#modelCalls.begin(execution.run, working, request)
       : 'over';

@@ -33,6 +33,11 @@ export interface FlowPorts {
   later(afterMs: number, run: () => void): () => void;
   /** Returns an alphanumeric id that is unique in the cluster. */
   unique(): string;
+  /**
+   * Numbers the executions of all agents of a node. An executor outlives its agent for a moment, and its requests must
+   * not name a step of the agent's next instance. Without it, each instance counts from 1.
+   */
+  nextExecution?(): number;
   /** Gives the node a task. `done` is not called from within this call. */
   ask(task: TaskOperation, done: (outcome: Outcome<'task'>) => void): void;
   /** The deployed types, as far as this node has applied the log. */

@@ -52,11 +52,12 @@ export interface ModelCall {
 }
 
 /**
- * Finds the call that a request of an agent is. `step`: the header `x-conclave-step`; `request`: a hash of path and body.
- * `over`: the try that sent the request works no longer. Undefined: the request comes from no step.
+ * Finds the call that a request of an agent is. `step`: the value of the `StepHeader`; `request`: a hash of path and body.
+ * `over`: the try that sent the request works no longer. `unattributed`: a flow has sent it, and it names no step.
+ * Undefined: the agent is no flow.
  */
 export type BeginModelCall = (
   agent: string,
   step: string | undefined,
   request: string,
-) => Promise<ModelCall | 'over' | undefined>;
+) => Promise<ModelCall | 'over' | 'unattributed' | undefined>;

@@ -47,6 +47,7 @@ export class NodeFlows {
   readonly #agents = new Map<string, FlowAgent>();
   /** The code that `follow` has fetched or is fetching. */
   #fetched = new Set<string>();
+  #executionCount = 0;
 
   constructor(init: NodeFlowsInit) {
     this.#init = init;
@@ -80,8 +81,11 @@ export class NodeFlows {
 
   readonly beginModelCall: BeginModelCall = async (agent, step, request) => {
     const code = this.#agents.get(agent);
-    if (code !== undefined) await new Promise<void>((resolve) => code.whenStepKnown(step, resolve));
-    return code?.beginModelCall(step, request) ?? (step === undefined ? undefined : 'over');
+    // The agent of a flow may have stopped while the gateway read the request.
+    if (step === undefined) return code !== undefined || this.#isFlowAgent(agent) ? 'unattributed' : undefined;
+    if (code === undefined) return 'over';
+    await new Promise<void>((resolve) => code.whenStepKnown(step, resolve));
+    return code.beginModelCall(step, request);
   };
 
   /** Gets ready for the agents that a failure may bring here: fetches their code, and keeps a process. */
@@ -100,6 +104,10 @@ export class NodeFlows {
     return runMetrics([...this.#agents.values()].map((agent) => agent.counts()));
   }
 
+  #isFlowAgent(agent: string): boolean {
+    return this.#types().some(({ agents }) => agents.some(({ id }) => id === agent));
+  }
+
   #types(): FlowType[] {
     return this.#directory.read(this.#init.host().node?.nodeCodeTypes('flows') ?? []);
   }
@@ -115,6 +123,7 @@ export class NodeFlows {
       unique: () => randomBytes(12).toString('hex'),
       ask: (task, answer) =>
         void (host().ask(task, undefined, tracer && unsampled) as Promise<Outcome<'task'>>).then(answer),
+      nextExecution: () => ++this.#executionCount,
       types: () => this.#types(),
       variablesVersion: () => this.#init.variablesVersion?.(type) ?? '',
       openExecutor: ({ blob, runtime }, events) =>

@@ -6,6 +6,12 @@ export interface Caller {
   type: string;
 }
 
+/** A step's own key is its agent's key, which has three parts, a dot, and the value of the `StepHeader`. */
+export function splitKey(key: string): { agentKey: string; step: string | undefined } {
+  const parts = key.split('.');
+  return { agentKey: parts.slice(0, 3).join('.'), step: parts.slice(3).join('.') || undefined };
+}
+
 /** A key names its agent and is signed with a secret of this process, so no other node or later start takes it. */
 export class AgentKeys {
   readonly #secret = randomBytes(32);

@@ -11,7 +11,7 @@ import type { Usage } from '../../flows/model/usage.ts';
 import type { Blobs, Value } from '../../flows/model/value.ts';
 import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { StartModelSpan } from '../tracing/model-span.ts';
-import type { Caller } from './agent-keys.ts';
+import { type Caller, splitKey } from './agent-keys.ts';
 import { readAnswerBody, sendContent } from './answer-body.ts';
 import type { Tokens } from './answers.ts';
 import { Exchange } from './exchange.ts';
@@ -59,6 +59,12 @@ const headersFor = ({ key }: Target, { headers }: IncomingMessage): OutgoingHttp
 
 const queryOf = ({ url = '' }: IncomingMessage): string => (url.includes('?') ? url.slice(url.indexOf('?')) : '');
 
+/** A step's own key comes before the header, which in a queue that runs share may name another step. */
+function senderOf({ headers }: IncomingMessage): ReturnType<typeof splitKey> {
+  const { agentKey, step } = splitKey(headers.authorization?.replace(/^Bearer +/i, '') ?? '');
+  return { agentKey, step: step ?? (headers[stepHeader] as string | undefined) };
+}
+
 function readBody(request: IncomingMessage): Promise<string> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
@@ -86,7 +92,7 @@ export class GatewayServer {
   readonly #renewedKeys = new Map<string, string>();
   readonly #server = createServer({ noDelay: true, keepAliveTimeout }, (request, response) => {
     this.#serve(request, response).catch((error) => {
-      const { status, headers, body } = forClient(replyTo(error), stepHeader in request.headers);
+      const { status, headers, body } = forClient(replyTo(error), senderOf(request).step !== undefined);
       if (response.headersSent) response.destroy();
       else response.writeHead(status, headers).end(body);
     });
@@ -112,8 +118,9 @@ export class GatewayServer {
   }
 
   async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { method, headers, url = '' } = incoming;
-    const caller = this.#init.callerOf(headers.authorization?.replace(/^Bearer +/i, '') ?? '');
+    const { method, url = '' } = incoming;
+    const { agentKey, step } = senderOf(incoming);
+    const caller = this.#init.callerOf(agentKey);
     if (caller === undefined) {
       const message = 'The key is not that of an agent that runs on this node. Use the variable OPENAI_API_KEY.';
       throw new Refusal(401, 'invalid_api_key', message);
@@ -127,7 +134,6 @@ export class GatewayServer {
     }
     const request = readRequest(path, await readBody(incoming));
     if (response.closed) return;
-    const step = headers[stepHeader] as string | undefined;
     const call = await this.#init.beginModelCall(
       caller.agent,
       step,
@@ -138,6 +144,12 @@ export class GatewayServer {
         400,
         'step_over',
         'The try of the step that sent this request has ended. No provider was asked. Await the call inside the step, and do not send it from a queue or task that an earlier try created.',
+      );
+    if (call === 'unattributed')
+      throw new Refusal(
+        400,
+        'step_unknown',
+        "This request of a flow names no step, so it would count for no run. No provider was asked. Call models inside run.step. From a thread, a child process or a queue that runs share, use the step's own key: apiKey of its context, or api_key in Python.",
       );
     // The client may have given up while its step was not known yet.
     if (response.closed) return call?.abandon();
