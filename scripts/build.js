@@ -75,6 +75,16 @@ const noKerberos = {
   },
 };
 
+/** Half of the packed table of prices is prose about models, which the gateway never reads. */
+const barePrices = {
+  name: 'bare-prices',
+  setup({ onLoad }) {
+    onLoad({ filter: /genai-prices.dist.index\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(/^ +(?:description|price_comments|name): (["']).*\1,\n/gm, ''),
+    }));
+  },
+};
+
 /** Globals that CommonJS dependencies expect inside an ES module. */
 const commonJs = [
   "import { createRequire as $createRequire } from 'node:module';",
@@ -205,7 +215,7 @@ function bundles() {
       ...program,
       entryPoints: ['node/runtime/gateway/node-gateway.ts'],
       outfile: 'dist/gateway.mjs',
-      plugins: [lightHttp, noKerberos],
+      plugins: [lightHttp, noKerberos, barePrices],
       ...compact,
     },
     { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
