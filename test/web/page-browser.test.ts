@@ -229,6 +229,22 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     expect(await page.getByRole('alert').count()).toBe(0);
   });
 
+  test('a deletion names the unfinished work, and is forced only once its loss is ticked', async () => {
+    here.node.answers.unfinishedWork = () => ({ runs: 2, approvals: 1, tasks: 0, messages: 0, forks: 0 });
+    const page = await open(await tokenFor('operate'));
+    await page.goto(`${here.url}/#/agents/counter`);
+    await button(page, 'Delete…').click();
+    const consent = page.getByLabel('Also lose 2 unfinished runs and 1 open approval');
+    await consent.waitFor();
+    await button(page, 'Delete').click();
+    await consent.check();
+    await button(page, 'Delete').click();
+    await page.getByText('counter is deleted.').waitFor();
+    expect(here.node.asked.filter(({ type }) => type === 'delete')).toEqual([
+      { type: 'delete', agent: 'counter', force: true },
+    ]);
+  });
+
   test('an open confirmation ends with its token', async () => {
     const page = await open(await tokenFor('operate'));
     await page.goto(`${here.url}/#/agents/counter`);

@@ -88,7 +88,7 @@ function withGuest(plan: Partial<Plan> = {}) {
       world.nodes.map((node) => [node, deaf] as const),
       `${deaf} hears nothing`,
     );
-    result({ type: 'delete', agent: guest });
+    result({ type: 'delete', agent: guest, force: true });
     world.request(leader, next);
     world.runFor(100);
   }
