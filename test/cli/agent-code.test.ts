@@ -113,6 +113,12 @@ describe('the code of an agent', () => {
     }
   });
 
+  it('a deployment on full nodes prints the whole reason for which its agents wait', async () => {
+    const reason = `no node can take it: ${'node-1 is full; '.repeat(5)}node-9 is full`;
+    here.node.answers.deploy = () => ({ agents: [agentView('late', { status: 'pending', host: undefined, reason })] });
+    expect((await here.conclave('deploy', 'counter')).out).toContain(`late does not run yet: ${reason}.`);
+  });
+
   it('code that does not start is reported with the reason and exit code 1', async () => {
     const crashLoop = {
       failures: 3,

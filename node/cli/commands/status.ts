@@ -150,7 +150,7 @@ export function agentText(agent: FullAgent): string {
   if (agent.migration !== null) {
     const { since_ms: sinceMs, reason } = agent.migration;
     lines.push(`${migrationText(agent.id, agent.migration)}; since ${new Date(sinceMs).toISOString()}, ${reason}`);
-  } else if (agent.migration_end !== null) lines.push(`its last move failed: ${agent.migration_end.reason}`);
+  } else if (agent.migration_end !== null) lines.push(`its last failed move: ${agent.migration_end.reason}`);
   if (agent.partition === 'autonomous') lines.push('autonomous: without a majority it continues as a branch');
   if (agent.branches.length > 0) lines.push(branchesTable(agent.branches));
   if (agent.crash_loop !== null) {

@@ -124,6 +124,28 @@ describe('the audit of runs', () => {
     expect((await get('/flows/ask/runs/r?wait_ms=25000')).result).toEqual({ approved: true, by: 'operator' });
   });
 
+  it('only the same request repeats an answer, and an equal one of another person still writes the missing note', async () => {
+    deploy();
+    const approval = await asking();
+    const answer = async (key: string, comment = 'fine') => {
+      const sent = await served.send(
+        'POST',
+        `/approvals/${approval}`,
+        { approved: true, comment },
+        { 'idempotency-key': key },
+      );
+      return sent.json().error?.code ?? 'ok';
+    };
+    served.node.answers.noteRun = () => errors.outcomeUnknown({ what: 'command' });
+    expect(await answer('ada')).toBe('auditMissing');
+    delete served.node.answers.noteRun;
+    expect(await answer('bob')).toBe('approvalAnswered');
+    expect(notes()).toHaveLength(2);
+    expect([await answer('ada', 'other'), await answer('ada')]).toEqual(['approvalAnswered', 'ok']);
+    const { steps } = await get('/flows/ask/runs/r');
+    expect(steps.at(-1).answer).toEqual({ approved: true, by: 'operator', comment: 'fine' });
+  });
+
   it('each round of cancellation and retry has keys of its own, and a stale retry changes nothing', async () => {
     const cluster = deploy();
     await asking();
