@@ -122,6 +122,9 @@ export type RunEvent =
   | { type: 'restarted'; stream: string; name: string }
   /** A step of this run or of one that it called has failed for a new reason, and is tried again at `due_at`. */
   | { type: 'delayed'; at: string; run: string; name: string; due_at: string; error: Failure }
+  /** A run that this one called waits for an approval, until that is `settled`. */
+  | { type: 'asked'; at: string; approval: string; run: string }
+  | { type: 'settled'; at: string; approval: string }
   | { type: 'started'; at: string }
   | { type: 'retried'; at: string }
   | { type: 'opened'; at: string; key: string; kind: OperationKind; name: string; approval: string | null }

@@ -239,6 +239,8 @@ export const RunEventAnswer = Type.Union(
       { at: time(), run: text('this run or one that it called'), name: text(), due_at: time(), error: RunFailure },
       'a step has failed, as at a busy provider, and is tried again at `due_at`; sent once for each new reason',
     ),
+    event('asked', { at: time(), approval: text(), run: text() }, 'a run that this one called waits for an approval'),
+    event('settled', { at: time(), approval: text() }, 'that approval is answered, or no longer needed'),
     event('started', { at: time() }, 'the first event of each run'),
     event('retried', { at: time() }, 'an operator lets the run go on after its end'),
     event('opened', { ...ofOperation, approval: orNull(text(), 'the id of an approval') }, 'an operation begins'),
@@ -255,6 +257,8 @@ export function runEventJson(event: RunEvent): RunEventAnswer {
   if (event.type === 'ended') return { type: 'ended', at, status: event.status, error: failureJson(event.error) };
   if (event.type === 'delayed')
     return { type: 'delayed', at, run: event.run, name: event.name, due_at: timeJson(event.dueMs), error: event.error };
+  if (event.type === 'asked') return { type: 'asked', at, approval: event.approval, run: event.run };
+  if (event.type === 'settled') return { type: 'settled', at, approval: event.approval };
   if (!('key' in event)) return { type: event.type, at };
   const operation = { at, key: event.key, kind: event.kind, name: event.name };
   return event.type === 'opened'

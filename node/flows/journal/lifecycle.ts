@@ -7,6 +7,7 @@ import type { Value } from '../model/value.ts';
 import type { StreamEvent } from '../model/views.ts';
 import { deny, passReservations, pauseAsked, raiseBudget, shortageText, tellParent, withdraw } from './budget.ts';
 import type { Journal } from './journal.ts';
+import { announceQuestions, settleQuestions } from './questions.ts';
 import type { Child, Closing, Opening, RunEnd } from './records.ts';
 import { isStep, type Operation, type Run, streamOf } from './run.ts';
 
@@ -32,7 +33,9 @@ const codeIn = (run: Run, key: string): string => codeOf(`${run.agent} ${run.id}
 
 function write(journal: Journal, run: Run, opening: Opening): Operation {
   journal.write(run, { t: 'opened', atMs: journal.nowMs(), ...opening });
-  return run.operation(opening.key);
+  const operation = run.operation(opening.key);
+  announceQuestions(journal, run, operation);
+  return operation;
 }
 
 /** `calleeOf` returns the reason if there is no such flow. */
@@ -91,6 +94,7 @@ export function endIfTooLarge(journal: Journal, run: Run, opened = 0): boolean {
 export function closeOperation(journal: Journal, run: Run, operation: Operation, outcome: Closing): void {
   if (operation.closed !== undefined) return;
   journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: operation.key, ...outcome });
+  settleQuestions(journal, run, operation, outcome.request);
   withdraw(journal, run, operation.key);
   reviewBudget(journal, run);
   // A run may open all its operations before the first result comes.

@@ -5,6 +5,7 @@ import { addUsage, deny, grant, idVia, pause as pauseReservation, release, write
 import { cancelRun } from './cancellation.ts';
 import type { Journal } from './journal.ts';
 import { addStreamEvent, closeOperation, endIfTooLarge, failRun, killRun, reviewBudget } from './lifecycle.ts';
+import { relayQuestion } from './questions.ts';
 import { type Denial, type Note, toParent } from './records.ts';
 import { retryRun } from './retry.ts';
 import { isStep, type Link, peerOf, type Reservation, type Run } from './run.ts';
@@ -189,6 +190,8 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
       return onVerdict(journal, run, note);
     case 'stream':
       return addStreamEvent(journal, run, note.event);
+    case 'question':
+      return relayQuestion(journal, run, run.operation(link), note.event);
     case 'usage':
       return addUsage(journal, run, link, note.usage);
     case 'reserve':

@@ -3,7 +3,7 @@ import type { EndCause, Failure, OperationKind, Outcome } from '../model/executo
 import type { Code, RunSettings } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
-import type { EndStatus, RunAddress, StreamEvent } from '../model/views.ts';
+import type { EndStatus, QuestionEvent, RunAddress, StreamEvent } from '../model/views.ts';
 
 /**
  * What a journal stores, and what journals send each other. Both are formats: later versions have to read them. A record
@@ -62,6 +62,7 @@ export type Note =
   /** Finds out whether the child still exists. */
   | { kind: 'ping' }
   | { kind: 'stream'; event: StreamEvent }
+  | { kind: 'question'; event: QuestionEvent }
   | { kind: 'usage'; usage: Usage }
   | { kind: 'reserve'; id: string; demand: Demand }
   | { kind: 'unreserve'; id: string }
@@ -92,6 +93,8 @@ export type RunRecord =
   | { t: 'piece'; key: string; text: string }
   /** An event of a stream below this run. */
   | { t: 'streamed'; event: StreamEvent }
+  /** An approval below the call `key` was opened or closed. */
+  | { t: 'relayed'; key: string; event: QuestionEvent }
   | { t: 'threw'; key: string; error: Failure; dueMs: number; counts: boolean }
   /** The pause of a step between two tries is over. */
   | { t: 'woke'; key: string }

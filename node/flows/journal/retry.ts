@@ -3,6 +3,7 @@ import { raiseBudget } from './budget.ts';
 import { interruptAll } from './cancellation.ts';
 import type { Journal } from './journal.ts';
 import { budgetExceeded, endIfTooLarge, takeSignal } from './lifecycle.ts';
+import { announceQuestions } from './questions.ts';
 import { isStep, isTimedWait, type Operation, type Run } from './run.ts';
 
 /**
@@ -58,6 +59,7 @@ export function retryRun(journal: Journal, run: Run): void {
     ...(staysCancelled && cancellation.dueMs !== undefined && { dueMs: atMs + flowLimits.cleanupMs }),
   });
   if (endIfTooLarge(journal, run)) return;
+  for (const operation of run.open()) announceQuestions(journal, run, operation);
   for (const { key, kind, name, child } of run.open()) {
     if (child !== undefined) journal.write(run, { t: 'noted', link: key, note: { kind: 'retry', round: run.retries } });
     if (kind === 'event') takeSignal(journal, run, name);

@@ -3,7 +3,7 @@ import type { Failure } from '../model/executor-protocol.ts';
 import { approvalIdOf } from '../model/requests.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
-import type { Halts, RunEvent } from '../model/views.ts';
+import type { Asked, Halts, RunEvent } from '../model/views.ts';
 import {
   type Closing,
   type Denial,
@@ -40,6 +40,8 @@ export interface Operation extends Omit<Opening, 'dueMs'> {
   reopenings: number;
   halts?: Halts;
   hasPieces?: boolean;
+  /** Of a call: the open approvals below it, by id. */
+  questions?: Map<string, Asked>;
   usage: Usage;
   /** The answers of models, by request. */
   answers?: Map<string, Value> | undefined;
@@ -213,6 +215,10 @@ function use(run: Run, operation: Operation, usage: Usage): void {
   run.usage = sumOf(run.usage, usage);
 }
 
+function addCalledEvent(run: Run, event: RunEvent): void {
+  (run.end === undefined ? run.events : (run.lateEvents ??= [])).push(event);
+}
+
 function wake(run: Run): void {
   run.isSuspended = false;
   run.wakings += 1;
@@ -258,7 +264,13 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     step.hasPieces = true;
     run.events.push({ type: 'piece', ...streamOf(run, step), text });
   },
-  streamed: (run, { event }) => void (run.end === undefined ? run.events : (run.lateEvents ??= [])).push(event),
+  streamed: (run, { event }) => addCalledEvent(run, event),
+  relayed(run, { key, event }) {
+    const questions = (run.operation(key).questions ??= new Map());
+    if (event.type === 'asked') questions.set(event.approval, event);
+    else questions.delete(event.approval);
+    addCalledEvent(run, event);
+  },
   threw(run, { key, error, dueMs, counts }) {
     const step = run.operation(key);
     step.lastFailure = error;

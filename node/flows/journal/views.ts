@@ -12,6 +12,7 @@ import {
 } from '../model/views.ts';
 import { limitOf } from './budget.ts';
 import type { Journal } from './journal.ts';
+import { questionsOf } from './questions.ts';
 import { type Operation, peerOf, type Run } from './run.ts';
 
 const blobsListedMax = 10_000;
@@ -61,6 +62,7 @@ export class Views {
     const { id, flow, atMs: startedMs, by, parent, labels } = run.start;
     const { end, agent, usage } = run;
     const current = end ? undefined : run.operations.values().find(({ closed }) => closed === undefined);
+    const [asked] = end ? [] : questionsOf(run);
     return {
       id,
       flow,
@@ -77,6 +79,7 @@ export class Views {
       ...(by !== undefined && { startedBy: by }),
       ...(parent && { parent: { agent: parent.agent, run: parent.run } }),
       ...(current && { current: { kind: current.kind, name: current.name } }),
+      ...(asked && { asked }),
       ...(labels && { labels }),
     };
   }

@@ -36,6 +36,8 @@ export interface RunSummary {
   retries?: number;
   /** The first operation that is not over. */
   current?: { kind: OperationKind; name: string };
+  /** The oldest open approval of the run or of a run below it. */
+  asked?: Asked;
   labels?: Record<string, string>;
   error?: Failure;
   /** Why the run was asked to clean up. */
@@ -100,8 +102,20 @@ export type StreamEvent =
   /** An attempt of the step `name` in `run` has failed for a new reason, and the next one begins at `dueMs`. */
   | { type: 'delayed'; atMs: number; run: string; name: string; dueMs: number; error: Failure };
 
+/** The run `run`, which this one has called directly or through others, waits for an approval. */
+export interface Asked {
+  type: 'asked';
+  atMs: number;
+  approval: string;
+  run: string;
+}
+
+/** `settled`: that approval is answered, or no longer needed. `request`: the id that came with the answer. */
+export type QuestionEvent = Asked | { type: 'settled'; atMs: number; approval: string; request?: string };
+
 export type RunEvent =
   | StreamEvent
+  | QuestionEvent
   | { type: 'started' | 'retried'; atMs: number }
   /** `approval`: its id. */
   | { type: 'opened'; atMs: number; key: string; kind: OperationKind; name: string; approval?: string }

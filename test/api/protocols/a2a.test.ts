@@ -188,6 +188,57 @@ test('tasks are listed by context and state, in pages, and can be cancelled unti
   await expect(echoing.resubscribeTask(named(id)).next()).rejects.toMatchObject({ name: 'UnsupportedOperationError' });
 });
 
+test('a task needs input while a flow below it waits for a person, and takes the answers', async () => {
+  const { cluster, listen } = flowsBehindServers();
+  const pay = flow('pay', async (run) => [
+    (await run.approval('Pay?', { usd: 5 })).approved,
+    (await run.approval('Really?')).approved,
+  ]);
+  const order = flow('order', (run) => run.call('pay'));
+  cluster.deploy('pay', [pay]);
+  cluster.deploy('shop', [flow('shop', (run) => run.call(order, null), { a2a: true }), order], 2);
+  const { url } = await listen();
+  const client = await connect(url);
+  const asking = (data: object) => ({
+    state: TaskState.TASK_STATE_INPUT_REQUIRED,
+    message: { parts: [{}, { content: { value: data } }] },
+  });
+  const { id: taskId, status } = await send(client, 'start', { text: 'tea' });
+  expect(status).toMatchObject(asking({ question: 'Pay?', details: { usd: 5 } }));
+  expect((await list(client, {})).tasks).toMatchObject([{ status: asking({ question: 'Pay?' }) }]);
+  const limited = await connect(url, 'operate', { agent_type: 'shop' });
+  expect(JSON.stringify(await limited.getTask(named(taskId)))).not.toContain('Pay?');
+  await expect(send(limited, 'other', { text: 'yes' }, { taskId })).rejects.toThrow('approval');
+  // The repeated message must not answer the next question.
+  for (const _ of [1, 2])
+    expect((await send(client, 'first', { text: 'yes' }, { taskId })).status).toMatchObject(
+      asking({ question: 'Really?' }),
+    );
+  expect(values(await send(client, 'second', { text: 'no' }, { taskId }))).toEqual([['result', [true, false]]]);
+});
+
+test('the question of a called run goes when that run fails, and comes back with a retry', async () => {
+  const { cluster, listen } = flowsBehindServers();
+  let isBroken = true;
+  const check = () => (isBroken ? Promise.reject(new Error('down')) : undefined);
+  const pay = flow('pay', (run) => Promise.all([run.approval('Pay?'), run.step('check', check, { retries: 0 })]));
+  const catching = flow('catching', (run) => run.call(pay, null).catch(() => run.event('go')), { a2a: true });
+  cluster.deploy('shop', [flow('shop', (run) => run.call(pay, null), { a2a: true }), catching, pay]);
+  const { url } = await listen();
+  const stateOf = async (name: string) => {
+    const { status } = await (await connect(`${url}/a2a/${name}/`)).getTask(named(name));
+    return TaskState[status?.state ?? 0];
+  };
+  const { run: caught } = await cluster.service.start('catching', '1', { id: 'catching', by: 'test' });
+  await expect.poll(async () => (await cluster.service.locate('catching', caught.id)).current?.kind).toBe('event');
+  expect(await stateOf('catching')).toBe('TASK_STATE_WORKING');
+  await cluster.service.start('shop', '1', { id: 'shop', by: 'test' });
+  await expect.poll(() => stateOf('shop')).toBe('TASK_STATE_FAILED');
+  isBroken = false;
+  await cluster.service.retry(await cluster.service.locate('shop', 'shop'));
+  await expect.poll(() => stateOf('shop')).toBe('TASK_STATE_INPUT_REQUIRED');
+});
+
 test('a task is listed as waiting although older approvals fill a page', async () => {
   const { cluster, listen } = flowsBehindServers();
   const details = { text: 'x'.repeat(60_000) };

@@ -173,7 +173,14 @@ export class TaskHandler implements A2ARequestHandler {
     const approval = earlier ?? sum.questions.find((open) => open.approval === (meant ?? open.approval))?.approval;
     if (approval === undefined) throw malformed(`The task does not wait for the approval "${meant}".`);
     await flows.answer(approval, { ...answer, by, request });
-    return this.#exchange.afterChange(reader.catchUp());
+    // The answer to a called run reaches the task's run a moment later. Until then the task would ask the same again.
+    const isSettled = (): boolean => reader.hasEnded || sum.questions.every((open) => open.approval !== approval);
+    return this.#exchange.afterChange(
+      reader
+        .catchUp()
+        .then(() => drain(reader.updates(isSettled)))
+        .then(() => reader),
+    );
   }
 }
 

@@ -4,15 +4,14 @@ import type { FlowType, FoundFlow } from '../../../flows/model/directory.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
 import { contextLabel } from '../../../flows/model/run-tracer.ts';
 import { bytesOf } from '../../../flows/model/value.ts';
-import type { ApprovalView, EndStatus, RunSummary } from '../../../flows/model/views.ts';
+import type { EndStatus, RunSummary } from '../../../flows/model/views.ts';
 import type { A2aExchange } from '../../routes/protocols/exchange.ts';
 import { malformed } from './messages.ts';
-import { TaskReader } from './task-reader.ts';
-import { idsOf, type Question, type Standing, stateOf, statusOf } from './task-state.ts';
+import { TaskReader, wordingOf } from './task-reader.ts';
+import { idsOf, type Standing, stateOf, statusOf } from './task-state.ts';
 
 const pageSizeDefault = 50;
 const pageSizeMax = 100;
-const queriesAtOnceMax = 32;
 
 interface Listed {
   run: RunSummary;
@@ -31,24 +30,9 @@ function readPageToken(token: string): Place {
 }
 
 /** A list has no events, so a task that works has the time of its start. */
-function standingOf(
-  { status, error, endedMs, startedMs, operations }: RunSummary,
-  asked: Question | undefined,
-): Standing {
+function standingOf({ status, error, endedMs, startedMs, operations, asked }: RunSummary): Standing {
   const end = endedMs === undefined ? undefined : { status: status as EndStatus, message: error?.message };
-  return { end, asked, isBegun: operations > 0, sinceMs: endedMs ?? asked?.askedMs ?? startedMs };
-}
-
-/** The oldest open approval of each run that has one. */
-async function approvalsOf({ flows }: A2aExchange, runs: readonly RunSummary[]): Promise<ApprovalView[]> {
-  const approvals: ApprovalView[] = [];
-  for (let at = 0; at < runs.length; at += queriesAtOnceMax) {
-    const asked = runs
-      .slice(at, at + queriesAtOnceMax)
-      .map(({ agent, id: run }) => flows.query(agent, { kind: 'approvals', limit: 1, filter: { run } }));
-    approvals.push(...(await Promise.all(asked)).flat());
-  }
-  return approvals;
+  return { end, asked, isBegun: operations > 0, sinceMs: endedMs ?? asked?.atMs ?? startedMs };
 }
 
 /** The newest runs of the flow, as many as one list has. */
@@ -57,25 +41,14 @@ async function newestRuns(exchange: A2aExchange, found: FoundFlow, contextId: st
   const flow = found.flow.name;
   const passes = ({ type }: FlowType): boolean => type === found.type;
   const label = contextId === '' ? {} : { label: [contextLabel, contextId] as [string, string] };
-  const [runs, approvals] = await Promise.all([
-    flows.runs({ flow, isRoot: true, ...label }, flowLimits.listedMax, passes),
-    flows.approvals(flowLimits.listedMax, passes, { flow }),
-  ]);
+  const runs = await flows.runs({ flow, isRoot: true, ...label }, flowLimits.listedMax, passes);
   // A2A cannot mark a list as incomplete.
-  const [silent] = [...runs.silent, ...approvals.silent];
+  const [silent] = runs.silent;
   if (silent !== undefined) {
     const message = `The agent ${silent} did not answer, so tasks would be missing. Ask again in a moment.`;
     throw new A2AError({ message, metadata: { code: 'agentNotReady', status: '503' } });
   }
-  // The page has the oldest approvals, so it may lack those of the newest runs.
-  const onPage = new Set(approvals.items.map(({ run }) => run));
-  const unsure = approvals.hasMore ? runs.items.filter(({ id, current }) => current && !onPage.has(id)) : [];
-  const open = [...approvals.items, ...(await approvalsOf(exchange, unsure))];
-  const oldest = new Map<string, Question>();
-  for (const { id, run, question, askedMs } of open.toReversed()) {
-    oldest.set(run, { approval: id, question, askedMs });
-  }
-  return runs.items.map((run) => ({ run, standing: standingOf(run, oldest.get(run.id)) }));
+  return runs.items.map((run) => ({ run, standing: standingOf(run) }));
 }
 
 /** Lists the tasks of a flow by the time of their status, from the newest (A2A 1.0, section 3.1.4). */
@@ -102,7 +75,8 @@ export async function listTasks(
     if (bytes > flowLimits.valueBytesMax) break;
     const ids = idsOf(run);
     const artifacts = includeArtifacts ? (await (await new TaskReader(exchange, run).catchUp()).task()).artifacts : [];
-    tasks.push({ ...ids, status: statusOf(ids, standing), artifacts, history: [], metadata: undefined });
+    const wording = standing.asked && (await wordingOf(exchange, standing.asked, false));
+    tasks.push({ ...ids, status: statusOf(ids, standing, wording), artifacts, history: [], metadata: undefined });
     bytes += bytesOf(artifacts);
   }
   const last = tasks.length < rest.length ? rest[tasks.length - 1] : undefined;

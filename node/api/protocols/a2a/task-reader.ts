@@ -3,10 +3,20 @@ import type { Artifact, StreamResponse, Task, TaskStatus } from '@a2a-js/sdk';
 import { A2AError } from '@a2a-js/sdk/errors';
 import { parseExactly } from '../../../core/primitives/exact-json.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
+import { readApprovalId } from '../../../flows/model/requests.ts';
 import type { RunAddress, RunSummary } from '../../../flows/model/views.ts';
 import type { A2aExchange } from '../../routes/protocols/exchange.ts';
 import { partOf } from './messages.ts';
-import { artifactOf, artifactUpdate, EventSum, type Ids, idsOf, statusOf } from './task-state.ts';
+import {
+  artifactOf,
+  artifactUpdate,
+  EventSum,
+  type Ids,
+  idsOf,
+  type Question,
+  statusOf,
+  type Wording,
+} from './task-state.ts';
 
 /** The query of a client that has gone stays at the agent for at most this long. The token is checked as often. */
 const waitMs = 10_000;
@@ -20,6 +30,28 @@ function cutOffError(taskId: string, reason: string): A2AError {
   const advice = `The task "${taskId}" is not cancelled. Use SubscribeToTask or GetTask at another node.`;
   const message = `This node has not been ready for ${unreadyMsMax / 1_000} s: ${reason}. ${advice}`;
   return new A2AError({ message, metadata: { code: 'leaderUnknown', status: '503', taskId } });
+}
+
+/** Reads a question at the agent that asks it. Undefined if that agent is of a type that the token may not read. */
+export async function wordingOf(
+  { flows }: A2aExchange,
+  { approval, run }: Question,
+  withDetails: boolean,
+): Promise<Wording | undefined> {
+  const { agent } = readApprovalId(approval);
+  const isReadable = await flows.typeOfApproval(approval).then(
+    () => true,
+    (error) => (error.code === 'approvalUnknown' ? false : Promise.reject(error)),
+  );
+  if (!isReadable) return undefined;
+  const open = await flows.query(agent, { kind: 'approvals', limit: flowLimits.listedMax, filter: { run } });
+  const asked = open.find(({ id }) => id === approval);
+  // The approval may have been answered since the event that the reader is at.
+  const question =
+    asked?.question ??
+    (await flows.detail({ agent, run })).steps.find((step) => step.approval === approval)?.name ??
+    '';
+  return { question, ...(asked && withDetails && { details: parseExactly(await flows.text(asked.details)) }) };
 }
 
 /** Reads one task from the journal of its run, wherever the run's agent is. */
@@ -112,11 +144,7 @@ export class TaskReader {
   async #status(): Promise<TaskStatus> {
     const { standing } = this.sum;
     if (this.hasEnded || standing.asked === undefined) return statusOf(this.ids, standing);
-    const { flows } = this.#exchange;
-    const { agent, run } = this.address;
-    const open = await flows.query(agent, { kind: 'approvals', limit: flowLimits.listedMax, filter: { run } });
-    const details = open.find(({ id }) => id === standing.asked?.approval)?.details;
-    return statusOf(this.ids, standing, details === undefined ? undefined : parseExactly(await flows.text(details)));
+    return statusOf(this.ids, standing, await wordingOf(this.#exchange, standing.asked, true));
   }
 
   async #result(): Promise<Artifact | undefined> {

@@ -8,13 +8,16 @@ import {
   type TaskStatus,
 } from '@a2a-js/sdk';
 import { contextLabel } from '../../../flows/model/run-tracer.ts';
-import type { EndStatus, RunEvent, RunSummary } from '../../../flows/model/views.ts';
+import type { Asked, EndStatus, RunEvent, RunSummary } from '../../../flows/model/views.ts';
 import { dataPart, howToAnswer, textPart } from './messages.ts';
 
-export interface Question {
-  approval: string;
+/** An open approval of the task's run, or of a run below it. */
+export type Question = Omit<Asked, 'type'>;
+
+/** What a question shows. */
+export interface Wording {
   question: string;
-  askedMs: number;
+  details?: unknown;
 }
 
 /** What the state of a task follows from. */
@@ -27,6 +30,8 @@ export interface Standing {
 }
 
 export type Ids = Pick<Task, 'id' | 'contextId'>;
+
+const forOtherToken = 'A called flow of another type waits for an approval. It needs a token for that type.';
 
 const endStates: Record<EndStatus, TaskState> = {
   succeeded: TaskState.TASK_STATE_COMPLETED,
@@ -43,8 +48,8 @@ export function stateOf({ end, asked, isBegun }: Standing): TaskState {
   return isBegun ? TaskState.TASK_STATE_WORKING : TaskState.TASK_STATE_SUBMITTED;
 }
 
-/** `details`: those of the open approval. */
-export function statusOf({ id, contextId }: Ids, standing: Standing, details?: unknown): TaskStatus {
+/** `wording`: that of the open approval; undefined if the token may not read it. */
+export function statusOf({ id, contextId }: Ids, standing: Standing, wording?: Wording): TaskStatus {
   const { end, asked, sinceMs } = standing;
   const said = (name: string, parts: Part[]) => ({
     messageId: `${id}/${name}`,
@@ -59,8 +64,9 @@ export function statusOf({ id, contextId }: Ids, standing: Standing, details?: u
   const status = { state: stateOf(standing), timestamp: new Date(sinceMs).toISOString(), message: undefined };
   if (end?.message !== undefined) return { ...status, message: said(`${sinceMs}`, [textPart(end.message)]) };
   if (end !== undefined || asked === undefined) return status;
-  const { approval, question } = asked;
-  const parts = [textPart(`${question}\n\n${howToAnswer}`), dataPart({ approval, question, details })];
+  const { approval } = asked;
+  const text = wording === undefined ? forOtherToken : `${wording.question}\n\n${howToAnswer}`;
+  const parts = [textPart(text), dataPart({ approval, ...wording })];
   return { ...status, message: said(approval, parts) };
 }
 
@@ -88,6 +94,7 @@ export class EventSum {
   /** The approvals that were answered by messages, by the id of the message. */
   readonly answered = new Map<string, string>();
   readonly #ids: Ids;
+  /** The run's own approvals by their key, and those of called runs by their id. */
   readonly #open = new Map<string, Question>();
   readonly #streams = new Map<string, { name: string; text: string }>();
   #keepsText = true;
@@ -131,13 +138,15 @@ export class EventSum {
     if (event.type === 'ended') end = { status: event.status, message: event.error?.message };
     else if (event.type === 'retried') end = undefined;
     else if (event.type === 'opened') {
-      const { key, approval, name: question, atMs: askedMs } = event;
-      if (approval !== undefined) this.#open.set(key, { approval, question, askedMs });
+      const { key, approval, atMs } = event;
+      if (approval !== undefined) this.#open.set(key, { approval, run: this.#ids.id, atMs });
       isBegun = true;
-    } else if (event.type === 'closed') {
-      const approval = this.#open.get(event.key)?.approval;
+    } else if (event.type === 'asked') this.#open.set(event.approval, event);
+    else if (event.type === 'closed' || event.type === 'settled') {
+      const key = event.type === 'closed' ? event.key : event.approval;
+      const approval = this.#open.get(key)?.approval;
       if (approval !== undefined && event.request !== undefined) this.answered.set(event.request, approval);
-      this.#open.delete(event.key);
+      this.#open.delete(key);
     }
     const [asked] = this.#open.values();
     const next = { end, asked, isBegun, sinceMs: event.atMs };

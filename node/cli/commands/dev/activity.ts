@@ -102,8 +102,9 @@ export class Activity {
       Object.assign(known, { position, endedAt: ended_at });
     }
     for await (const event of handle.events({ after: known.position, signal })) {
-      if (event.type !== 'piece') this.#screen.of(subject, await textOf(event, handle, signal));
-      else if (!isEcho) this.#screen.piece(subject, `${run.id} ${event.stream}`, event.text);
+      if (event.type === 'piece') {
+        if (!isEcho) this.#screen.piece(subject, `${run.id} ${event.stream}`, event.text);
+      } else if (event.type !== 'settled') this.#screen.of(subject, await textOf(event, handle, signal));
       known.position = event.position;
       if (event.type === 'ended') known.endedAt = event.at;
     }
@@ -118,11 +119,12 @@ function valueText(value: unknown): string {
 }
 
 async function textOf(
-  event: Exclude<RunEvent, { type: 'piece' }>,
+  event: Exclude<RunEvent, { type: 'piece' | 'settled' }>,
   run: RunHandle,
   signal: AbortSignal,
 ): Promise<string> {
   if (event.type === 'started') return `started with ${valueText((await run.get({ signal })).input)}`;
+  if (event.type === 'asked') return `waits for the approval ${event.approval} of a called run`;
   if (event.type === 'retried') return 'is retried';
   if (event.type === 'restarted') return `stream ${event.name} begins again`;
   if (event.type === 'delayed') return delayText(event);

@@ -57,6 +57,8 @@ class StreamPrinter {
 
   readonly take: OnEvent = (event) => {
     for (const news of this.#texts.take(event)) this.#write(news);
+    if (event.type === 'asked')
+      this.note(`The called run ${event.run} waits for a person: "conclave approvals" shows ${event.approval}.`);
     if (event.type === 'delayed') this.note(`The ${delayText(event)}`);
     else if (event.type === 'opened' && event.approval !== null) {
       this.note(`${event.name} "conclave approve ${event.approval}" or "conclave reject" answers.`);
