@@ -109,6 +109,9 @@ const shared = {
 /** A node keeps its source in memory, and the package has a size limit. Names stay for stack traces. */
 const compact = { minifyWhitespace: true, minifySyntax: true };
 
+/** For bundles that are mostly libraries, the command line, and the simulator, whose seeds repeat a failure in the sources. */
+const smallest = { minify: true };
+
 /** Makes a bundle the function that node/start/loader.ts calls. */
 const forLoader = {
   format: 'cjs',
@@ -144,7 +147,8 @@ function bundles() {
       outfile: 'dist/cli.mjs',
       external: ['esbuild'],
       plugins: [lessDockerode, lightHttp],
-      ...compact,
+      ...smallest,
+      keepNames: true,
       // Node prints the whole line of an uncaught error.
       lineLimit: 160,
     },
@@ -154,7 +158,7 @@ function bundles() {
       outfile: 'dist/tracing.mjs',
       // Unused code can be dropped only from the ES modules of OpenTelemetry. It is three quarters of the bundle.
       mainFields: ['module', 'main'],
-      ...compact,
+      ...smallest,
     },
     {
       ...program,
@@ -170,18 +174,18 @@ function bundles() {
       ...compact,
     })),
     { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
-    { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...compact },
+    { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...smallest },
     {
       ...program,
       entryPoints: ['node/api/earlier/earlier-api.ts'],
       outfile: 'dist/earlier.mjs',
-      ...compact,
+      ...smallest,
     },
     ...['a2a', 'mcp'].map((name) => ({
       ...program,
       entryPoints: [`node/api/protocols/${name}/${name}-server.ts`],
       outfile: `dist/${name}.mjs`,
-      ...compact,
+      ...smallest,
     })),
     { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
@@ -229,7 +233,7 @@ function bundles() {
       ...program,
       entryPoints: ['sim/main.ts'],
       outfile: 'dist/sim.mjs',
-      ...compact,
+      ...smallest,
       lineLimit: 160,
     },
     {
