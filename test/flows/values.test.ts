@@ -1,0 +1,100 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { whyNotJson } from '../../node/core/primitives/plain-json.ts';
+import { flow, type Run } from '../../sdk/flow/flow.ts';
+import { strictJson } from '../../sdk/flow/json.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+class Order {
+  readonly #usd = 5;
+  get usd(): number {
+    return this.#usd;
+  }
+}
+class Rows extends Array {}
+
+const changed: [string, unknown][] = [
+  ['a Uint8Array', new Uint8Array([7, 8])],
+  ['a Buffer', Buffer.of(7)],
+  ['an Error', { reason: new Error('x') }],
+  ['an Order', [new Order()]],
+  ['a Rows', new Rows()],
+  ['a Map', new Map()],
+  ['a Headers', new Headers()],
+  ['an invalid Date', new Date(Number.NaN)],
+  ['a function', { next() {} }],
+  ['a symbol', [Symbol.iterator]],
+  ['a symbol as a key', { [Symbol.iterator]: 1 }],
+  ['a bigint', 1n],
+  ['undefined in an array', [1, undefined]],
+  ['an array with named fields', /(?<letter>a)/.exec('a')],
+];
+
+test.for(changed)('%s is refused in each place of a run, and in the state of an agent', async ([what, value]) => {
+  const cluster = new SmallCluster();
+  const other = flow('other', (_run, input: unknown) => input);
+  const places: Record<string, (run: Run) => unknown> = {
+    step: (run) => run.step('read', () => value).then(() => 'accepted'),
+    call: (run) => run.call(other, value).then(() => 'accepted'),
+    approval: (run) => run.approval('Send?', { value, timeout: 1 }),
+    result: () => value,
+  };
+  cluster.deploy('work', [flow('work', (run, place: string) => places[place]?.(run)), other]);
+  for (const place of Object.keys(places))
+    expect(await cluster.end(await cluster.start('work', place, place)), place).toContain(`not JSON: it has ${what}`);
+  expect(whyNotJson(value)).toBeDefined();
+});
+
+test('any value comes back equal or is refused, by flows and agents alike', async () => {
+  const anything = fc.anything({
+    withMap: true,
+    withSet: true,
+    withTypedArray: true,
+    withBoxedValues: true,
+    withSparseArray: true,
+    withBigInt: true,
+  });
+  const property = fc.property(fc.record({ part: anything }), (value) => {
+    if (whyNotJson(value) !== undefined) expect(() => strictJson(value, 'The value')).toThrow('is not JSON');
+    else expect(isSame(JSON.parse(strictJson(value, 'The value')), value)).toBe(true);
+  });
+  await fc.assert(property, { seed: 99, numRuns: 500 });
+});
+
+/** By `===`, so -0 is 0, and a field that is undefined is a missing one. */
+function isSame(read: unknown, given: unknown): boolean {
+  if (typeof given !== 'object' || given === null) return read === given;
+  const own = (key: string): unknown => Object.getOwnPropertyDescriptor(read, key)?.value;
+  return (
+    Array.isArray(read) === Array.isArray(given) && Object.entries(given).every(([key, part]) => isSame(own(key), part))
+  );
+}
+
+test('an error keeps its code through a step, a call and a replay', async () => {
+  const cluster = new SmallCluster();
+  const fail = (code: unknown) => Promise.reject(Object.assign(new Error('sold out'), { code }));
+  const reserve = flow('reserve', (run, code: unknown) => run.step('reserve', () => fail(code), { retries: 0 }));
+  const order = flow('order', async (run) => {
+    const codes = await Promise.all(
+      ['E_STOCK', 14, {}].map((code) => run.call(reserve, code).catch((error) => error.code ?? null)),
+    );
+    await run.event('replayed');
+    return codes;
+  });
+  cluster.deploy('order', [order, reserve]);
+  const run = await cluster.start('order');
+  await cluster.pass(5_000);
+  cluster.crash('order-1');
+  await cluster.settle(cluster.service.signal(run, 'replayed', 'null'));
+  expect(await cluster.end(run)).toEqual(['E_STOCK', 14, null]);
+});
+
+test('a run replays although the details of its recorded approval would be refused today', async () => {
+  const cluster = new SmallCluster();
+  let reason: object = {};
+  cluster.deploy('ask', [flow('ask', async (run) => (await run.approval('Go on?', { reason, timeout: '1 h' })).by)]);
+  const run = await cluster.start('ask');
+  await cluster.pass(5_000);
+  reason = new Error('x');
+  expect(await cluster.end(run)).toBeNull();
+});
