@@ -57,7 +57,13 @@ async function repeat(bench: Bench, cluster: Cluster, i: number): Promise<Repeti
 async function deleteAgent(cluster: Cluster, survivors: FleetNode[], first: number, agent: string): Promise<void> {
   for (let tries = 0; tries < triesMax; tries++) {
     const survivor = survivors[(first + tries) % survivors.length] as FleetNode;
-    const { status } = await cluster.send(survivor, 'DELETE', `/agents/${agent}`, undefined, deleteTimeoutMs);
+    const { status } = await cluster.send(
+      survivor,
+      'DELETE',
+      `/agents/${agent}?force=true`,
+      undefined,
+      deleteTimeoutMs,
+    );
     // A command whose answer was lost may have been committed. The next attempt then no longer finds the agent.
     if (status === 200 || (status === 404 && tries > 0)) return;
   }

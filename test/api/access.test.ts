@@ -65,6 +65,7 @@ const read = [
   'GET /agents/:agent/history',
   'GET /agents/:agent/output',
   'GET /agents/:agent/mailbox',
+  'GET /agents/:agent/unfinished',
   'GET /agents/:agent/forks',
   'GET /agents/:agent/forks/:fork',
   'GET /agents/:agent/tasks',

@@ -20,7 +20,7 @@ export async function down(options: DownOptions = {}, console = standardConsole)
     const report = await (options.volumes ? remove : stop)(chosen).finally(release);
     const { fleet, home } = chosen;
     const { text, notices = [], ...result } = report;
-    const nothing = `There is nothing of cluster "${fleet.name}" here.${await othersText(home)}`;
+    const nothing = `There is nothing of cluster "${fleet.name}" to ${options.volumes ? 'remove' : 'stop'}.${await othersText(home)}`;
     if (options.json || text !== undefined || notices.length === 0)
       print(console, options.json, { ok: true, name: fleet.name, ...result, notices }, () => text ?? nothing);
     for (const notice of notices) console.err.write(`${notice}\n`);

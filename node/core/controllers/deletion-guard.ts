@@ -1,7 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { type Clearance, type DeletionConsent, deletionLimits, forksIn } from '../model/deletion.ts';
+import { type Clearance, type DeletionConsent, forksIn, reportWithinMs } from '../model/deletion.ts';
 import { errors, refusal, toErrorBody } from '../model/errors.ts';
 import { type Losses, lossesOf, lossesText, noWork, type UnfinishedWork } from '../primitives/loss-text.ts';
 import type { Result } from '../state-machine/applied.ts';
@@ -106,7 +106,7 @@ export class DeletionGuard {
 
   /** Asks the hosts of agents that are closed at `index`, `asksMax` at a time and all within one time limit. */
   #collect(agents: readonly string[], index: number, done: (losses: Losses) => void): void {
-    const untilMs = this.#context.nowMs + deletionLimits.reportWithinMs;
+    const untilMs = this.#context.nowMs + reportWithinMs(this.#context.settings);
     // An agent that never was active has acknowledged nothing, and admits nothing now.
     const asked = agents.filter((id) => this.#decisions.state.agents.get(id)?.active !== undefined);
     const waiting = asked.values();

@@ -1,6 +1,6 @@
 import { isFlushTask } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
-import { deletionLimits } from '../model/deletion.ts';
+import { drainMs } from '../model/deletion.ts';
 import type { Mailbox } from '../model/mailbox.ts';
 import { isReplyTask } from '../model/message-id.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
@@ -13,7 +13,7 @@ const isContinuation = (task: string): boolean => isReplyTask(task) || isFlushTa
  * has only delayed tasks. A closed agent without work stays without work: that makes its host's report final.
  */
 export class Closure {
-  readonly #context: Pick<Context, 'nowMs'>;
+  readonly #context: Pick<Context, 'nowMs' | 'settings'>;
   readonly #instance: { readonly mailbox: Mailbox };
   readonly #tasks: Pick<AgentTasks, 'length' | 'view'>;
   #index: number | undefined;
@@ -21,7 +21,7 @@ export class Closure {
   readonly #waiters: (() => void)[] = [];
 
   constructor(
-    context: Pick<Context, 'nowMs'>,
+    context: Pick<Context, 'nowMs' | 'settings'>,
     instance: { readonly mailbox: Mailbox },
     tasks: Pick<AgentTasks, 'length' | 'view'>,
   ) {
@@ -50,7 +50,7 @@ export class Closure {
   follow(index: number | undefined): void {
     if (index === this.#index) return;
     this.#index = index;
-    this.#drainedMs = this.#context.nowMs + deletionLimits.drainMs;
+    this.#drainedMs = this.#context.nowMs + drainMs(this.#context.settings);
     this.endWait();
   }
 

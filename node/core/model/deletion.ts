@@ -1,5 +1,6 @@
 import type { UnfinishedWork } from '../primitives/loss-text.ts';
 import { type BranchEntry, isFork, isOpen } from './branch.ts';
+import type { Settings } from './settings.ts';
 
 /** How a request that may delete agents wants to pass the guard of deletions. */
 export interface DeletionConsent {
@@ -17,11 +18,15 @@ export interface Clearance {
 
 export type ClosureCommand = { kind: 'agentsClose'; agents: string[] } | { kind: 'agentsReopen'; agents: string[] };
 
+type Timeout = Pick<Settings, 'operationTimeoutMs'>;
+
+/** How long the leader waits for reports, 5 s by default: a failover fits in, and the client's request does not time out. */
+export const reportWithinMs = ({ operationTimeoutMs }: Timeout): number => operationTimeoutMs / 3;
+
+/** How long a closed agent may finish its tasks and deliver its messages before its host reports them, 2 s by default. */
+export const drainMs = (settings: Timeout): number => 0.4 * reportWithinMs(settings);
+
 export const deletionLimits = {
-  /** How long a closed agent may finish its tasks and deliver its messages before its host reports them. */
-  drainMs: 2_000,
-  /** How long the leader waits for reports. A failover fits in, and a client's request does not time out. */
-  reportWithinMs: 5_000,
   /** Maximum number of agents that one request deletes; no group is larger. */
   agentsMax: 1_000,
 };

@@ -27,8 +27,8 @@ class Scene {
   readonly cluster: Cluster;
   #tasks = 0;
 
-  constructor(seed: string) {
-    this.cluster = new Cluster(seed, { nodes: 5 }, { agents: 1, clients: 0 }, { sender }).begin();
+  constructor(seed: string, settings = {}) {
+    this.cluster = new Cluster(seed, { nodes: 5, settings }, { agents: 1, clients: 0 }, { sender }).begin();
     this.ask(team);
     this.ask({ ...team, group: 'nowhere', replicas: 1, capabilities: ['missing'] });
     this.world.runFor(1_000);
@@ -98,6 +98,12 @@ describe('the guard of deletions', () => {
     expect(scene.ask({ type: 'scaleGroup', group: 'team', replicas: 1 }).ok).toBe(true);
     scene.world.runUntil(() => !scene.exists, 1_000, 'the deletion');
     expect(arrived).toContain('team-1');
+  });
+
+  test('decides within a short timeout of requests', () => {
+    const scene = new Scene('short', { operationTimeoutMs: 2_000 });
+    scene.sendToNowhere();
+    expect(scene.ask({ type: 'delete', agent })).toMatchObject(refusal('1 undelivered message'));
   });
 
   test('names a task that is still running', () => {
