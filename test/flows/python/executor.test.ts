@@ -137,6 +137,14 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toBe(103);
   });
 
+  test('an error keeps its code through a step, a call and a replay, and a named tuple is refused', async () => {
+    const run = await start('keeps_code');
+    await cluster.suspended(run, 2);
+    await send(run, 'replayed');
+    expect(await cluster.end(run)).toBe('E_STOCK');
+    expect(await result('named_tuple')).toContain('a named tuple of the type SplitResult');
+  });
+
   test('only requests to the gateway name their step, also from branches, pools and tasks', async () => {
     const headers = (await result('marked')) as string[];
     expect(headers.map((header) => header.replace(/^\d+\//, '/'))).toEqual(['/1/1', '/2/1', '/3/1', '/4/1', 'none']);

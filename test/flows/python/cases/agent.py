@@ -9,6 +9,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
+from urllib.parse import urlsplit
 from urllib.request import urlopen
 
 from conclave import FinalError, OperationError, flow
@@ -109,6 +110,30 @@ def stays_busy(run):
         return step.attempt
 
     return run.step("work", work, retries=0)
+
+
+@flow
+def sold_out(run):
+    def reserve():
+        error = FinalError("sold out")
+        error.code = "E_STOCK"
+        raise error
+
+    run.step("reserve", reserve)
+
+
+@flow
+def keeps_code(run):
+    try:
+        run.call(sold_out)
+    except OperationError as error:
+        run.event("replayed")
+        return error.code
+
+
+@flow
+def named_tuple(run):
+    return run.step("split", lambda: urlsplit("a"))
 
 
 @flow
