@@ -498,7 +498,7 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     await page.goto(`${here.url}/#/what-if/drain?node=${second}`);
     const outcome = page.getByRole('region', { name: 'Outcome' });
     expect(await outcome.locator('.status').getAttribute('class')).toBe('status bad');
-    expect(await outcome.innerText()).toMatch(/The drain could not finish[^]*its vote: only 1 other/);
+    expect(await outcome.innerText()).toMatch(/This drain cannot finish[^]*its vote: only 1 other/);
   });
 
   test('a filter begins at the newest runs, and a run shows all its streams', async () => {

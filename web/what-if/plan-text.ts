@@ -2,7 +2,7 @@ import type { Plan } from '../client/answers.ts';
 import { bytesText, countText, durationText, sentence, timeText } from '../parts/format.ts';
 
 export function headlineOf({ request, moves, unplaced, obstacles, voters, remote_site: loss }: Plan): string {
-  if (obstacles.length > 0) return 'The drain could not finish';
+  if (obstacles.length > 0) return 'This drain cannot finish';
   if (loss?.agents.length === 0) return `No agent of this cluster is at ${loss.site}`;
   if (loss !== undefined) return `${countText(loss.agents.length, 'agent')} would be lost with ${loss.site}`;
   if (voters?.majority === false) return 'The cluster would stop';

@@ -94,7 +94,7 @@ export function planText(plan: PlanJson): string {
       ? `Nothing would move${stays === null ? '' : `: ${stays}`}.`
       : `${plural(moves.length, 'agent')} would ${plan.request.kind === 'deploy' ? 'be placed' : 'move'}, ${unplaced.length} would have no place.`;
   const parts = [
-    ...plan.obstacles.map((obstacle) => colors.yellow(`The drain could not finish. It would wait for ${obstacle}.`)),
+    ...plan.obstacles.map((obstacle) => colors.yellow(`This drain cannot finish. It would wait for ${obstacle}.`)),
     head,
     moves.length > 0 ? movesTable(plan) : '',
     unplaced.length > 0 ? unplacedTable(plan) : '',
