@@ -27,7 +27,7 @@ class WatchedPromise<T = unknown> extends Promise<T> {
 
 /** What waits for one promise: code that awaits it, and the promises that `then` and races have made of it. */
 export class Demand {
-  /** Called whenever further code begins to wait for the promise, or for one that was made of it. */
+  /** Called whenever further code begins to wait for the promise, or for a lost one that was made of it. */
   onUsed: (() => void) | undefined;
   readonly #consumers: Demand[] = [];
   readonly #sources: Demand[] = [];
@@ -41,19 +41,23 @@ export class Demand {
 
   /** Whether the promise's value could reach nothing but races that are decided. */
   get isLost(): boolean {
-    if (this.#isDecidedRace) return true;
-    return !this.#isAwaited && !this.isUnused && this.#consumers.findLast((consumer) => !consumer.isLost) === undefined;
+    // A chain of `then` may be longer than the stack is deep.
+    const reached = new Set<Demand>([this]);
+    for (const demand of reached) {
+      if (demand.#isDecidedRace) continue;
+      if (demand.#isAwaited || demand.isUnused) return false;
+      for (const consumer of demand.#consumers) reached.add(consumer);
+    }
+    return true;
   }
 
   await(): void {
-    this.#isAwaited = true;
-    this.#use();
+    this.#use(() => (this.#isAwaited = true));
   }
 
   feed(consumer: Demand): void {
-    this.#consumers.push(consumer);
     consumer.#sources.push(this);
-    this.#use();
+    this.#use(() => this.#consumers.push(consumer));
   }
 
   decide(): void {
@@ -61,9 +65,14 @@ export class Demand {
     this.#sources.length = 0;
   }
 
-  #use(): void {
-    this.onUsed?.();
-    for (const source of this.#sources) source.#use();
+  #use(subscribe: () => void): void {
+    const wasLost = this.isLost;
+    subscribe();
+    const reached = new Set<Demand>([this]);
+    for (const demand of reached) {
+      demand.onUsed?.();
+      if (wasLost) for (const source of demand.#sources) reached.add(source);
+    }
   }
 }
 

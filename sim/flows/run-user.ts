@@ -95,7 +95,8 @@ export class RunUser {
     const isCalled = !actionsIn(this.script.actions).some(({ id }) => id === step);
     if (!isCalled || this.#aimedCancels >= aimedCancelsMax || !random.chance(settings.cancelChance / 2)) return;
     this.#aimedCancels += 1;
-    this.#cancel();
+    // Only a kill ends the run before the notes of its calls have arrived.
+    this.#cancel((settings.killChance ?? 0) > 0);
   }
 
   #cancelSoon(): void {

@@ -193,3 +193,16 @@ test('a loop that an earlier release has begun replays as it went, and loses no 
     await cluster.settle(cluster.service.signal(run, 'msg', JSON.stringify(text), text));
   expect(await cluster.end(run)).toEqual(['second', 'third', 'bye']);
 });
+
+test('a wait with a long chain of then can lose a race and be awaited again', async () => {
+  const { cluster, run, send } = await started(async (run) => {
+    let chain = run.event<number>('msg');
+    for (let links = 0; links < 20_000; links++) chain = chain.then((count) => count + 1);
+    await Promise.race([chain, tick(run)]);
+    await tick(run);
+    return chain;
+  });
+  await cluster.pass(90_000);
+  await send(1);
+  expect(await cluster.end(run)).toBe(20_001);
+});

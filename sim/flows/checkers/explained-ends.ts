@@ -3,7 +3,7 @@ import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 
 /**
- * A run is cancelled at most as often as its user has asked, and an accepted cancellation ends it. It fails as `Crashed`
+ * A run is cancelled at most as often as its user has asked, and does not go on as if it had not. It fails as `Crashed`
  * only if it, or a run below it, was in enough executors that crashed.
  */
 export class ExplainedEnds implements FlowChecker {
@@ -26,6 +26,8 @@ export class ExplainedEnds implements FlowChecker {
 
   cancelAnswered({ run, result }: FactOf<'cancelAnswered'>): void {
     const answer = result.ok ? result.run.status : result.error.code;
+    // The records of a cancellation count against the limits of the journal like any others.
+    if (result.ok && answer === 'failed' && result.run.error?.name === 'LimitExceeded') return;
     // The run may have ended otherwise, and may be forgotten since.
     if (!['cancelled', 'cancelling', 'runRefuses', 'runUnknown'].includes(answer))
       throw new Violation(this.name, `the answer to the cancellation of ${run} is "${answer}"`);
