@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { toBytes } from '../../node/core/primitives/text.ts';
-import type { ModelCall } from '../../node/flows/model/model-call.ts';
+import type { ModelCall, Verdict } from '../../node/flows/model/model-call.ts';
 import { type FlowOptions, flow, type Run } from '../../sdk/flow/flow.ts';
 import permitJournals from './permit-journals.json' with { type: 'json' };
 import { SmallCluster } from './small-cluster.ts';
@@ -277,6 +277,33 @@ test('a request that has overtaken the report of its step may end the run while 
   cluster.deploy('work', [flow('work', (run) => run.step('model', askEarly), { budget: { tokens: 100 } })]);
   expect(await cluster.end(await cluster.start('work'))).toContain('a model call needs at least 1000');
 });
+
+test.for([
+  [100, { outputMin: 20, outputMax: 40 }],
+  [10, 'needs at least 80. The provider may add 50 tokens to its input'],
+] as const)(
+  'a budget of %i tokens tells a call its range, or names the input that the provider adds',
+  async ([tokens, told]) => {
+    const cluster = new Spending();
+    const [input, perToken] = [
+      { tokens: 60, usd: 0 },
+      { tokens: 1, usd: 0 },
+    ];
+    const ask = async (): Promise<Verdict> => {
+      const { code } = cluster.agents.get('work-1') ?? {};
+      const header = cluster.header();
+      await new Promise<void>((known) => code?.whenStepKnown(header, known));
+      const call = code?.beginModelCall(header, 'question') as ModelCall;
+      return new Promise((done) =>
+        call.admit({ input, unseenTokens: 50, perToken, outputMin: 20, outputMax: 90 }, done),
+      );
+    };
+    cluster.deploy('work', [flow('work', (run) => run.step('model', ask), { budget: { tokens } })]);
+    expect(await cluster.end(await cluster.start('work'))).toEqual(
+      typeof told === 'string' ? expect.stringContaining(told) : told,
+    );
+  },
+);
 
 test('runs finish whose stored journals and notes have the permits of an earlier release', async () => {
   const cluster = new Spending();

@@ -46,3 +46,6 @@ export function whyNotJson(value: unknown, plain: object = Object.prototype, nes
   }
   return undefined;
 }
+
+/** The objects in a list. Any other value has none. */
+export const objectsIn = (value: unknown): Fields[] => (Array.isArray(value) ? value.filter(isObject) : []);

@@ -2,7 +2,7 @@ import { addUsage, pause, release } from '../journal/budget.ts';
 import type { Journal } from '../journal/journal.ts';
 import { endIfTooLarge, keepAnswer, reviewBudget } from '../journal/lifecycle.ts';
 import type { Operation, Reservation, Run } from '../journal/run.ts';
-import type { Demand } from '../model/demand.ts';
+import { type Demand, usualOutputMax } from '../model/demand.ts';
 import type { CallDemand, ModelCall, Verdict } from '../model/model-call.ts';
 import { keyPrefixOf, type Try } from './execution.ts';
 import type { Executions } from './executions.ts';
@@ -21,11 +21,8 @@ interface ModelCallsInit {
 
 /** After an upgrade or a restart on this node, the next try of a step takes over the calls of models that are under way. */
 const takeOverWithinMs = 10_000;
-/**
- * What a request without a limit of its own reserves, so that several fit into a large budget. Few models can write
- * more. A step whose answer was cut reserves all that is left.
- */
-const outputTokensMax = { usual: 128_000, afterCut: 2 ** 31 - 1 };
+/** A step whose answer was cut reserves all that is left. */
+const afterCutOutputMax = 2 ** 31 - 1;
 
 /** The calls that the steps of one flow agent make through the model gateway: their kept answers and reservations. */
 export class ModelCalls {
@@ -100,7 +97,7 @@ export class ModelCalls {
       waiting?.delete(reservation);
       if (state === 'granted') {
         // A host that sent the call before this is durable could die, and its successor would not count the call.
-        this.#init.flushes.whenDurable(() => done({ outputMax: demand.outputMax }));
+        this.#init.flushes.whenDurable(() => done({ outputMin: demand.outputMin, outputMax: demand.outputMax }));
         continue;
       }
       if (isPaused) this.#init.executions.discardTry(run, key);
@@ -161,8 +158,8 @@ const isOpen = (run: Run, step: Operation): boolean =>
   run.end === undefined && !run.isInterrupted && step.closed === undefined;
 
 /** A request that was cut is not sent again with a cap that has proved too low. */
-function demandOf({ input, perToken, outputMin, outputMax }: CallDemand, { cuts }: Operation, request: string): Demand {
-  const most = outputMax ?? outputTokensMax[cuts === undefined ? 'usual' : 'afterCut'];
+function demandOf({ outputMin, outputMax, ...cost }: CallDemand, { cuts }: Operation, request: string): Demand {
+  const most = outputMax ?? (cuts === undefined ? usualOutputMax : afterCutOutputMax);
   const least = Math.max(outputMin, (cuts?.get(request) ?? 0) + 1);
-  return { input, perToken, outputMin: Math.min(least, most), outputMax: most };
+  return { ...cost, outputMin: Math.min(least, most), outputMax: most };
 }

@@ -175,5 +175,8 @@ export function shortageText(run: Run, demand: Demand): string {
     tokens !== undefined && run.usage.tokens + need.tokens > tokens
       ? [`${run.usage.tokens} tokens of its budget of ${tokens}`, need.tokens]
       : [`${rounded(run.usage.usd)} USD of its budget of ${rounded(usd ?? 0)}`, rounded(need.usd)];
-  return `The run has used ${used}, and a model call needs at least ${needed}.`;
+  const unseen = demand.unseenTokens
+    ? ` The provider may add ${demand.unseenTokens} tokens to its input, from stored responses, files, prompts or its own tools.`
+    : '';
+  return `The run has used ${used}, and a model call needs at least ${needed}.${unseen}`;
 }

@@ -4,6 +4,8 @@ import type { Usage } from './usage.ts';
 export interface CallCost {
   /** The estimated cost of the request without any output. */
   input: Usage;
+  /** The part of `input.tokens` that the provider may add to the request, for the message of a shortage. */
+  unseenTokens?: number;
   /** The cost of one more output token in each choice of the answer. */
   perToken: Usage;
 }
@@ -13,6 +15,9 @@ export interface Demand extends CallCost {
   outputMin: number;
   outputMax: number;
 }
+
+/** What a request without a limit of its own reserves, so that several fit into a large budget. Few models can write more. */
+export const usualOutputMax = 128_000;
 
 export const costOf = ({ input, perToken }: CallCost, outputTokens: number): Usage => ({
   tokens: input.tokens + outputTokens * perToken.tokens,

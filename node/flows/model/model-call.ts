@@ -2,18 +2,19 @@ import type { CallCost } from './demand.ts';
 import type { Usage } from './usage.ts';
 import type { Value } from './value.ts';
 
-/** What a request may cost. `outputMax`: the limit that the request itself sets to each choice of its answer. */
+/** What a request may cost. `outputMax`: the limit that the request or its model sets to each choice of its answer. */
 export interface CallDemand extends CallCost {
   outputMin: number;
   outputMax: number | undefined;
 }
 
 /**
- * The request may be sent, under a budget with this cap on its output, or not at all. `spent`: the run fails, or its step waits for a
+ * The request may be sent, under a budget with this range for the cap on its output, or not at all. `spent`: the run fails, or its step waits for a
  * person. `unpriced`: a budget is in dollars, and the model has no price. `stopped`: the step or the agent has ended.
  */
 export type Verdict =
-  { outputMax?: number; refusal?: undefined } | { refusal: 'spent' | 'unpriced' | 'stopped'; outputMax?: undefined };
+  | { outputMin?: number; outputMax?: number; refusal?: undefined }
+  | { refusal: 'spent' | 'unpriced' | 'stopped'; outputMax?: undefined };
 
 /** One request of a step to the model gateway. */
 export interface ModelCall {

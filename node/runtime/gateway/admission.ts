@@ -1,102 +1,94 @@
 import type { Provider } from '../../core/model/gateway/provider.ts';
-import { isObject } from '../../core/primitives/plain-json.ts';
 import { lostOutputOf } from '../../flows/model/demand.ts';
 import type { CallDemand, ModelCall, Verdict } from '../../flows/model/model-call.ts';
-import { errorIn } from './answers.ts';
-import { jsonIn, type ModelRequest } from './model-request.ts';
-import { priceAdvice, tariffOf } from './prices.ts';
+import type { ModelRequest } from './model-request.ts';
+import { type ModelQuirks, OutputCap } from './output-cap.ts';
+import { listingOf, priceAdvice, tariffOf } from './prices.ts';
 import { Refusal } from './refusal.ts';
+import type { StoredSizes } from './stored-sizes.ts';
 
-const chatFields = ['max_tokens', 'max_completion_tokens'] as const;
+export interface AdmissionInit {
+  provider: Provider;
+  request: ModelRequest;
+  quirks: ModelQuirks;
+  storedSizes: StoredSizes;
+}
+
+/** Asks the provider for the input tokens of the request. Undefined if the provider cannot count them. */
+export type CountInput = () => Promise<number | undefined>;
+
 /** OpenAI refuses a lower `max_output_tokens`. */
 const responseTokensMin = 16;
-/** How providers say that a model cannot write as much as the cap allows. */
-const tooLarge = /too (?:large|long|high)|at most|less than|exceed|maximum|range|<=/i;
-const aboutOutput = /max\w*_tokens|output_?tokens|context/i;
+/** For a model whose context window the table does not have. */
+const contextWindowDefault = 1_000_000;
+/** A high estimate of what one search, page or MCP call adds to the input. */
+const toolResultTokens = 20_000;
 
 export const budgetExceeded = (what: string): Refusal =>
   new Refusal(402, 'budget_exceeded', `${what} The run fails, or waits until a person allows more.`);
 
-function demandOf(provider: Provider, request: ModelRequest): CallDemand {
-  const { path, input, choices, outputMax } = request;
-  const tariff = tariffOf(provider, request);
-  return {
-    input: { tokens: input.high, usd: tariff?.inputUsdMax ?? 0, ...(tariff === undefined && { unpriced: 1 }) },
-    perToken: { tokens: choices, usd: choices * (tariff?.outputTokenUsdMax ?? 0) },
-    outputMin: path === '/responses' ? responseTokensMin : 1,
-    outputMax: path === '/embeddings' ? 0 : outputMax,
-  };
-}
-
-/** Numbers keep their text, since a seed may be one that JavaScript rounds. */
-function keepNumbers(_key: string, value: unknown, context?: { source?: string }): unknown {
-  return typeof value === 'number'
-    ? (JSON as unknown as { rawJSON(text?: string): object }).rawJSON(context?.source)
-    : value;
-}
-
 /** The right of one request of a step to be sent, with the cap that the run's budgets set to its output. */
 export class Admission {
-  readonly #provider: Provider;
-  readonly #request: ModelRequest;
   /** Undefined without a budget. */
-  readonly demand: CallDemand | undefined;
-  /** In output tokens for each choice. Undefined if the request's own limit, or that of the model, is within the budgets. */
-  cap: number | undefined;
-  /** The output tokens that count if the request is sent and its answer never comes. 0 without a budget. */
-  lostOutput = 0;
+  demand: CallDemand | undefined;
+  /** Undefined without a budget, and for embeddings. */
+  readonly cap: OutputCap | undefined;
   /** Frees the reservation. Call it on every end of the request, after its cost was counted. */
   end = (): void => {};
   readonly #call: ModelCall;
-  /** The field for a chat request without a limit. OpenAI's newer models refuse the one that all other servers know. */
-  #chatField: (typeof chatFields)[number];
+  readonly #init: AdmissionInit;
 
-  constructor(call: ModelCall, provider: Provider, request: ModelRequest) {
+  constructor(call: ModelCall, init: AdmissionInit) {
+    const { quirks, provider, request } = init;
     this.#call = call;
-    this.#provider = provider;
-    this.#request = request;
-    this.demand = call.isBudgeted ? demandOf(provider, request) : undefined;
-    this.#chatField = chatFields[provider.url.startsWith('https://api.openai.com/') ? 1 : 0];
+    this.#init = init;
+    this.cap = call.isBudgeted && request.path !== '/embeddings' ? new OutputCap(quirks, provider, request) : undefined;
+  }
+
+  /** The output tokens that count if the request is sent and its answer never comes. 0 without a budget. */
+  get lostOutput(): number {
+    return this.#init.request.choices * lostOutputOf(this.cap?.reserved ?? 0);
   }
 
   /** Resolves when the request may be sent. Throws `Refusal`, or the reason of the signal. */
-  async wait(signal: AbortSignal): Promise<void> {
+  async wait(signal: AbortSignal, countInput: CountInput): Promise<void> {
+    if (this.#call.isBudgeted) this.demand = await this.#demand(countInput);
     const { promise, resolve, reject } = Promise.withResolvers<Verdict>();
     signal.throwIfAborted();
     signal.addEventListener('abort', () => reject(signal.reason), { once: true });
     this.end = this.#call.admit(this.demand, resolve);
-    const { refusal, outputMax } = await promise;
-    if (refusal !== undefined) throw this.#refusalOf(refusal);
-    if (outputMax !== this.demand?.outputMax) this.cap = outputMax;
-    this.lostOutput = this.#request.choices * lostOutputOf(outputMax ?? 0);
+    const verdict = await promise;
+    if (verdict.refusal !== undefined) throw this.#refusalOf(verdict.refusal);
+    this.cap?.grant(verdict.outputMax ?? 0, verdict.outputMin ?? 0);
   }
 
-  withCap(body: string): string {
-    if (this.cap === undefined) return body;
-    const fields: unknown = JSON.parse(body, keepNumbers);
-    if (!isObject(fields)) return body;
-    const isChat = this.#request.path === '/chat/completions';
-    const given = isChat ? chatFields.filter((name) => (fields[name] ?? null) !== null) : ['max_output_tokens'];
-    const names = given.length > 0 ? given : [this.#chatField];
-    return JSON.stringify({ ...fields, ...Object.fromEntries(names.map((name) => [name, this.cap])) });
+  async #demand(countInput: CountInput): Promise<CallDemand> {
+    const { provider, request, storedSizes } = this.#init;
+    const { path, input, choices, reasoningTokens, unseen } = request;
+    const { toolCallsMax: toolCalls } = unseen;
+    if (toolCalls === undefined) {
+      const message = `The run has a budget, and the provider could call its tool "${unseen.hostedTool}" any number of times. No provider was asked. Set "max_tool_calls" of the Responses API, or leave the tool out.`;
+      throw new Refusal(400, 'tool_calls_unlimited', message);
+    }
+    const stored = storedSizes.tokensOf(request) ?? this.#storedWithin(await countInput());
+    // The model reads the input again after each call of a tool.
+    const tokens = (input.high + stored) * (1 + toolCalls) + toolCalls * toolResultTokens;
+    const tariff = tariffOf(provider, { ...request, input: { ...input, high: tokens } });
+    const isUnpriced = tariff === undefined || unseen.unpricedPart !== undefined;
+    return {
+      input: { tokens, usd: tariff?.inputUsdMax ?? 0, ...(isUnpriced && { unpriced: 1 }) },
+      ...(tokens > input.high && { unseenTokens: tokens - input.high }),
+      perToken: { tokens: choices, usd: choices * (tariff?.outputTokenUsdMax ?? 0) },
+      outputMin: Math.max(path === '/responses' ? responseTokensMin : 1, reasoningTokens + 1),
+      outputMax: this.cap === undefined ? 0 : this.cap.outputMax,
+    };
   }
 
-  /** Takes the provider's error for an invalid request. Returns true if the cap was the cause, and is now corrected. */
-  correctCap(errorBody: string): boolean {
-    if (this.cap === undefined) return false;
-    const message = String(errorIn(jsonIn(errorBody)).message ?? errorBody);
-    if (tooLarge.test(message) && aboutOutput.test(message)) this.cap = undefined;
-    else if (this.#chatField === chatFields[0] && message.includes(chatFields[1])) this.#chatField = chatFields[1];
-    else return false;
-    return true;
-  }
-
-  /**
-   * Whether the cap has ended an answer that stopped for its length. Far below the cap, a limit of the model has.
-   * `outputTokens`: undefined if the provider tells no usage.
-   */
-  hasCut(outputTokens: number | undefined): boolean {
-    return this.cap !== undefined && (outputTokens ?? this.cap) >= this.cap / 2;
+  /** The stored part of an input of `counted` tokens, or of one that fills the context window. */
+  #storedWithin(counted: number | undefined): number {
+    const { provider, request } = this.#init;
+    const tokens = counted ?? listingOf(provider, request.model).contextWindow ?? contextWindowDefault;
+    return Math.max(0, tokens - request.input.high);
   }
 
   #refusalOf(reason: NonNullable<Verdict['refusal']>): Refusal {
@@ -108,7 +100,12 @@ export class Admission {
         'The step has ended, or its agent has moved. No provider was asked.',
         1_000,
       );
-    const advice = priceAdvice(this.#provider, this.#request.model);
+    const { provider, request } = this.#init;
+    const { unpricedPart } = request.unseen;
+    const advice =
+      unpricedPart === undefined
+        ? priceAdvice(provider, request.model)
+        : `The cost of "${unpricedPart}" is unknown. Leave it out of the request, or give the run a budget in tokens.`;
     return new Refusal(400, 'price_unknown', `The run has a budget in dollars. No provider was asked. ${advice}`);
   }
 }

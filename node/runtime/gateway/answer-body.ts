@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
+import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { constants, createDeflateRaw, createInflateRaw } from 'node:zlib';
 import { JsonOutline } from './json-outline.ts';
@@ -73,6 +74,10 @@ async function readLargeBody(head: Buffer[], answer: IncomingMessage): Promise<A
     }
   }).finally(() => answer.destroy());
   return { content: { deflated }, json: outline.text, bytes };
+}
+
+export async function textOfContent(content: Content): Promise<string> {
+  return typeof content === 'string' ? content : readText(Readable.from(content.deflated).compose(createInflateRaw()));
 }
 
 /** Ends the response with the content, at the pace of the client. */

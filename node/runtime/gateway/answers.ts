@@ -1,4 +1,4 @@
-import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import { type Fields, isObject, objectsIn } from '../../core/primitives/plain-json.ts';
 import { countIn, type ModelRequest } from './model-request.ts';
 import { tokensIn } from './token-estimate.ts';
 
@@ -18,6 +18,12 @@ export interface Tokens {
   fileSearches?: number | undefined;
   /** The tier that served the request, which may differ from the one that was asked for. */
   serviceTier?: string | undefined;
+  /** The model that answered. A deployment or a router has another name. */
+  model?: string | undefined;
+  /** The cost that the provider reports, in a unit of its own. */
+  credits?: number | undefined;
+  /** The provider has run a tool whose fee no table of prices has. */
+  hasUnpricedTool?: boolean;
 }
 
 /** OpenRouter's, DeepSeek's, Z.ai's and vLLM's words for an answer that the provider could not finish. */
@@ -26,11 +32,21 @@ const failedFinishes: readonly unknown[] = ['error', 'insufficient_system_resour
 const failedStatuses: readonly unknown[] = ['failed', 'cancelled', 'queued', 'in_progress'];
 
 const fieldsOf = (value: unknown): Fields => (isObject(value) ? value : {});
-export const objectsIn = (value: unknown): Fields[] => (Array.isArray(value) ? value.filter(isObject) : []);
+
+/** Some proxies fill a usage that they do not know with zeros. */
+export const hasUsage = ({ usage }: Fields): boolean =>
+  Object.values(fieldsOf(usage)).some((count) => (countIn(count) ?? 0) > 0);
+
+/** With the customer's own key for the model, OpenRouter's `cost` is only its fee. */
+function creditsIn({ cost, is_byok: hasOwnKey, cost_details: details }: Fields): number | undefined {
+  const upstream = hasOwnKey === true ? fieldsOf(details).upstream_inference_cost : 0;
+  const credits = typeof cost === 'number' && typeof upstream === 'number' ? cost + upstream : NaN;
+  return Number.isFinite(credits) && credits >= 0 ? credits : undefined;
+}
 
 /** `answer`: a completion, its chunk with the usage, or a response. `written`: the characters that the model wrote. */
 export function tokensOf(answer: Fields, request: ModelRequest, written: () => number): Tokens {
-  const usage = fieldsOf(answer.usage);
+  const usage = hasUsage(answer) ? fieldsOf(answer.usage) : {};
   const ofInput = fieldsOf(usage.prompt_tokens_details ?? usage.input_tokens_details);
   const ofOutput = fieldsOf(usage.completion_tokens_details ?? usage.output_tokens_details);
   const input = countIn(usage.prompt_tokens ?? usage.input_tokens) ?? request.inputTokens;
@@ -42,7 +58,9 @@ export function tokensOf(answer: Fields, request: ModelRequest, written: () => n
     input,
     // Some providers count the tokens of reasoning only in the total.
     output: isEstimated ? tokensIn(written()) : Math.max(output ?? 0, (total ?? 0) - input),
-    cached: countIn(ofInput.cached_tokens ?? usage.prompt_cache_hit_tokens ?? usage.cached_tokens),
+    cached: countIn(
+      ofInput.cached_tokens || usage.prompt_cache_hit_tokens || usage.cached_tokens || usage.cache_read_input_tokens,
+    ),
     cacheWrite: countIn(ofInput.cache_write_tokens ?? usage.cache_creation_input_tokens),
     inputAudio: countIn(ofInput.audio_tokens),
     outputAudio: countIn(ofOutput.audio_tokens),
@@ -50,6 +68,9 @@ export function tokensOf(answer: Fields, request: ModelRequest, written: () => n
     webSearches: callsOf('web_search_call'),
     fileSearches: callsOf('file_search_call'),
     serviceTier: typeof answer.service_tier === 'string' ? answer.service_tier : undefined,
+    model: typeof answer.model === 'string' && answer.model.length <= 256 ? answer.model : undefined,
+    credits: creditsIn(usage),
+    hasUnpricedTool: callsOf('image_generation_call') + callsOf('code_interpreter_call') > 0,
   };
 }
 

@@ -1,26 +1,25 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { interrupted } from '../../core/interface/span.ts';
-import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
+import { type Fields, isWhole } from '../../core/primitives/plain-json.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';
 import type { Usage } from '../../flows/model/usage.ts';
 import type { Blobs, Value } from '../../flows/model/value.ts';
 import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { ModelOutcome } from '../tracing/model-span.ts';
-import { Admission, budgetExceeded } from './admission.ts';
-import { readAnswerBody, readPieces, sendContent } from './answer-body.ts';
-import { failureIn, isTruncated, type Tokens, tokensOf } from './answers.ts';
+import { Admission, type AdmissionInit, budgetExceeded } from './admission.ts';
+import { type AnswerBody, readAnswerBody, readPieces, sendContent } from './answer-body.ts';
+import { errorIn, failureIn, hasUsage, isTruncated, type Tokens, tokensOf } from './answers.ts';
 import type { Settle } from './limiter.ts';
-import { fieldsIn, type ModelRequest } from './model-request.ts';
+import { countIn, fieldsIn, jsonIn, withFields } from './model-request.ts';
 import { headersForClient } from './passed-headers.ts';
-import { tariffOf, usageOf } from './prices.ts';
-import { errorEvent, failedAnswer, replyToError, type Target } from './provider-errors.ts';
-import { forClient, Refusal, type Reply, reasonOf, replyTo } from './refusal.ts';
+import { usageOf } from './prices.ts';
+import { errorEvent, failedAnswer, PassedError, replyToError, type Target } from './provider-errors.ts';
+import { forClient, Refusal, type Reply, reasonOf } from './refusal.ts';
 import { type Answer, storeAnswer } from './stored-answer.ts';
 import { StreamReader } from './stream-reader.ts';
 
-export interface ExchangeInit extends Target {
-  request: ModelRequest;
+export interface ExchangeInit extends Target, AdmissionInit {
   /** Empty, or with its `?`. */
   query: string;
   headers: OutgoingHttpHeaders;
@@ -36,6 +35,11 @@ const aloneMsMax = 600_000;
 const storeTriesMax = 30;
 const storePauseMs = 1_000;
 const nextTryPolls = { count: 300, everyMs: 50 };
+/** The fields that OpenAI's count of input tokens takes. */
+const countedFields =
+  'model input instructions previous_response_id conversation tools tool_choice text reasoning truncation'.split(' ');
+/** OpenAI's 400 for a model that has used up its limit before its first word, which it charges. */
+const limitReached = 'model output limit was reached';
 
 const notKept = (): Refusal =>
   new Refusal(503, 'answer_not_kept', 'The answer cannot be kept beside its run now. Try again.', 1_000);
@@ -94,8 +98,8 @@ export class Exchange {
   async run(): Promise<ModelOutcome> {
     const { provider, request } = this.#init;
     try {
-      this.#admission = this.#call && new Admission(this.#call, provider, request);
-      if (this.#admission !== undefined) await this.#admission.wait(this.#abort.signal);
+      this.#admission = this.#call && new Admission(this.#call, this.#init);
+      if (this.#admission !== undefined) await this.#admission.wait(this.#abort.signal, () => this.#countInput());
       const admitted = this.#init.admit();
       if (admitted !== undefined) this.#settle = await admitted;
       await this.#ask(request.bodyWithUsage);
@@ -103,17 +107,38 @@ export class Exchange {
       this.#chargeLost();
       const { name, url } = provider;
       const message = `The provider "${name}" at ${url} gave no whole answer (${reasonOf(error)}). Try again, or check the address with "conclave provider list".`;
-      this.#fail(replyTo(error instanceof Refusal ? error : new Refusal(502, 'provider_unreachable', message)));
+      const refusal =
+        error instanceof Refusal || error instanceof PassedError
+          ? error
+          : new Refusal(502, 'provider_unreachable', message);
+      this.#fail(refusal.reply);
     }
     this.#settle?.(0);
     this.#admission?.end();
     return this.isAborted ? { ...this.#outcome, error: interrupted } : this.#outcome;
   }
 
+  /** See `CountInput`. A passing error is thrown, since reserving a whole context window instead may fail the run. */
+  async #countInput(): Promise<number | undefined> {
+    const { upstream, provider, request, query, headers: all, key } = this.#init;
+    const fields = fieldsIn(request.body) ?? {};
+    if (request.path !== '/responses' || fields.prompt) return undefined;
+    const { 'idempotency-key': _ofTheCall, ...headers } = all;
+    const body = JSON.stringify(Object.fromEntries(countedFields.map((name) => [name, fields[name]])));
+    const url = `${provider.url}/responses/input_tokens${query}`;
+    const answer = await upstream.send({ url, headers, body, signal: this.#abort.signal });
+    const { statusCode: status = 0 } = answer;
+    const { json } = await readAnswerBody(answer);
+    if (status === 401 || status === 429 || (status >= 500 && status !== 501))
+      throw new PassedError(
+        replyToError(this.#init, { status, headers: headersForClient(answer.headers, key), body: json }),
+      );
+    return status === 200 ? countIn(fieldsIn(json)?.input_tokens) : undefined;
+  }
+
   async #ask(bodyWithUsage: string | undefined): Promise<void> {
     const { upstream, provider, request, query, key } = this.#init;
-    const uncapped = bodyWithUsage ?? request.body;
-    const body = this.#admission?.withCap(uncapped) ?? uncapped;
+    const body = withFields(bodyWithUsage ?? request.body, this.#admission?.cap?.fields ?? {});
     const headers = this.#headers();
     const url = provider.url + request.path + query;
     const { signal } = this.#abort;
@@ -129,75 +154,121 @@ export class Exchange {
     const passed = headersForClient(answer.headers, key);
     if (status === 200 && answer.headers['content-type']?.startsWith('text/event-stream'))
       return this.#readStream(answer, passed, new StreamReader(request, bodyWithUsage !== undefined));
-    if (status === 200) return this.#readWhole(answer, passed);
-    const { json } = await readAnswerBody(answer);
+    const read = await readAnswerBody(answer);
+    const fields = status === 200 ? (fieldsIn(read.json) ?? { error: 'the answer is no JSON object' }) : {};
+    const { code } = failureIn(fields) ?? {};
+    // OpenRouter sends the status 200 before it asks a model, and then the real status in the body.
+    const realStatus = isWhole(code, 400, 599) && !fields.usage && !fields.choices ? Number(code) : status;
+    if (realStatus === 200) return this.#takeWhole(read, fields, passed);
+    this.#mayCost = false;
+    return this.#takeError({ status: realStatus, headers: passed, body: read.json }, bodyWithUsage);
+  }
+
+  /** Not every provider takes the fields that the gateway has added. The request is then sent again. */
+  async #takeError(reply: Reply, bodyWithUsage: string | undefined): Promise<void> {
+    const { status, body } = reply;
+    const { request } = this.#init;
+    const cap = this.#admission?.cap;
     const isInvalid = status === 400 || status === 422;
-    // Not every provider knows the fields that the gateway has added.
-    if (isInvalid && bodyWithUsage !== undefined && json.includes('stream_options')) return this.#ask(undefined);
-    if (isInvalid && this.#admission?.correctCap(json)) return this.#ask(bodyWithUsage);
-    this.#fail(replyToError(this.#init, { status, headers: passed, body: json }));
+    if (isInvalid && bodyWithUsage !== undefined && body.includes('stream_options')) return this.#ask(undefined);
+    const { message, metadata } = errorIn(jsonIn(body));
+    // OpenRouter has the words of the model's provider in `metadata`.
+    const reason = `${message ?? body} ${JSON.stringify(metadata ?? '')}`;
+    const output = cap?.tokens;
+    if (output !== undefined && reason.includes(limitReached))
+      return this.#fail(this.#cut({ input: request.inputTokens, output }, output).reply);
+    const passed = replyToError(this.#init, reply);
+    if (!passed.isOutOfQuota && cap?.correct(status, reason)) return this.#ask(bodyWithUsage);
+    this.#fail(passed);
   }
 
   /** With another cap it is another request, which must not get the answer that an earlier cap has cut. */
   #headers(): OutgoingHttpHeaders {
     const { headers } = this.#init;
-    const cap = this.#admission?.cap;
+    const cap = this.#admission?.cap?.tokens;
     return cap === undefined ? headers : { ...headers, 'idempotency-key': `${headers['idempotency-key']}-${cap}` };
   }
 
-  /** Counts an answer that stopped for its length, if a budget's cap was the cause. Returns the error for its client. */
-  #refuseCut(tokens: Tokens, hasUsage: boolean): Refusal | undefined {
-    const { demand, cap } = this.#admission ?? {};
-    if (demand === undefined || cap === undefined) return undefined;
-    if (!this.#admission?.hasCut(hasUsage ? tokens.output : undefined)) return undefined;
-    const usage = this.#count(tokens);
-    this.#call?.cut(demand, cap, usage);
-    this.#outcome.error = 'budget_exceeded';
-    return budgetExceeded(`The budget had room for ${cap} tokens of output, and the answer is longer.`);
+  /** Returns the error for the client of an answer that stopped for its length, if a budget's cap was the cause. */
+  #refuseCut(answer: Fields, tokens: Tokens): Refusal | undefined {
+    const cap = this.#admission?.cap;
+    return cap?.hasCut(hasUsage(answer) ? tokens.output : undefined) ? this.#cut(tokens, cap.tokens ?? 0) : undefined;
   }
 
-  async #readWhole(answer: IncomingMessage, headers: OutgoingHttpHeaders): Promise<void> {
-    const { content, json, bytes } = await readAnswerBody(answer);
-    const fields: Fields = fieldsIn(json) ?? { error: 'the answer is no JSON object' };
+  /** Counts an answer that ends after `outputTokens`, so that its step is tried again with room for more. */
+  #cut(tokens: Tokens, outputTokens: number): Refusal {
+    const usage = this.#count(tokens);
+    const demand = this.#admission?.demand;
+    if (demand !== undefined) this.#call?.cut(demand, outputTokens, usage);
+    this.#outcome.error = 'budget_exceeded';
+    return budgetExceeded(`The call had room for ${outputTokens} tokens of output, and the answer is longer.`);
+  }
+
+  /** Counts a stream that the gateway has ended, since it was longer than its `reserved` tokens. */
+  #refuseOverrun(tokens: Tokens, reserved: number): Refusal {
+    if (reserved !== this.#admission?.demand?.outputMax) return this.#cut(tokens, reserved);
+    this.#charge(tokens);
+    this.#outcome.error = 'output_limit_ignored';
+    const message = `The provider "${this.#init.provider.name}" wrote more than the limit of ${reserved} tokens that the budget had reserved, so its answer was ended. Set a higher max_tokens.`;
+    return new Refusal(400, 'output_limit_ignored', message);
+  }
+
+  /** Remembers what a finished answer shows about its model, and about what the provider has stored. */
+  #learn(answer: Fields): void {
+    const { storedSizes, request } = this.#init;
+    this.#admission?.cap?.accept();
+    if (this.#call?.isBudgeted) storedSizes.learn(request, answer);
+  }
+
+  async #takeWhole({ content, bytes }: AnswerBody, fields: Fields, headers: OutgoingHttpHeaders): Promise<void> {
     const failure = failureIn(fields);
     const written = (): number =>
       typeof content === 'string' ? JSON.stringify(fields.choices ?? fields.output ?? '').length : bytes;
     const tokens = tokensOf(fields, this.#init.request, written);
     this.hasFailedAnswer = failure !== undefined;
-    if (failure === undefined) {
-      const cut = isTruncated(fields) && this.#refuseCut(tokens, isObject(fields.usage));
-      if (cut) return this.#fail(cut.reply);
-      await this.#keep({ isStream: false, content }, tokens);
-      const client = this.#detach();
-      if (client !== undefined) sendContent(client.writeHead(200, headers), content);
-    } else if (isWhole(failure.code, 400, 599) && !fields.usage && !fields.choices) {
-      // OpenRouter sends the status 200 before it asks a model, and then the real status in the body.
-      this.#fail(replyToError(this.#init, { status: Number(failure.code), headers, body: json }));
-    } else {
+    if (failure !== undefined) {
       this.#charge(tokens);
-      this.#fail(failedAnswer(this.#init, failure).reply);
+      return this.#fail(failedAnswer(this.#init, failure).reply);
     }
+    this.#learn(fields);
+    const cut = isTruncated(fields) && this.#refuseCut(fields, tokens);
+    if (cut) return this.#fail(cut.reply);
+    await this.#keep({ isStream: false, content }, tokens);
+    const client = this.#detach();
+    if (client !== undefined) sendContent(client.writeHead(200, headers), content);
   }
 
   async #readStream(answer: IncomingMessage, headers: OutgoingHttpHeaders, reader: StreamReader): Promise<void> {
     this.#streamHeaders = headers;
     this.#client?.writeHead(200, this.#streamHeaders).flushHeaders();
-    const pass = (text: string): void => {
+    const { path, choices } = this.#init.request;
+    const { reserved = Infinity } = this.#admission?.cap ?? {};
+    const isOverrun = (): boolean => !reader.isFinished && reader.outputTokensMin > reserved * choices;
+    const take = (piece: string): void => {
+      const text = reader.add(piece);
       if (this.#call !== undefined) this.#streamed += text;
       if (text !== '') this.#client?.write(text);
+      if (isOverrun()) answer.destroy();
     };
     // The reader knows whether a connection broke before the end of the answer or after it.
-    await readPieces(answer, (text) => pass(reader.add(text))).catch(() => undefined);
+    await readPieces(answer, take).catch(() => undefined);
     const rest = reader.end();
-    const isOfResponses = this.#init.request.path === '/responses';
+    const { tokens, failure } = reader;
+    const isOfResponses = path === '/responses';
     if (reader.isFinished) {
-      const cut = reader.isTruncated && this.#refuseCut(reader.tokens, reader.hasUsage);
+      this.#learn(reader.answer);
+      const cut = reader.isTruncated && this.#refuseCut(reader.answer, tokens);
       if (cut) return void this.#abandon()?.end(errorEvent(cut, isOfResponses));
-      await this.#keep({ isStream: true, content: this.#streamed + rest }, reader.tokens);
+      await this.#keep({ isStream: true, content: this.#streamed + rest }, tokens);
       return void this.#detach()?.end(rest);
     }
-    this.#charge(reader.tokens);
-    const { failure } = reader;
+    if (isOverrun()) {
+      const refusal = this.#refuseOverrun(tokens, reserved);
+      return void this.#abandon()?.end(errorEvent(refusal, isOfResponses));
+    }
+    // A model may reason for minutes before its stream shows anything.
+    if (failure === undefined && tokens.output === 0) this.#chargeLost();
+    else this.#charge(tokens);
     this.hasFailedAnswer = failure !== undefined;
     this.#outcome.error = failure === undefined ? 'stream_broken' : 'stream_failed';
     if (failure === undefined) return this.#fail(undefined);
@@ -218,7 +289,7 @@ export class Exchange {
 
   #count(tokens: Tokens): Usage {
     const { provider, request, count } = this.#init;
-    const usage = usageOf(tariffOf(provider, request), tokens);
+    const usage = usageOf(provider, request, tokens);
     count(tokens, usage);
     this.#outcome.tokens = tokens;
     this.#settle?.(tokens.input + tokens.output);

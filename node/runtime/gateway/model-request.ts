@@ -1,6 +1,7 @@
 import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
 import { Refusal } from './refusal.ts';
 import { estimateInput, type InputEstimate } from './token-estimate.ts';
+import { type UnseenInput, unseenInputOf } from './unseen-input.ts';
 
 export const modelPaths = ['/chat/completions', '/responses', '/embeddings'] as const;
 export type ModelPath = (typeof modelPaths)[number];
@@ -14,7 +15,12 @@ export interface ModelRequest {
   choices: number;
   /** The limit that the request sets to the output of each choice. */
   outputMax: number | undefined;
+  /** The fields in which the request sets that limit. */
+  limitFields: string[];
+  /** The output that the request sets aside for reasoning. Providers refuse a limit that is not above it. */
+  reasoningTokens: number;
   input: InputEstimate;
+  unseen: UnseenInput;
   /** Estimates for rate limits; `inputTokens` is `input.likely`. */
   inputTokens: number;
   outputTokens: number;
@@ -42,12 +48,22 @@ export function fieldsIn(text: string): Fields | undefined {
 export const countIn = (value: unknown): number | undefined =>
   Number.isInteger(value) && Number(value) >= 0 && Number(value) < 2 ** 32 ? Number(value) : undefined;
 
+/** Numbers keep their text, since a seed may be one that JavaScript rounds. */
+function keepNumbers(_key: string, value: unknown, context?: { source?: string }): unknown {
+  return typeof value === 'number'
+    ? (JSON as unknown as { rawJSON(text?: string): object }).rawJSON(context?.source)
+    : value;
+}
+
+export const withFields = (body: string, fields: Fields): string =>
+  Object.keys(fields).length === 0 ? body : JSON.stringify({ ...JSON.parse(body, keepNumbers), ...fields });
+
 function withUsage(body: string, fields: Fields): string | undefined {
   const { stream, stream_options: options } = fields;
   if (stream !== true || (isObject(options) && options.include_usage === true)) return undefined;
-  // The text is kept if possible, since a seed may be a number that JavaScript rounds.
+  // Appending spares most streams a second parse of their body.
   if (options === undefined) return `${body.trimEnd().slice(0, -1)},"stream_options":{"include_usage":true}}`;
-  return JSON.stringify({ ...fields, stream_options: { ...(isObject(options) && options), include_usage: true } });
+  return withFields(body, { stream_options: { ...(isObject(options) && options), include_usage: true } });
 }
 
 /** Throws `Refusal`. */
@@ -59,18 +75,26 @@ export function readRequest(path: ModelPath, body: string): ModelRequest {
     const message = `The model gateway cannot fetch a response later, so it refuses "background": true. No provider was asked. Leave the field out: a call may take 30 minutes.`;
     throw new Refusal(400, 'background_unsupported', message);
   }
-  const outputMax = countIn(
-    path === '/responses' ? fields.max_output_tokens : (fields.max_completion_tokens ?? fields.max_tokens),
-  );
+  const names = path === '/responses' ? ['max_output_tokens'] : ['max_tokens', 'max_completion_tokens'];
+  const limitFields = names.filter((name) => (fields[name] ?? null) !== null);
+  // A provider may honour either field, and some take 0 or -1 for no limit.
+  const highest = Math.max(...limitFields.map((name) => countIn(fields[name]) || Infinity));
+  const outputMax = Number.isFinite(highest) ? highest : undefined;
+  const { thinking, reasoning } = fields;
+  const reasoningTokens =
+    (isObject(thinking) && thinking.budget_tokens) || (isObject(reasoning) && reasoning.max_tokens);
   const input = estimateInput(fields, body.length);
   return {
     path,
     model: fields.model,
     body,
     bodyWithUsage: path === '/chat/completions' ? withUsage(body, fields) : undefined,
-    choices: countIn(fields.n) ?? 1,
+    choices: countIn(fields.n) || 1,
     outputMax,
+    limitFields,
+    reasoningTokens: countIn(reasoningTokens) ?? 0,
     input,
+    unseen: unseenInputOf(fields, path === '/responses' ? countIn(fields.max_tool_calls) : undefined),
     inputTokens: input.likely,
     outputTokens: path === '/embeddings' ? 0 : (outputMax ?? outputTokensDefault),
     serviceTier: typeof fields.service_tier === 'string' ? fields.service_tier : undefined,

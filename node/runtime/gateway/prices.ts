@@ -1,4 +1,4 @@
-import { calcPrice, findProvider, type ModelPrice, type PriceOptions } from '@pydantic/genai-prices';
+import { calcPrice, findProvider, type ModelInfo, type ModelPrice, type PriceOptions } from '@pydantic/genai-prices';
 import { ownPriceOf, type Price, type Provider, undated } from '../../core/model/gateway/provider.ts';
 import type { Usage } from '../../flows/model/usage.ts';
 import type { Tokens } from './answers.ts';
@@ -6,7 +6,7 @@ import type { ModelRequest } from './model-request.ts';
 
 /** What one request costs at its provider, in US dollars. */
 export interface Tariff {
-  /** The cost of `request.input.high` tokens at the highest rate that may apply, with any fee for the request. */
+  /** The cost of `request.input.high` tokens at the highest rate that may apply, with any fees for the request and its searches. */
   inputUsdMax: number;
   /** The highest cost of one token of output. 0 for embeddings and for a free model. */
   outputTokenUsdMax: number;
@@ -50,15 +50,33 @@ function unitsOf(tokens: Tokens): Record<string, number> {
   };
 }
 
-/**
- * The operator's price, or else that of the bundled table; undefined if neither has one. The table is asked by the
- * provider's address, never by the model's name alone: a local server does not charge what the model's maker does.
- */
+/** The table is asked by the provider's address, never by the model's name alone: a local server does not charge what the model's maker does. */
+const listedAs = ({ url, pricesOf }: Provider): PriceOptions =>
+  pricesOf === undefined ? { providerApiUrl: url } : { providerId: pricesOf };
+
+/** Gemini lists its models with the prefix `models/`, and takes both names. */
+function find(model: string, options: PriceOptions): { name: string; info: ModelInfo } | undefined {
+  for (const name of new Set([model, undated(model), model.replace(/^models\//, '')])) {
+    const info = calcPrice({}, name, options)?.model;
+    if (info !== undefined) return { name, info };
+  }
+  return undefined;
+}
+
+/** The provider's id in the table, and the model's context window in tokens. */
+export function listingOf(
+  provider: Provider,
+  model: string,
+): Partial<{ id: string | undefined; contextWindow: number | undefined }> {
+  const options = listedAs(provider);
+  return { id: findProvider(options)?.id, contextWindow: find(model, options)?.info.context_window };
+}
+
+/** The operator's price, or else that of the bundled table; undefined if neither has one. */
 export function tariffOf(provider: Provider, request: ModelRequest): Tariff | undefined {
   const own = ownPriceOf(provider, request.model);
-  const listed = provider.pricesOf === undefined ? { providerApiUrl: provider.url } : { providerId: provider.pricesOf };
-  const options = { ...(own === undefined ? listed : tableOf(own)), timestamp: new Date() };
-  const model = [request.model, undated(request.model)].find((name) => calcPrice({}, name, options) !== null);
+  const options = { ...(own === undefined ? listedAs(provider) : tableOf(own)), timestamp: new Date() };
+  const model = find(request.model, options)?.name;
   if (model === undefined) return undefined;
   const usdOf = (tokens: Tokens): number => {
     const tier = tokens.serviceTier ?? request.serviceTier;
@@ -66,7 +84,8 @@ export function tariffOf(provider: Provider, request: ModelRequest): Tariff | un
     return calcPrice(unitsOf(tokens), model, { ...options, ...context })?.total_price ?? 0;
   };
   // The rate of output may depend on the length of the input.
-  const input: Tokens = { input: request.input.high, inputAudio: request.input.audioHigh, output: 0 };
+  const { high, audioHigh } = request.input;
+  const input: Tokens = { input: high, inputAudio: audioHigh, output: 0, webSearches: request.unseen.toolCallsMax };
   const output = 1_000_000;
   const withOutput = { ...input, output, outputAudio: request.wantsAudio ? output : 0 };
   return {
@@ -76,10 +95,15 @@ export function tariffOf(provider: Provider, request: ModelRequest): Tariff | un
   };
 }
 
-/** What a call adds to its run. */
-export function usageOf(tariff: Tariff | undefined, tokens: Tokens): Usage {
-  const total = tokens.input + tokens.output;
-  return tariff === undefined ? { tokens: total, usd: 0, unpriced: 1 } : { tokens: total, usd: tariff.usdOf(tokens) };
+/** What a call adds to its run: at the operator's price, as OpenRouter has charged it, or at the price of the model that answered. */
+export function usageOf(provider: Provider, request: ModelRequest, tokens: Tokens): Usage {
+  const { input, output, credits, model = request.model, hasUnpricedTool } = tokens;
+  const isListed = ownPriceOf(provider, request.model) === undefined;
+  if (isListed && credits !== undefined && findProvider(listedAs(provider))?.id === 'openrouter')
+    return { tokens: input + output, usd: credits };
+  const tariff = (isListed ? tariffOf(provider, { ...request, model }) : undefined) ?? tariffOf(provider, request);
+  const isUnpriced = tariff === undefined || hasUnpricedTool;
+  return { tokens: input + output, usd: tariff?.usdOf(tokens) ?? 0, ...(isUnpriced && { unpriced: 1 }) };
 }
 
 /** Says that `model` has no price at `provider`, with the command that gives it one. */

@@ -13,8 +13,8 @@ export interface Target {
 }
 
 const reasonLengthMax = 500;
-/** OpenAI's and Moonshot's words for an account without credit. */
-const quotaCodes: readonly unknown[] = ['insufficient_quota', 'exceeded_current_quota_error'];
+/** OpenAI's, Moonshot's and LiteLLM's words for an account without credit. */
+const quotaCodes: readonly unknown[] = ['insufficient_quota', 'exceeded_current_quota_error', 'budget_exceeded'];
 /** Alibaba's service uses OpenAI's code for its limit of tokens per minute, and links to this anchor. */
 const minuteLimitMark = '#token-limit';
 
@@ -46,6 +46,16 @@ export function replyToError({ provider, key, keyCommand }: Target, { status, he
     [error.code, error.type].some((code) => quotaCodes.includes(code)) &&
     !body.includes(minuteLimitMark);
   return { status, headers, body: key === undefined ? body : body.replaceAll(key, '[key]'), isOutOfQuota };
+}
+
+/** A provider's error, thrown on its way to the client. */
+export class PassedError extends Error {
+  readonly reply: Reply;
+
+  constructor(reply: Reply) {
+    super(`The provider has answered ${reply.status}.`);
+    this.reply = reply;
+  }
 }
 
 /** The error for an answer that failed although its status was 200. */

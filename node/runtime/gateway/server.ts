@@ -12,15 +12,18 @@ import type { Blobs, Value } from '../../flows/model/value.ts';
 import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { StartModelSpan } from '../tracing/model-span.ts';
 import { type Caller, splitKey } from './agent-keys.ts';
-import { readAnswerBody, sendContent } from './answer-body.ts';
+import { readAnswerBody, sendContent, textOfContent } from './answer-body.ts';
 import type { Tokens } from './answers.ts';
 import { Exchange } from './exchange.ts';
 import type { Settle } from './limiter.ts';
 import { fieldsIn, type ModelRequest, modelPaths, readRequest } from './model-request.ts';
+import { ModelQuirks } from './output-cap.ts';
 import { headersForProvider } from './passed-headers.ts';
 import type { Target } from './provider-errors.ts';
 import { forClient, Refusal, replyTo } from './refusal.ts';
 import { loadAnswer } from './stored-answer.ts';
+import { StoredSizes } from './stored-sizes.ts';
+import { StreamReader } from './stream-reader.ts';
 
 export interface GatewayServerInit {
   /** Undefined unless the key is that of an agent that runs here. */
@@ -90,6 +93,8 @@ export class GatewayServer {
   readonly #exchanges = new Map<string | Exchange, Exchange>();
   /** New idempotency keys for the latest calls whose answer failed: a provider would repeat it for the old key. */
   readonly #renewedKeys = new Map<string, string>();
+  readonly #quirks = new ModelQuirks();
+  readonly #storedSizes = new StoredSizes();
   readonly #server = createServer({ noDelay: true, keepAliveTimeout }, (request, response) => {
     this.#serve(request, response).catch((error) => {
       const { status, headers, body } = forClient(replyTo(error), senderOf(request).step !== undefined);
@@ -166,7 +171,7 @@ export class GatewayServer {
     const running = key === undefined ? undefined : this.#exchanges.get(key);
     running?.review();
     if (running?.isAborted === false) return running.attach(response, call);
-    if (call?.kept) return this.#replay(call.kept, response);
+    if (call?.kept) return this.#replay(call.kept, call.isBudgeted ? request : undefined, response);
     if (this.#exchanges.size >= exchangesMax)
       throw new Refusal(429, 'gateway_full', `This node has ${exchangesMax} calls of models. Try again.`, 1_000);
     const { targetOf, admit, count, upstream, blobs } = this.#init;
@@ -184,6 +189,8 @@ export class GatewayServer {
       },
       upstream,
       blobs,
+      quirks: this.#quirks,
+      storedSizes: this.#storedSizes,
       admit: () => admit(target.provider, request.inputTokens + request.outputTokens, call ? stepWaitMs : otherWaitMs),
       count: (tokens, usage) => count(caller, tokens, usage),
     });
@@ -203,10 +210,17 @@ export class GatewayServer {
     if (this.#renewedKeys.size > exchangesMax) this.#renewedKeys.delete(oldest);
   }
 
-  async #replay(kept: Value, response: ServerResponse): Promise<void> {
+  /** `budgeted`: the request, if a later one that refers to the answer has to reserve its size. */
+  async #replay(kept: Value, budgeted: ModelRequest | undefined, response: ServerResponse): Promise<void> {
     const { isStream, content } = await loadAnswer(kept, this.#init.blobs).catch(() => {
       throw new Refusal(503, 'answer_not_readable', 'The kept answer cannot be read now. Try again.', 1_000);
     });
+    if (budgeted?.path === '/responses') {
+      const text = await textOfContent(content);
+      const reader = new StreamReader(budgeted, false);
+      if (isStream) reader.add(text);
+      this.#storedSizes.learn(budgeted, isStream ? reader.answer : (fieldsIn(text) ?? {}));
+    }
     const type = isStream ? 'text/event-stream' : 'application/json';
     sendContent(response.writeHead(200, { 'content-type': type, 'x-conclave-replayed': 'true' }), content);
   }

@@ -1,8 +1,10 @@
-import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
-import { errorIn, failureIn, isTruncated, objectsIn, type Tokens, tokensOf } from './answers.ts';
+import { type Fields, isObject, objectsIn } from '../../core/primitives/plain-json.ts';
+import { errorIn, failureIn, isTruncated, type Tokens, tokensOf } from './answers.ts';
 import { fieldsIn, type ModelRequest } from './model-request.ts';
 
 const eventEnd = /\n\r?\n/g;
+/** A run of spaces or dashes may be one token. Whole texts have far less than 16 characters for each. */
+const tokenLengthMax = 128;
 const responseEnds = ['response.completed', 'response.incomplete', 'response.failed'];
 
 const dataIn = (event: string): string =>
@@ -13,8 +15,13 @@ const dataIn = (event: string): string =>
     .join('\n')
     .trim();
 
-const lengthOf = (value: unknown): number =>
-  typeof value === 'string' ? value.length : value ? JSON.stringify(value).length : 0;
+/** The characters in a text, in Mistral's list of parts, or in the arguments of calls of tools. */
+function lengthOf(value: unknown): number {
+  if (typeof value === 'string') return value.length;
+  const textOf = (part: Fields): unknown =>
+    part.text ?? part.thinking ?? (isObject(part.function) && part.function.arguments);
+  return objectsIn(value).reduce((sum, part) => sum + lengthOf(textOf(part)), 0);
+}
 
 /** Reads the events of a stream, and holds back those by which a client takes the answer for finished. */
 export class StreamReader {
@@ -32,7 +39,9 @@ export class StreamReader {
   #finishedChoices = 0;
   /** The last chunk or response with a `usage`. */
   #counted: Fields = {};
+  /** The characters that the model has written, and the events that have carried them. */
   #written = 0;
+  #pieces = 0;
 
   /** `hidesUsage`: the gateway has asked for the chunk with the usage, and the client has not. */
   constructor(request: ModelRequest, hidesUsage: boolean) {
@@ -44,8 +53,13 @@ export class StreamReader {
     return this.failure === undefined && (this.#isDone || this.#finishedChoices >= this.#request.choices);
   }
 
-  get hasUsage(): boolean {
-    return isObject(this.#counted.usage);
+  get answer(): Fields {
+    return this.#counted;
+  }
+
+  /** The model has written at least so many tokens. A piece has a token or more, unless a proxy has split it. */
+  get outputTokensMin(): number {
+    return Math.floor(Math.max(Math.min(this.#pieces, this.#written / 4), (this.#written - tokenLengthMax) / 16));
   }
 
   get tokens(): Tokens {
@@ -94,10 +108,15 @@ export class StreamReader {
     return released;
   }
 
+  #addPiece(characters: number): void {
+    this.#written += characters;
+    if (characters > 0) this.#pieces += 1;
+  }
+
   #readChunk(chunk: Fields): void {
     for (const { delta, finish_reason: reason } of objectsIn(chunk.choices)) {
       const { content, reasoning, reasoning_content: thoughts, tool_calls: calls } = isObject(delta) ? delta : {};
-      this.#written += lengthOf(content) + lengthOf(reasoning ?? thoughts) + lengthOf(calls);
+      this.#addPiece(lengthOf(content) + lengthOf(reasoning ?? thoughts) + lengthOf(calls));
       if (reason) this.#finishedChoices += 1;
     }
     if (this.#finishedChoices > 0) this.#isHolding = true;
@@ -107,7 +126,7 @@ export class StreamReader {
   }
 
   #readResponseEvent(type: string, { delta, response }: Fields): void {
-    if (typeof delta === 'string') this.#written += delta.length;
+    if (typeof delta === 'string' && type !== 'response.audio.delta') this.#addPiece(delta.length);
     // Libraries call a tool as soon as its arguments are whole.
     if (type === 'response.function_call_arguments.done') this.#isHolding = true;
     if (!responseEnds.includes(type)) return;

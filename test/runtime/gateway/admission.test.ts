@@ -1,9 +1,7 @@
 import type OpenAI from 'openai';
 import { expect, test, vi } from 'vitest';
-import type { ModelCall } from '../../../node/flows/model/model-call.ts';
-import { Admission } from '../../../node/runtime/gateway/admission.ts';
 import { readRequest } from '../../../node/runtime/gateway/model-request.ts';
-import { openStage, Step } from './stage.ts';
+import { openStage } from './stage.ts';
 
 const chat = { model: 'gpt-5', messages: [{ role: 'user' as const, content: 'Hello' }] };
 const response = { model: 'gpt-5', input: 'Hello' };
@@ -16,15 +14,6 @@ const ways: Record<string, (model: OpenAI) => Promise<unknown>> = {
   'a response': (model) => model.responses.create(response),
   'a streamed response': async (model) => Array.fromAsync(await model.responses.create({ ...response, stream: true })),
 };
-
-async function admitted(body: string, outputMax: number, url = 'http://127.0.0.1/v1'): Promise<Admission> {
-  const step = new Step();
-  step.verdict = { outputMax };
-  const call: ModelCall = step.call('request');
-  const admission = new Admission(call, { name: 'one', url }, readRequest('/chat/completions', body));
-  await admission.wait(new AbortController().signal);
-  return admission;
-}
 
 test.for(Object.entries(ways))('%s that the cap has cut is an error, is counted, and is not kept', async ([, ask]) => {
   const { mock, step, inStep } = await openStage(longAnswer);
@@ -41,9 +30,9 @@ test.for(Object.entries(ways))('%s that the cap has cut is an error, is counted,
 test("an answer that ends at the request's own limit is whole, and the request is sent as it came", async () => {
   const { mock, step, inStep } = await openStage(longAnswer);
   step.verdict = { outputMax: 20 };
-  const { choices } = await inStep.chat.completions.create({ ...chat, max_completion_tokens: 20 });
+  const { choices } = await inStep.chat.completions.create({ ...chat, max_tokens: 20 });
   expect([choices[0]?.finish_reason, step.cuts.length]).toEqual(['length', 0]);
-  expect(mock.calls[0]?.body).toEqual({ ...chat, max_completion_tokens: 20 });
+  expect(mock.calls[0]?.body).toEqual({ ...chat, max_tokens: 20 });
 });
 
 test('a request demands its input, and each token of output once for each choice', async () => {
@@ -100,31 +89,4 @@ test('a call that is given up at the provider counts with a tenth of its cap', a
   await vi.waitFor(() => expect(step.admitted.size).toBe(0));
   const { inputTokens } = readRequest('/chat/completions', JSON.stringify(chat));
   expect(step.charged).toMatchObject([{ tokens: inputTokens + 1_000 }]);
-});
-
-test('a cap leaves the numbers of a request as they were written, and has the name that the provider knows', async () => {
-  const body = '{"model":"gpt-5","seed":12345678901234567890,"top_p":1.0}';
-  const admission = await admitted(body, 50);
-  expect(admission.withCap(body)).toBe(body.replace('}', ',"max_tokens":50}'));
-  const unsupported = "'max_tokens' is not supported with this model. Use 'max_completion_tokens' instead.";
-  expect([admission.correctCap(unsupported), admission.correctCap(unsupported)]).toEqual([true, false]);
-  expect(admission.withCap(body)).toContain('"max_completion_tokens":50');
-  expect((await admitted(body, 50, 'https://api.openai.com/v1')).withCap(body)).toContain('"max_completion_tokens":50');
-});
-
-test.for([
-  ['max_tokens is too large: 128000. This model supports at most 16384 completion tokens.', undefined],
-  ['Invalid max_tokens value, the valid range of max_tokens is [1, 8192]', undefined],
-  ["This model's maximum context length is 8192 tokens.", undefined],
-  ['max_tokens must be greater than thinking.budget_tokens', 128_000],
-  ['temperature is above the maximum', 128_000],
-] as const)('a cap is left out only if the model cannot write as much: %s', async ([message, cap]) => {
-  const admission = await admitted('{"model":"gpt-5"}', 128_000);
-  admission.correctCap(JSON.stringify({ error: { message } }));
-  expect(admission.cap).toBe(cap);
-});
-
-test("an answer that stops far below the cap has met a limit of the model, which is not the budget's", async () => {
-  const admission = await admitted('{"model":"gpt-5"}', 128_000);
-  expect([8_192, 127_990, undefined].map((tokens) => admission.hasCut(tokens))).toEqual([false, true, true]);
 });

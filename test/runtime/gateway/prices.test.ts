@@ -27,7 +27,7 @@ describe('prices', () => {
     expect(usdOf(local, 'gpt-5')).toBeUndefined();
     expect(usdOf(defaultProvider, 'no-such-model')).toBeUndefined();
     expect(usdOf({ ...local, pricesOf: 'openai' }, 'gpt-5')).toBe(11.25);
-    expect(usageOf(undefined, { input: 3, output: 4 })).toEqual({ tokens: 7, usd: 0, unpriced: 1 });
+    expect(usageOf(local, requestOf({}), { input: 3, output: 4 })).toEqual({ tokens: 7, usd: 0, unpriced: 1 });
   });
 
   test('of the operator come first, also for dated names', () => {

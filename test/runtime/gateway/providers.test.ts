@@ -1,56 +1,21 @@
 import { once } from 'node:events';
-import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { createOpenAI } from '@ai-sdk/openai';
 import { streamText } from 'ai';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { errors } from '../../../node/core/model/errors.ts';
-import type { NodeGatewayInit } from '../../../node/runtime/gateway/node-gateway.ts';
 import { MemoryBlobs } from '../../flows/blobs/memory-blobs.ts';
-import { openStage } from './stage.ts';
-
-type Send = (response: ServerResponse) => unknown;
-
-const question = { model: 'gpt-5', messages: [{ role: 'user' as const, content: 'hi' }] };
-const streamed = { ...question, stream: true as const };
-const usage = { prompt_tokens: 10, completion_tokens: 5 };
-const key = 'sk-proj-abcdefghijklmnop1234';
-
-const completion = (reason: string, more = {}) => ({
-  choices: [{ index: 0, message: { role: 'assistant', content: 'half' }, finish_reason: reason }],
+import {
+  before,
+  chunk,
+  completion,
+  events,
+  json,
+  key,
+  question,
+  type Send,
+  streamed,
   usage,
-  ...more,
-});
-const chunk = (content: string, reason: string | null = null, more = {}) => ({
-  choices: [{ index: 0, delta: { content }, finish_reason: reason }],
-  ...more,
-});
-const json =
-  (body: unknown, status = 200, headers = {}): Send =>
-  (response) =>
-    response.writeHead(status, { 'content-type': 'application/json', ...headers }).end(JSON.stringify(body));
-const events =
-  (...all: unknown[]): Send =>
-  (response) =>
-    response
-      .writeHead(200, { 'content-type': 'text/event-stream' })
-      .end(all.map((event) => `data: ${event === '[DONE]' ? event : JSON.stringify(event)}\n\n`).join(''));
-
-/** A gateway before a provider that gives these answers, one for each request. */
-async function before(answers: Send[], changes: Partial<NodeGatewayInit> = {}) {
-  const requests: IncomingMessage[] = [];
-  const server = createServer((request, response) => {
-    const send = answers[requests.push(request) - 1] ?? json({ error: { message: 'asked too often' } }, 400);
-    request.resume().on('end', () => send(response));
-  });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => server.close().closeAllConnections());
-  const stage = await openStage({}, changes);
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`;
-  stage.setProvider({ url, secret: 'KEY', pricesOf: 'openai' });
-  stage.putSecret('KEY', key);
-  return { ...stage, requests };
-}
+} from './scripted-provider.ts';
 
 describe('an answer that failed with the status 200 is an error, is charged, and is not stored', () => {
   test.each(['error', 'insufficient_system_resource'])('finish_reason %s', async (reason) => {
@@ -106,6 +71,11 @@ describe("a provider's errors", () => {
     await expect(ask(plain)).rejects.toMatchObject({ status: 429, code: 'insufficient_quota' });
     await expect(ask()).rejects.toMatchObject({ status: 429 });
     expect(requests).toHaveLength(3);
+  });
+
+  test('the spent budget of a proxy is final', async () => {
+    const { inStep } = await before([json({ error: { type: 'budget_exceeded', code: '429', message: 'Spent' } }, 429)]);
+    await expect(inStep.chat.completions.create(question)).rejects.toMatchObject({ status: 402 });
   });
 
   test('529 reaches a step at once, with a time to wait', async () => {
@@ -181,6 +151,85 @@ test('the cost follows the cached tokens and the tier that the provider reports'
   await inStep.chat.completions.create(question);
   await Array.fromAsync(await inStep.chat.completions.create(streamed));
   expect([...step.answers.values()].map((kept) => kept.usage.usd)).toEqual([11.375, 22.75]);
+});
+
+describe('the cost of an answer', () => {
+  const million = { prompt_tokens: 1e6, completion_tokens: 0 };
+  const image = [{ type: 'image_generation_call', result: 'AAAA' }];
+
+  test.for<[string, string, string, object, object]>([
+    [
+      'of the model that has answered',
+      'azure',
+      'gpt-5-mini',
+      { model: 'gpt-5-2025-08-07', usage: million },
+      { usd: 1.25 },
+    ],
+    [
+      "of Gemini's models under the names that it lists",
+      'google',
+      'models/gemini-2.5-flash',
+      { usage: million },
+      { usd: 0.3 },
+    ],
+    ['that OpenRouter has charged', 'openrouter', 'openrouter/auto', { usage: { ...usage, cost: 0.5 } }, { usd: 0.5 }],
+    [
+      'of OpenRouter and of the own key behind it',
+      'openrouter',
+      'openai/gpt-5',
+      { usage: { ...usage, cost: 0.25, is_byok: true, cost_details: { upstream_inference_cost: 5 } } },
+      { usd: 5.25 },
+    ],
+    [
+      "of cached tokens in Anthropic's field",
+      'openai',
+      'gpt-5',
+      { usage: { ...million, prompt_tokens_details: { cached_tokens: 0 }, cache_read_input_tokens: 1e6 } },
+      { usd: 0.125 },
+    ],
+    [
+      'that is unknown with a generated image',
+      'openai',
+      'gpt-5',
+      { usage: million, output: image },
+      { usd: 1.25, unpriced: 1 },
+    ],
+  ])('is the one %s', async ([, pricesOf, model, told, cost]) => {
+    const { inStep, step, setProvider } = await before([json(completion('stop', told))]);
+    setProvider({ pricesOf });
+    await inStep.chat.completions.create({ ...question, model });
+    expect([...step.answers.values()][0]?.usage).toEqual({ tokens: expect.any(Number), ...cost });
+  });
+
+  test('follows a usage in a chunk that has choices, and counts a repeated usage once', async () => {
+    const told = { usage: { ...million, prompt_tokens_details: { cached_tokens: 1e6 } } };
+    const { inStep, step } = await before([events(chunk('a', 'stop', told), chunk('', null, told), '[DONE]')]);
+    await Array.fromAsync(await inStep.chat.completions.create(streamed));
+    expect([...step.answers.values()]).toMatchObject([{ usage: { tokens: 1e6, usd: 0.125 } }]);
+  });
+
+  test.for([{ prompt_tokens: 0, completion_tokens: 0, total_tokens: 0 }, { completion_tokens: 100 }, undefined])(
+    'is estimated as far as the usage is %o',
+    async (told) => {
+      const { inStep, step } = await before([events(chunk('word'.repeat(100), 'stop', { usage: told }), '[DONE]')]);
+      await Array.fromAsync(await inStep.chat.completions.create(streamed));
+      expect([...step.answers.values()][0]?.usage.tokens).toBe(100 + Math.ceil(JSON.stringify(streamed).length / 4));
+    },
+  );
+
+  test("counts a tool's arguments in a broken stream, and not the JSON around each piece", async () => {
+    const piece = { choices: [{ delta: { tool_calls: [{ index: 0, function: { arguments: 'word' } }] } }] };
+    const { inStep, step } = await before([events(...Array(100).fill(piece))]);
+    await expect(inStep.chat.completions.create(streamed).then(Array.fromAsync)).rejects.toThrow('terminated');
+    expect(step.charged[0]?.tokens).toBe(100 + Math.ceil(JSON.stringify(streamed).length / 4));
+  });
+
+  test('has a tenth of the cap if a stream breaks while the model reasons unseen', async () => {
+    const { inStep, step } = await before([events(chunk(''))]);
+    step.verdict = { outputMax: 10_000 };
+    await expect(inStep.chat.completions.create(streamed).then(Array.fromAsync)).rejects.toThrow('terminated');
+    expect(step.charged[0]?.tokens).toBeGreaterThan(1_000);
+  });
 });
 
 describe('large answers', () => {
