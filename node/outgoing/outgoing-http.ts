@@ -1,5 +1,6 @@
 import http, { type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import https from 'node:https';
+import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { findMachineHosts, meaningsOf } from './machine-hosts.ts';
 import { type ProxySettings, proxyFor, readProxy, type Variables } from './proxy.ts';
@@ -18,6 +19,29 @@ export interface OutgoingRequest {
 /** An idle connection is closed before most servers would close it. */
 const pooling = { keepAlive: true, timeout: 30_000 };
 const proxyNames = { 'http:': ['HTTP_PROXY', 'http_proxy'], 'https:': ['HTTPS_PROXY', 'https_proxy'] };
+
+/** The options of a request, which its agent gets too. Node keeps a request's `signal` from the agent. */
+type TunnelOptions = https.RequestOptions & { tunnelSignal?: AbortSignal | undefined };
+
+/**
+ * While Node opens a tunnel, the request has no socket yet: an abort does not end it, the handshake of TLS has no timeout,
+ * and the connection to a proxy that refuses the tunnel stays open.
+ */
+class TunnelAgent extends https.Agent {
+  override createConnection(options: TunnelOptions, done?: (error: Error | null, socket: Duplex) => void) {
+    const { tunnelSignal: signal, timeout = pooling.timeout } = options;
+    const abort = (): void => void socket?.destroy(failure('ABORT_ERR'));
+    const timer = setTimeout(() => socket?.destroy(failure('ERR_PROXY_TUNNEL')), timeout);
+    signal?.addEventListener('abort', abort);
+    const socket = super.createConnection(options, (error, tunnel) => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', abort);
+      if (error) socket?.destroy();
+      done?.(error, tunnel);
+    });
+    return socket;
+  }
+}
 
 /**
  * A pool of connections to services outside the cluster. It uses the proxies that `variables` name, and Node adds the CAs of
@@ -80,12 +104,14 @@ export class OutgoingHttp {
   #sendThrough(proxy: URL | undefined, address: URL, outgoing: OutgoingRequest): Promise<IncomingMessage> {
     const { headers, body, signal, onSent, method = body === undefined ? 'GET' : 'POST' } = outgoing;
     const client = address.protocol === 'https:' ? https : http;
+    const Agent = client === https && proxy !== undefined ? TunnelAgent : client.Agent;
     const agent = this.#agents.getOrInsertComputed(
       `${address.protocol} ${proxy?.href}`,
-      () => new client.Agent({ ...pooling, proxyEnv: proxy && { HTTP_PROXY: proxy.href, HTTPS_PROXY: proxy.href } }),
+      () => new Agent({ ...pooling, proxyEnv: proxy && { HTTP_PROXY: proxy.href, HTTPS_PROXY: proxy.href } }),
     );
+    const options: TunnelOptions = { method, headers, agent, signal, tunnelSignal: signal, timeout: this.#silentMsMax };
     return new Promise((resolve, reject) => {
-      const request = client.request(address, { method, headers, agent, signal, timeout: this.#silentMsMax }, resolve);
+      const request = client.request(address, options, resolve);
       request.on('timeout', () => request.destroy(failure('ETIMEDOUT')));
       // A request also finishes when the handshake of TLS fails.
       request.on('finish', () => (request.socket as TLSSocket | null)?.authorized === false || onSent?.());

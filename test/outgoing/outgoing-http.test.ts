@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -70,4 +70,26 @@ test('a failure of the proxy names the proxy without its password, and the reque
       message: code,
     });
   expect(sent).toBe(0);
+});
+
+test.for([
+  ['refuses the tunnel', 'HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n', 60_000, 'opens no tunnel: 403'],
+  ['is silent inside the tunnel', 'HTTP/1.1 200 OK\r\n\r\n', 100, 'opens no tunnel: ERR_PROXY_TUNNEL'],
+  ['is silent until the request is aborted', '', 60_000, 'ABORT_ERR'],
+] as const)('a request ends, and leaves no connection, if its proxy %s', async ([, reply, silentMsMax, message]) => {
+  const abort = new AbortController();
+  const proxy = createTcpServer().listen(0, '127.0.0.1');
+  await once(proxy, 'listening');
+  const outgoing = new OutgoingHttp({ HTTPS_PROXY: `127.0.0.1:${(proxy.address() as AddressInfo).port}` }, silentMsMax);
+  onTestFinished(() => void proxy.close());
+  const sent = outgoing
+    .send({ url: 'https://models.test/', headers: {}, signal: abort.signal })
+    .catch((error) => error);
+  const [socket] = (await once(proxy, 'connection')) as [Socket];
+  const closed = once(socket, 'close');
+  await once(socket, 'data');
+  if (reply === '') abort.abort();
+  else socket.write(reply);
+  expect((await sent).message).toContain(message);
+  await closed;
 });
