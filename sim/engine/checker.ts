@@ -38,7 +38,7 @@ export interface Observer {
   ended?(node: NodeId): void;
   acted?(act: WorldAct): void;
   /** A user sends an operation to a node. */
-  asked?(node: NodeId, request: string, operation: Operation): void;
+  asked?(node: NodeId, request: string, operation: Operation, requester?: string): void;
   /** A user received the outcome of an operation. */
   answered?(node: NodeId, request: string, operation: Operation, outcome: Outcome): void;
 }

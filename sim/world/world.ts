@@ -467,7 +467,7 @@ export class World {
       done,
     };
     const host = this.host(node);
-    for (const callback of this.#observers.asked) callback(node, id, operation);
+    for (const callback of this.#observers.asked) callback(node, id, operation, requester);
     if (host.state === 'off') this.#end(openRequest, 'lost');
     else {
       this.#openRequests.set(id, openRequest);

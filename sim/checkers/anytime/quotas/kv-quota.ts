@@ -1,10 +1,17 @@
 import type { Effect } from '../../../../node/core/interface/effect.ts';
 import type { Operation, OperationOf, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import { retryIdOf } from '../../../../node/core/model/access/requester.ts';
 import type { Quotas } from '../../../../node/core/model/settings.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 type KvQuotas = Pick<Quotas, 'kvKeysMax' | 'kvBytesMax'>;
+
+interface Write {
+  put: OperationOf<'kvPut'>;
+  wasFull: boolean;
+  wasApplied: boolean;
+}
 
 /**
  * The key-value space never exceeds its limits, a write is refused only if it did not fit at some time before its answer,
@@ -18,7 +25,9 @@ export class KvQuota implements Checker {
   #bytes = 0;
   #index = 0;
   /** The unanswered writes, by request. */
-  readonly #writes = new Map<string, { put: OperationOf<'kvPut'>; wasFull: boolean; wasApplied: boolean }>();
+  readonly #writes = new Map<string, Write>();
+  /** The writes that clients may retry, by retry id. Every attempt gets the answer of the first, so they share one record. */
+  readonly #retried = new Map<string, Write>();
   /** The unanswered linearizable lists since which nothing has changed. */
   readonly #lists = new Set<string>();
 
@@ -37,18 +46,20 @@ export class KvQuota implements Checker {
     if (bytes === undefined) this.#sizes.delete(key);
     else this.#sizes.set(key, bytes);
     this.#lists.clear();
-    for (const write of this.#writes.values()) {
+    for (const write of [...this.#writes.values(), ...this.#retried.values()]) {
       const { key: own, value } = write.put;
       write.wasApplied ||= own === key && value.byteLength === bytes;
       write.wasFull ||= !this.#fits(own, value.byteLength);
     }
   }
 
-  asked(_node: NodeId, request: string, operation: Operation): void {
+  asked(_node: NodeId, request: string, operation: Operation, requester?: string): void {
     if (operation.type === 'kvList' && operation.consistency === 'linearizable') this.#lists.add(request);
     if (operation.type !== 'kvPut') return;
     const wasFull = !this.#fits(operation.key, operation.value.byteLength);
-    this.#writes.set(request, { put: operation, wasFull, wasApplied: false });
+    const write = { put: operation, wasFull, wasApplied: false };
+    const retryId = retryIdOf(requester);
+    this.#writes.set(request, retryId === undefined ? write : this.#retried.getOrInsert(retryId, write));
   }
 
   answered(node: NodeId, request: string, operation: Operation, outcome: Outcome): void {
