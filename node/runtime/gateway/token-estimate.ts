@@ -17,7 +17,9 @@ interface Attachment extends InputEstimate {
 
 const charactersPerToken = 4;
 /** Providers scale an image down, so its size in bytes says little. */
-const imageTokens = { likely: 1_000, high: 3_000 };
+const imageTokens = { likely: 1_000, high: 4_000 };
+/** `gpt-4o-mini` counts 2,833 tokens for an image, and 5,667 for each of its up to 8 tiles unless the detail is low. */
+const miniImageTokensHigh = 48_169;
 /** OpenAI counts 10 tokens for a second of audio, Gemini 32. */
 const audioTokensPerS = { likely: 10, high: 32 };
 /** MP3 at 128 and at 32 kbit/s. */
@@ -59,7 +61,7 @@ function fileOf(data: unknown): Attachment {
 }
 
 /** The content parts of chat completions and of the Responses API that are no text. */
-function attachmentOf(part: Fields): Attachment | undefined {
+function attachmentOf(part: Fields, model: unknown): Attachment | undefined {
   const { type, input_audio: audio, image_url: image, file } = part;
   if (type === 'input_audio' && isObject(audio) && typeof audio.data === 'string') return audioOf(audio.data);
   if (type === 'file' && isObject(file)) return fileOf(file.file_data);
@@ -68,7 +70,9 @@ function attachmentOf(part: Fields): Attachment | undefined {
   const isImage = ['image_url', 'input_image', 'computer_screenshot', 'image_generation_call'].includes(type as string);
   if (!isImage) return undefined;
   const data = isObject(image) ? image.url : (image ?? part.result);
-  return { ...imageTokens, audioHigh: 0, length: typeof data === 'string' ? data.length : 0 };
+  const isTiledMini = String(model).includes('gpt-4o-mini') && (isObject(image) ? image : part).detail !== 'low';
+  const high = isTiledMini ? miniImageTokensHigh : imageTokens.high;
+  return { likely: imageTokens.likely, high, audioHigh: 0, length: typeof data === 'string' ? data.length : 0 };
 }
 
 /** `fields` is the parsed body, and `bodyLength` the length of its JSON. */
@@ -77,7 +81,7 @@ export function estimateInput(fields: Fields, bodyLength: number): InputEstimate
   const open: unknown[] = [fields];
   while (open.length > 0) {
     const value = open.pop();
-    const attachment = isObject(value) ? attachmentOf(value) : undefined;
+    const attachment = isObject(value) ? attachmentOf(value, fields.model) : undefined;
     if (attachment !== undefined) {
       for (const field of ['likely', 'high', 'audioHigh', 'length'] as const) sum[field] += attachment[field];
     } else if (Array.isArray(value)) {

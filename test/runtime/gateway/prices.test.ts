@@ -84,6 +84,17 @@ describe('the estimate of the input', () => {
     expect(tokens).toEqual([1, 1, 50, 500]);
   });
 
+  test.for([
+    ['gpt-5-nano', 'auto', 3_779],
+    ['gpt-4o-mini', 'low', 2_833],
+    ['gpt-4o-mini', 'auto', 48_169],
+  ] as const)('reserves the largest image of %s with the detail %s', ([model, detail, tokens]) => {
+    const content = [{ type: 'image_url', image_url: { url: 'https://example.com/a.png', detail } }];
+    const { high } = requestOf({ model, messages: [{ role: 'user', content }] }).input;
+    expect(high).toBeGreaterThan(tokens);
+    expect(high).toBeLessThan(tokens + 1_500);
+  });
+
   test('counts text that mentions base64 as text, and reserves more for dense text', () => {
     expect(withPart({ type: 'text', text: `;base64,${'word '.repeat(8_000)}` }).inputTokens).toBeGreaterThan(10_000);
     expect(withPart({ type: 'text', text: '語'.repeat(1_000) }).input.high).toBeGreaterThan(1_000);

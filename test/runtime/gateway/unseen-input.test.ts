@@ -67,7 +67,7 @@ describe('input that the provider has stored', () => {
     const { inStep, step, demanded } = await budgeted([noCount, ...Array(3).fill(json(response))]);
     for (const instructions of ['a', 'b']) await inStep.responses.create({ ...asked, input: [file], instructions });
     await inStep.responses.create({ ...asked, prompt: { id: 'pmpt_1' } });
-    expect(demanded()).toEqual([400, 53, 400]);
+    expect(demanded()).toEqual([400, 54, 400]);
     expect(step.demands[0]?.unseenTokens).toBeGreaterThan(390_000);
   });
 
