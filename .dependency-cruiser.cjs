@@ -273,7 +273,8 @@ module.exports = {
     {
       name: 'outside-takes-types-only',
       severity: 'error',
-      comment: 'How numbers, files, names and invitations are read, states compared, and losses named, is the same on all sides.',
+      comment:
+        'How numbers, files, names and invitations are read, states compared, and losses named, is the same on all sides.',
       from: { path: '^(docker|node/backup|node/cli|web)/' },
       to: {
         path: '^(node/(core|api|recover|restore)|sim)/',
