@@ -1,5 +1,4 @@
 import { decodeMerge } from '../../core/hosting/merge-payload.ts';
-import { limits } from '../../core/model/settings.ts';
 import type { Versions } from '../../core/model/version-change.ts';
 import { parseExactly, plainNumber } from '../../core/primitives/exact-json.ts';
 import { type Fields, isObject, isWhole } from '../../core/primitives/plain-json.ts';
@@ -191,22 +190,15 @@ export function readDescription(result: unknown): Description | undefined {
   return { form: state, merge: merge === true, ...takesOver, epochs: epochs === true, parts: parts === true };
 }
 
-/**
- * Reads a field of a response as the agent wrote it, or in the normal form of `JSON.stringify` if only that fits the limit:
- * a list of 0.0 takes twice the bytes of a list of 0, and programs rely on what has fitted in earlier releases.
- */
-function readJson({ result, textOf }: Success, field: string, bytesMax: number): Uint8Array | undefined {
+/** Reads a field of a response as the agent wrote it: `JSON.stringify` would turn 100.0 into 100, and reorder keys. */
+function readJson({ textOf }: Success, field: string): Uint8Array | undefined {
   const text = textOf(field);
-  if (text === undefined) return undefined;
-  const written = toBytes(compacted(text));
-  if (written.byteLength <= bytesMax) return written;
-  const normal = jsonBytes((result as Fields)[field]);
-  return normal.byteLength <= bytesMax ? normal : written;
+  return text === undefined ? undefined : toBytes(compacted(text));
 }
 
 /** Reads the state in a response, as bytes to store. Returns undefined if it is missing or has another form. */
 export function readState(form: StateForm, answer: Success): Uint8Array | undefined {
-  if (form === 'json') return readJson(answer, 'state', limits.lineStateBytesMax);
+  if (form === 'json') return readJson(answer, 'state');
   return isObject(answer.result) ? fromBase64(answer.result['state']) : undefined;
 }
 
@@ -222,8 +214,7 @@ export function readChange({ result }: Success): { head: number; tail: number } 
 
 /** Reads the result in a response to `handle`; null if the agent gave none. */
 export function readResult(answer: Success): Uint8Array {
-  // A larger result needs a blob, which a branch or a full store cannot give. No line reaches the limit of a blob.
-  return readJson(answer, 'result', limits.resultBytesMax) ?? jsonBytes(null);
+  return readJson(answer, 'result') ?? jsonBytes(null);
 }
 
 /** Reads the messages and timers in a response to `handle`, unchecked. Returns undefined if there are neither. */

@@ -54,11 +54,11 @@ test.each(['{}', 'null', '"state"', '["state",{"state":1}]'])('the answer %s has
 test.each([
   ['state', 0, limits.lineStateBytesMax],
   ['result', 1, limits.resultBytesMax],
-])('a %s gets the normal form of JSON if only that fits its limit', (name, at, bytesMax) => {
+])('a %s stays as it was written, also if only another form would fit its limit', (name, at, bytesMax) => {
   // Bytes count, not characters.
   const textOf = (bytes: number): string => `[1.0,"é${'x'.repeat(bytes - 10)}"]`;
   const startOf = (bytes: number) => read(`{"${name}":${textOf(bytes)}}`)[at]?.slice(0, 4);
-  expect([0, 1, 2, 3].map((more) => startOf(bytesMax + more))).toEqual(['[1.0', '[1,"', '[1,"', '[1.0']);
+  expect([0, 1, 2, 3].map((more) => startOf(bytesMax + more))).toEqual(Array(4).fill('[1.0'));
 });
 
 test('an answer is not scanned for its fields unless one of them is read as JSON', () => {
