@@ -30,11 +30,8 @@ import { checkCode, checkRestoredAgent } from './restored-checks.ts';
 import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
 export type RestoreOperation =
-  /**
-   * Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. `writtenBy`: the
-   * code version that wrote a single agent's checkpoint, so that the leader can refuse it before anything is deleted.
-   */
-  | ({ type: 'restoreAgents'; writtenBy?: number | undefined } & AgentsRestoration & DeletionConsent)
+  /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
+  | ({ type: 'restoreAgents' } & AgentsRestoration & DeletionConsent)
   /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
   | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }
   /** Begins the restore of a whole cluster, or resumes it. `types`: the names of the backup's types, for which room is made. */
@@ -134,7 +131,6 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
     if (!isId(f.id)) return 'id';
     if (!isIndex(f.above)) return 'epoch';
     if (!isIndex(f.replaces ?? 0)) return 'index of the replaced agent';
-    if (!isIndex(f.writtenBy ?? 0)) return 'version of the checkpoint';
     return checkConsent(f) ?? checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkRestoredAgent);
   },
   restoreState({ agent, id, offset, total, bytes }) {

@@ -21,13 +21,19 @@ export interface TypeVersion extends TypeCode {
 /** Maximum number of hashes that a version follows. They may name code that its type no longer keeps. */
 export const followsMax = 32;
 
+/**
+ * The version that a state names if it came from another cluster without the code that wrote it. It is negative, so no code
+ * of this cluster takes the state for its own, and `migrate` still learns the number that the writer had.
+ */
+export const foreignVersion = (version: number): number => -Math.abs(version);
+
 /** A start from a state that another version of the code wrote. */
 export interface VersionChange {
   /** The version that wrote the state. */
   from: number;
   /** The version that is started. */
   to: number;
-  /** Present only where the numbers suggest the other direction; see `isRollback`. */
+  /** Overrides the direction that the numbers suggest; see `isRollback`. */
   isBack?: boolean;
   /** Code of `from`, when that is the newer version: only the newer code can convert the state back. */
   newer?: TypeCode | undefined;
@@ -50,6 +56,7 @@ export function changeFor(
   from: number,
 ): VersionChange | undefined {
   if (from === to) return undefined;
+  if (from < 0) return { from: -from, to, isBack: false };
   const isBack = isLater?.(from, to) ?? from > to;
   return { from, to, ...(isBack !== from > to && { isBack }), ...(isBack && { newer: codeOf?.(from) }) };
 }

@@ -1,76 +1,106 @@
 import { expect, test } from 'vitest';
+import { workOf } from '../../../node/core/hosting/assignment.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { changeFor, isRollback } from '../../../node/core/model/version-change.ts';
 import { readCheckpoint } from '../../../node/core/requests/backup/checkpoint.ts';
 import { declarationOf, declarationsOf } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { codeOf, versionOf } from '../../../node/core/state-machine/type-version.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import { Log } from './rollout-log.ts';
 
-/** A backup that was taken while `a` was placed in a version and had not answered there yet. */
-function backupWhile(placedIn: number, writtenBy: number) {
+const step = { epoch: 1, sequence: 1 };
+
+/** A backup in which the checkpoint of `a` has the version `writtenBy`. */
+function backupOf({ state }: Log, writtenBy: number) {
+  const stepBy = (version: number) => ({ ...step, version });
+  const steps = new Map(Object.entries({ a: stepBy(writtenBy), b: stepBy(1), c: stepBy(1) }));
+  return { source: { id: 'b', cluster: 'c', index: 1, takenMs: 0 }, state, steps, missing: new Set<string>() };
+}
+
+/** A cluster in which `a` is placed in a version, and has not answered there yet. */
+function upgrading(placedIn: number): Log {
   const log = new Log();
   log.begin('v2');
   log.upgrade('a', 2);
   if (placedIn === 1) log.turn();
   log.place('a', { version: placedIn }, false);
-  const stepBy = (version: number) => ({ epoch: 1, sequence: 1, version });
-  const steps = new Map(Object.entries({ a: stepBy(writtenBy), b: stepBy(1), c: stepBy(1) }));
-  const source = { id: 'b', cluster: 'c', index: log.state.index, takenMs: 0 };
-  return { agent: log.agent('a'), backup: { source, state: log.state, steps, missing: new Set<string>() } };
+  return log;
+}
+
+/** A cluster whose type has the sources in this order, from version 1 on. */
+function clusterWith(...sources: string[]): Log {
+  const log = new Log();
+  const [present, ...others] = sources.map((source, at) => ({ version: at + 1, source })).toReversed();
+  log.state.types.set('t', { type: 't', defined: 1, source: '', ...present, others, lastVersion: sources.length });
+  return log;
+}
+
+/** Restores `a` as `copy`. `startIn` says what a start of the copy in the code with that source does with its state. */
+function restore(from: Log, writtenBy: number, into: Log) {
+  const { type: _, ...declared } = declarationOf(backupOf(from, writtenBy), from.agent('a'), 'copy');
+  expect(into.apply({ kind: 'agentsRestore', ...declared })).toMatchObject({ ok: true });
+  const copy = into.agent('copy');
+  const bytes = Checkpoint.encode({ ...step, state: encodeMailbox(emptyMailbox, writtenBy), results: [] });
+  const source = readCheckpoint(bytes, copy, defaultSettings);
+  if (typeof source === 'string') throw new Error(source);
+  const { state } = source.newest();
+  const startIn = (code: string): string => {
+    const version = versionOf([into.type, ...(into.type.others ?? [])].find((one) => one.source === code) ?? {});
+    const change = changeFor(
+      workOf(into.state, { ...copy, version }) ?? {},
+      decodeMailbox(state.slice(0, state.length)).version,
+    );
+    return change === undefined ? 'nothing' : `${isRollback(change) ? 'rollback' : 'migrate'} from ${change.from}`;
+  };
+  return { runs: codeOf(into.type, versionOf(copy))?.source, startIn };
 }
 
 test.each([
-  { placedIn: 1, writtenBy: 2, restoredIn: 2 },
-  { placedIn: 1, writtenBy: 1, restoredIn: 1 },
-  { placedIn: 2, writtenBy: 1, restoredIn: 2 },
+  { placedIn: 1, writtenBy: 2 },
+  { placedIn: 1, writtenBy: 1 },
+  { placedIn: 2, writtenBy: 1 },
 ])(
-  'an agent in version $placedIn with a checkpoint of version $writtenBy is restored in version $restoredIn',
-  ({ placedIn, writtenBy, restoredIn }) => {
-    const { agent, backup } = backupWhile(placedIn, writtenBy);
-    const whole = declarationsOf(backup).flatMap(({ code, agents }) => agents.map(({ name }) => [name, code.source]));
-    expect(Object.fromEntries(whole)).toEqual({ a: `v${restoredIn}`, b: 'v1', c: 'v1' });
-    expect(declarationOf(backup, agent, 'copy')).toMatchObject({
-      code: { version: restoredIn, source: `v${restoredIn}` },
-      writtenBy,
-    });
+  'an agent in version $placedIn is restored with the version $writtenBy of its checkpoint',
+  ({ placedIn, writtenBy }) => {
+    const declarations = declarationsOf(backupOf(upgrading(placedIn), writtenBy));
+    const sources = declarations.flatMap(({ code, agents }) => agents.map(({ name }) => [name, code.source]));
+    expect(Object.fromEntries(sources)).toEqual({ a: `v${writtenBy}`, b: 'v1', c: 'v1' });
   },
 );
 
-test.each([
-  { placedIn: 3, writtenBy: 1, restoredIn: 1 },
-  { placedIn: 3, writtenBy: 2, restoredIn: 2 },
-  { placedIn: 3, writtenBy: 3, restoredIn: 3 },
-  { placedIn: 2, writtenBy: 1, restoredIn: 2 },
-])(
-  'where version 3 is merged into 1, an agent in $placedIn with a checkpoint of $writtenBy is declared in $restoredIn',
-  ({ placedIn, writtenBy, restoredIn }) => {
-    const { agent, backup } = backupWhile(2, writtenBy);
-    const codeWith = (image: string, memoryMb: number) => ({
-      source: '',
-      container: { image, memoryMb, cpus: 1, pids: 16 },
-    });
-    const others = [
-      { version: 2, ...codeWith('other:1', 64) },
-      { version: 3, ...codeWith('box:1', 128) },
-    ];
-    backup.state.types.set('t', { type: 't', defined: 1, ...codeWith('box:1', 64), others });
-    backup.state.changeAgent(agent, { version: placedIn });
-    const declared = declarationsOf(backup).find(({ agents }) => agents.some(({ name }) => name === 'a'));
-    expect(declared?.code.version).toBe(restoredIn);
-    expect(declarationOf(backup, { ...agent, version: placedIn }, 'copy').code.version).toBe(restoredIn);
+test.each([[['v2']], [['other', 'v2']], [['v2', 'v1']], [['v1', 'v2']], [['x', 'y', 'v2']]])(
+  'a checkpoint from the middle of an upgrade stays that of its code in a cluster with %j',
+  (sources) => {
+    const { runs, startIn } = restore(upgrading(2), 1, clusterWith(...sources));
+    expect([runs, startIn('v1')]).toEqual(['v1', 'nothing']);
+    for (const source of sources.filter((one) => one !== 'v1')) expect(startIn(source)).not.toBe('nothing');
   },
 );
 
-test.each([
-  { writtenBy: 5, stored: 3 },
-  { writtenBy: 2, stored: 2 },
-  { writtenBy: 3, stored: 'refused' },
-  { writtenBy: 6, stored: 'refused' },
-])('where version 5 becomes 3, a checkpoint of version $writtenBy gives: $stored', ({ writtenBy, stored }) => {
-  const step = { epoch: 1, sequence: 1 };
-  const state = encodeMailbox(emptyMailbox, writtenBy);
-  const arrival = { step, renumbered: { from: 5, to: 3 } };
-  const source = readCheckpoint(Checkpoint.encode({ ...step, state, results: [] }), { arrival }, defaultSettings);
-  const read = typeof source === 'string' ? undefined : source.newest().state;
-  expect(read ? decodeMailbox(read.slice(0, read.length)).version : 'refused').toBe(stored);
+test.each([[['v2']], [['other', 'v2']], [['other', 'next']]])(
+  'a checkpoint whose code the backup lacks is migrated by all code of a cluster with %j',
+  (sources) => {
+    const from = upgrading(2);
+    from.state.types.set('t', { type: 't', defined: 1, version: 2, source: 'v2' });
+    const { runs, startIn } = restore(from, 1, clusterWith(...sources));
+    expect([runs, ...new Set(['v2', ...sources].map(startIn))]).toEqual(['v2', 'migrate from 1']);
+  },
+);
+
+test('a checkpoint of a dropped later version is restored with the code that is kept to convert it', () => {
+  const from = new Log();
+  from.state.types.set('t', { type: 't', defined: 1, source: 'v1', others: [{ version: 3, source: 'v3' }] });
+  from.state.changeAgent(from.agent('a'), { writtenBy: 3 });
+  const { runs, startIn } = restore(from, 2, clusterWith('v1'));
+  expect([runs, startIn('v3')]).toEqual(['v3', 'migrate from 2']);
+});
+
+test('restored code does not take the number of dropped code while a silent agent may have a state of that code', () => {
+  const into = new Log();
+  into.state.types.set('t', { type: 't', defined: 1, version: 3, source: 'third' });
+  for (const id of ['a', 'b', 'c']) into.state.changeAgent(into.agent(id), { version: 3 });
+  into.place('b', {}, false);
+  restore(new Log(), 1, into);
+  expect(versionOf(into.agent('copy'))).toBe(4);
 });

@@ -76,19 +76,22 @@ test('newer code that has got the lower number at a site is rolled back by an up
 function withFailures(seed: string) {
   let isFailing = false;
   const start: Program['start'] = (context, state) => {
-    if (isFailing) throw new Error('it cannot start');
+    if (isFailing && context.agent === roamer) throw new Error('it cannot start');
     return counter.start({ ...context, version: 1 }, state);
   };
   const program = { ...counter, start };
   const roaming = new Roaming(seed, { nodes: 1, programs: { roamer: { ...program, version: () => program } } });
   const { sites } = roaming;
+  const failAlways = (place: Place): void => {
+    isFailing = true;
+    for (const { node, agent, epoch } of place.world.instances())
+      if (agent === roamer) place.world.host(node).failAgent(agent, epoch, 'it crashed');
+  };
   /** Lets the agent fail once it runs a new version at `place`, until the rollback has ended without it. */
   const failInNewVersion = (place: Place): void => {
     const view = () => place.result({ type: 'agent', agent: roamer });
     sites.poll(() => view().version === 2 && view().status === 'active');
-    isFailing = true;
-    for (const { node, agent, epoch } of place.world.instances())
-      place.world.host(node).failAgent(agent, epoch, 'it crashed');
+    failAlways(place);
     sites.runFor(35_000);
     const { rolloutEnd } = place.result({ type: 'agentType', agentType: 'roamer' });
     expect(rolloutEnd).toMatchObject({ outcome: 'rolledBack', left: [{ agent: roamer }] });
@@ -97,7 +100,7 @@ function withFailures(seed: string) {
     isFailing = false;
     roaming.progress(2);
   };
-  return { roaming, failInNewVersion, repair };
+  return { roaming, failAlways, failInNewVersion, repair };
 }
 
 const upgrade = { agentType: 'roamer', source: 'new', settleMs: 20_000, maxFailures: 0 };
@@ -110,6 +113,27 @@ test('an agent that a rollback has left moves to a site once it answers again', 
   failInNewVersion(home);
   expect(roaming.move('eu-1')).toContain('move it once it answers again');
   expect(home.result({ type: 'status' }).logVersion).toBe(logVersionFor.sites);
+  repair();
+  expect(roaming.move('eu-1')).toBe('ok');
+  expect(roaming.miscounted()).toEqual([]);
+});
+
+test('an agent does not move before its code has converted its state, which the other side could not attribute', () => {
+  const { roaming, failAlways, repair } = withFailures('unconverted');
+  const { home, sites } = roaming;
+  roaming.deploy('second');
+  roaming.progress(1);
+  failAlways(home);
+  sites.runFor(5_000);
+  home.result({ type: 'upgrade', ...upgrade, settleMs: 40_000 });
+  sites.runFor(60_000);
+  sites.poll(() => home.result({ type: 'agentType', agentType: 'roamer' }).rollout === undefined);
+  expect(roaming.view().version).toBe(2);
+  // The move outlasts its request: the agent is sealed at its next start.
+  roaming.move('eu-1');
+  sites.runFor(35_000);
+  const texts = [...home.world.reports.values()].flat().map(({ text }) => text);
+  expect(texts).toContainEqual(expect.stringContaining('move the agent once it answers again'));
   repair();
   expect(roaming.move('eu-1')).toBe('ok');
   expect(roaming.miscounted()).toEqual([]);

@@ -128,19 +128,6 @@ export interface AgentsRestoration {
   replaces?: number | undefined;
 }
 
-/**
- * The version that a checkpoint gets where its agent's code is renumbered; undefined if it cannot be mapped. A
- * version below the code's old and new number stays, so the code still migrates the state.
- */
-export function restoredVersion(writtenBy: number, renumbered: Arrival['renumbered']): number | undefined {
-  if (renumbered === undefined || writtenBy < Math.min(renumbered.from, renumbered.to)) return writtenBy;
-  return writtenBy === renumbered.from ? renumbered.to : undefined;
-}
-
-/** Why `restoredVersion` has no result, as the end of a sentence about the checkpoint. */
-export const numberedDifferently =
-  'is from the middle of an upgrade, and this cluster numbers the versions of its type differently';
-
 /** The room that the next command needs in the table of types. */
 export interface TypeRoom {
   wanted: string[];

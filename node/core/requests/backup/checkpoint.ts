@@ -1,26 +1,34 @@
-import { numberedDifferently, restoredVersion } from '../../model/backup/restore.ts';
 import { decodeMailbox, encodeMailbox } from '../../model/mailbox.ts';
 import { replicatedBytesMax, type Settings } from '../../model/settings.ts';
+import { originOf } from '../../model/sites/move.ts';
+import { foreignVersion } from '../../model/version-change.ts';
 import { joined } from '../../primitives/bytes.ts';
 import type { Source } from '../../replication/replication.ts';
 import { StateBytes } from '../../replication/state-bytes.ts';
 import type { AgentRecord } from '../../state-machine/cluster-state.ts';
+import { versionOf } from '../../state-machine/type-version.ts';
 import { Checkpoint } from '../../wire/messages.ts';
 
-/** Reads the checkpoint that an agent waits for. A string says what is wrong with it. */
+/**
+ * Reads the checkpoint that an agent waits for. A string says what is wrong with it. The version in the state is a number of
+ * the other cluster, and is translated here: into this cluster's number for the same code, if that code came with the agent.
+ */
 export function readCheckpoint(
   bytes: Uint8Array,
-  { arrival }: Pick<AgentRecord, 'arrival'>,
+  agent: Pick<AgentRecord, 'arrival' | 'version' | 'origin' | 'sealedFor'>,
   { statePartBytes }: Pick<Settings, 'statePartBytes'>,
 ): Source | string {
-  const { step, renumbered } = arrival ?? {};
+  const { step, renumbered } = agent.arrival ?? {};
+  const isMove = agent.sealedFor !== undefined && agent.origin?.id === originOf(agent.sealedFor);
   try {
     const { epoch, sequence, state: whole, results } = Checkpoint.decode(bytes);
     if (epoch !== step?.epoch || sequence !== step.sequence) return `is of another step, ${epoch}:${sequence}`;
     if (whole.byteLength > replicatedBytesMax) return 'is too large';
     const { length, mailbox, version } = decodeMailbox(whole);
-    const restored = restoredVersion(version, renumbered);
-    if (restored === undefined) return numberedDifferently;
+    const isOfItsCode = version === (renumbered?.from ?? versionOf(agent));
+    // The agent stays where the writer of its state is known. A backup has no such alternative.
+    if (!isOfItsCode && isMove) return 'is not converted to its code yet; move the agent once it answers again';
+    const restored = isOfItsCode ? versionOf(agent) : foreignVersion(version);
     const own = restored === version ? whole : joined([whole.subarray(0, length), encodeMailbox(mailbox, restored)]);
     const state = StateBytes.of(own, statePartBytes);
     // Decoded bytes are views, which would keep the whole checkpoint in the memory of this node's holder.

@@ -6,13 +6,12 @@ import type { Done, OperationOf } from '../../interface/operation.ts';
 import type { RestoreStatus } from '../../interface/restore-operations.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { RestoredRecord } from '../../model/backup/restore.ts';
-import { indexAfterBackup, numberedDifferently, restoredVersion } from '../../model/backup/restore.ts';
+import { indexAfterBackup } from '../../model/backup/restore.ts';
 import type { Clearance } from '../../model/deletion.ts';
 import { errors } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import type { LogFeature } from '../../model/settings.ts';
-import { hasCode, isSameCode } from '../../model/type-capability.ts';
-import { codeIn, needsRoom } from '../../placement/type-room.ts';
+import { needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
@@ -23,7 +22,6 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
-import { typeWithCode } from '../../state-machine/backup/restored-code.ts';
 import { hasNewMembers, whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
@@ -76,18 +74,15 @@ export class Restores {
 
   /** Creates the records of agents. */
   declare(restoration: Declared, by: Serial, done: Done<'restoreAgents'>): void {
-    const { id, above, code, agents, replaces, writtenBy } = restoration;
+    const { id, above, code, agents, replaces } = restoration;
     const { state } = this.#decisions;
     const answer = (result: Result): void => {
       const records = agents.flatMap(({ name }) => state.agents.get(name) ?? []);
       const awaited = records.filter((agent) => awaitsState(state, agent)).map((agent) => agent.id);
       done(result.ok ? { ok: true, result: { awaited } } : result);
     };
-    // A replacement deletes an agent, so it has to know for certain whether the checkpoint fits the versions.
-    const interferes = (draft: Draft): boolean =>
-      replaces !== undefined && writtenBy !== undefined && mayChangeVersions(state, draft, code);
     const declare = (cleared: Clearance | undefined, then: OnResult): void =>
-      this.#afterProposed(interferes, by, then, () => this.#declare(restoration, { by, cleared }, then));
+      this.#declare(restoration, { by, cleared }, then);
     // An agent that a move needs is refused now: the move could take it away during its review.
     if (replaces === undefined) declare(undefined, answer);
     else if (this.#movingIn(restoration) !== undefined) declare({ index: state.index, agents: [] }, answer);
@@ -116,11 +111,6 @@ export class Restores {
     const feature = isOfHome ? 'replacedAgentsOfHome' : featureOf([{ kind: 'code', code }]);
     const added = newAgentsOf(state, restoration);
     const isNew = added.length > 0;
-    // A refusal of the checkpoint itself would come after the deletion of the replaced agent.
-    if (isNew && !fitsNumbering(state, restoration)) {
-      const reason = `the state of ${added[0]?.name} ${numberedDifferently}`;
-      return conclude(this.#decisions, errors.restoreRefused({ reason }), by, answer);
-    }
     // No type is forgotten for a command that the log will refuse.
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
     if (needsType && !this.#makeRoom([code.type], by, answer)) return;
@@ -236,30 +226,8 @@ export class Restores {
   }
 }
 
-/**
- * Whether a proposed command may change the version number that restored code gets. A restore of the same code gives it
- * the same number, and a deployment of the type's present code adds no version.
- */
-function mayChangeVersions({ types }: ClusterState, draft: Draft, code: Declared['code']): boolean {
-  const { type } = code;
-  if (draft.kind === 'rolloutBegin' || draft.kind === 'rolloutEnd') return draft.type === type;
-  if (draft.kind === 'homeIntent' && draft.intent.order.kind === 'upgrade')
-    return draft.intent.order.agentType === type;
-  if (codeIn(draft)?.type !== type) return false;
-  if (draft.kind === 'agentsRestore') return draft.code.version !== code.version || !isSameCode(draft.code, code);
-  if (draft.kind !== 'agentsCreate' && draft.kind !== 'groupSet') return true;
-  return hasCode(draft) && (draft.source === undefined || draft.source !== types.get(type)?.source);
-}
-
 const replacedBy = (state: ClusterState, { agents, replaces }: Declared): AgentRecord | undefined =>
   agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
-
-/** Whether a checkpoint can be stored with the number that its agent's code would get now, as far as that is known. */
-function fitsNumbering(state: ClusterState, { code, writtenBy }: Declared): boolean {
-  const found = typeWithCode(state, code, state.index);
-  if (writtenBy === undefined || found instanceof Error || found.version === code.version) return true;
-  return restoredVersion(writtenBy, { from: code.version, to: found.version }) !== undefined;
-}
 
 /**
  * Whether the records have a provider's key under whose name this cluster has a secret that agents would get. A provider

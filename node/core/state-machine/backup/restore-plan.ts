@@ -15,7 +15,6 @@ import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { capabilitiesAt, codeOf, versionOf } from '../type-version.ts';
 import { isLater } from '../version-order.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
-import { mergedInto } from './restored-code.ts';
 import { tiesOf } from './restored-ties.ts';
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
@@ -88,7 +87,7 @@ export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
 export function declarationsOf(backup: BackupIndex): Declaration[] {
   const { source, state, steps } = backup;
-  const all = [...state.agents.values()].map((agent) => asMerged(backup, asRestored(backup, agent)));
+  const all = [...state.agents.values()].map((agent) => asRestored(backup, agent));
   const agents = all.filter(
     (agent) =>
       !lacksCheckpoint(backup, agent) &&
@@ -114,10 +113,10 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
 
 /** The operation that creates one agent of a backup under a name. */
 export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: string): Declaration {
-  const record = asMerged(backup, asRestored(backup, saved));
+  const record = asRestored(backup, saved);
   const step = backup.steps.get(record.id);
   const agent = { ...restoredAgentOf(record, step), name };
-  return { ...declaration(backup, record, [agent], `${backup.source.id}:${record.created}`), writtenBy: step?.version };
+  return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
 }
 
 /**
@@ -131,29 +130,16 @@ export function withoutMessages(checkpoint: Checkpoint): Checkpoint {
 }
 
 /**
- * An agent that was being rolled back gets the newer version that wrote its checkpoint. The older one may be unable to
- * read the state, and the rollout that would undo the attempt is not restored.
+ * An agent is restored with the code that wrote its checkpoint, so that it arrives as if no upgrade or rollback had been under
+ * way. If the type has dropped that code, the agent gets later code, whose `migrate` converts the state.
  */
 function asRestored({ state, steps }: BackupIndex, agent: AgentRecord): AgentRecord {
-  const version = steps.get(agent.id)?.version ?? 0;
-  const type = state.types.get(agent.type);
-  if (!isLater(type, version, versionOf(agent)) || type === undefined || codeOf(type, version) === undefined)
-    return agent;
-  return { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
-}
-
-/**
- * The cluster can renumber a checkpoint only if the agent's own version wrote it. So an agent with an older checkpoint,
- * whose version is merged into another one, is declared with that other one, or with the writer if that is newer.
- */
-function asMerged({ state, steps }: BackupIndex, agent: AgentRecord): AgentRecord {
   const type = state.types.get(agent.type);
   const writer = steps.get(agent.id)?.version;
-  if (type === undefined || writer === undefined || writer === versionOf(agent)) return agent;
-  const merged = mergedInto(type, versionOf(agent));
-  if (merged === versionOf(agent)) return agent;
-  const version = writer > merged && codeOf(type, writer) !== undefined ? writer : merged;
-  return { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
+  if (type === undefined || writer === undefined) return agent;
+  const candidates = isLater(type, writer, versionOf(agent)) ? [writer, agent.writtenBy] : [writer];
+  const version = candidates.find((one) => one !== undefined && codeOf(type, one) !== undefined);
+  return version === undefined ? agent : { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
 }
 
 function declaration(

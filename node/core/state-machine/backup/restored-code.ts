@@ -4,8 +4,9 @@ import { firstVersion } from '../../model/mailbox.ts';
 import { limits } from '../../model/settings.ts';
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import type { TypeCode } from '../../model/version-change.ts';
+import { isAway } from '../appliers/rollout-apply.ts';
 import { typesMaxOf } from '../cluster-limits.ts';
-import type { ClusterState, TypeRecord } from '../cluster-state.ts';
+import type { ClusterState } from '../cluster-state.ts';
 import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../type-version.ts';
 import { followsAfterArrival } from '../version-order.ts';
 
@@ -32,17 +33,17 @@ export function typeWithCode(state: ClusterState, restored: RestoredCode, index:
   if (known.remote !== code.remote) return refused(`the type ${name} uses ${runtimeName(known)} in this cluster`);
   if (!hasRoom(known)) return errors.versionsTooMany({ type: name, max: limits.versionsOfTypeMax });
   const last = known.lastVersion ?? versionOf(known);
-  const version = own === undefined ? wanted : last + 1;
+  // Entries without `follows` are those of an earlier release, which reused every number.
+  const isTaken = own !== undefined || (follows !== undefined && wanted <= last && mayNameDroppedCode(state, name));
+  const version = isTaken ? last + 1 : wanted;
   const others = [...(known.others ?? []), { version, ...code }];
   return { type: { ...known, lastVersion: Math.max(last, version), others, ...orderWith(version) }, version };
 }
 
-/** The number that `typeWithCode` gives a version when all versions of its type are restored, the present one first. */
-export function mergedInto(type: TypeRecord, version: number): number {
-  const code = codeOf(type, version);
-  if (code === undefined) return version;
-  if (type.container !== undefined && isSameRuntime(type, code)) return versionOf(type);
-  return versionWith(type, (other) => isSameCode(other, code) && isSameRuntime(other, code)) ?? version;
-}
+/** Whether an agent has not converted its state for certain, so that the state may name a version that the type has dropped. */
+const mayNameDroppedCode = (state: ClusterState, type: string): boolean =>
+  state.agents
+    .ofType(type)
+    .some((agent) => agent.active !== undefined && !agent.arrival && (isAway(state, agent) || !!agent.upgrade));
 
 const refused = (reason: string): ConclaveError => errors.restoreRefused({ reason });

@@ -9,7 +9,6 @@ import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Declaration } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
-import { sourceOf } from '../../../../sim/agents/counter-code.ts';
 import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
@@ -254,33 +253,14 @@ describe('an agent that is created from a checkpoint', () => {
     expect(scene.result({ type: 'group', group: 'team' })).toMatchObject({ agents: ['team-1'], outdated: 0 });
   });
 
-  test('replaces no agent if its checkpoint is older than its code, which this cluster numbers lower', () => {
+  test('replaces an agent with a checkpoint that is older than its code, which this cluster numbers lower', () => {
     const scene = new Scene('restore-8');
     expect(scene.restore()).toBeUndefined();
-    expect(scene.total()).toBe(501);
+    expect([scene.total(), scene.total()]).toEqual([501, 502]);
     const code = { type: 'counter', version: 3, source: '' };
-    const replacing = (writtenBy: number) => declaration({ id: 'second', code, replaces: scene.created(), writtenBy });
-    expect(scene.restore(replacing(2), checkpointOf(2))).toMatchObject({
-      code: 'restoreRefused',
-      message: expect.stringContaining('the state of guest is from the middle of an upgrade'),
-    });
-    expect(scene.total()).toBe(502);
-    expect(scene.restore(replacing(3), checkpointOf(3))).toBeUndefined();
+    const replacing = declaration({ id: 'second', code, replaces: scene.created() });
+    expect(scene.restore(replacing, checkpointOf(2))).toBeUndefined();
     expect(scene.total()).toBe(501);
-  });
-
-  test('replaces no agent if a proposed upgrade gives its code a lower number than its checkpoint has', () => {
-    const scene = new Scene('restore-9');
-    const { world, leader } = scene.cluster;
-    expect(scene.restore()).toBeUndefined();
-    expect(scene.total()).toBe(501);
-    const source = sourceOf({ serial: 1, migrates: true, reverses: true, breaks: undefined });
-    const code = { type: 'counter', version: 9, source };
-    const replacing = declaration({ id: 'second', code, replaces: scene.created(), writtenBy: 8 });
-    world.request(leader, { type: 'upgrade', agentType: 'counter', source });
-    scene.cluster.ask(leader, replacing);
-    expect(scene.restore(replacing, checkpointOf(8))?.message).toContain('is from the middle of an upgrade');
-    expect(scene.total()).toBe(502);
   });
 
   test('is not refused because many others of its type are replaced at the same time', () => {
@@ -288,7 +268,7 @@ describe('an agent that is created from a checkpoint', () => {
     const { world, leader } = scene.cluster;
     const names = Array.from({ length: 24 }, (_, number) => `cart-${number}`);
     for (const name of names) scene.result(deployment(name));
-    const replacing = names.map((name) => declaration({ replaces: scene.created(name), writtenBy: 1 }, name));
+    const replacing = names.map((name) => declaration({ replaces: scene.created(name) }, name));
     const asked = replacing.map((operation) => world.request(leader, operation));
     world.runUntil(() => asked.every(({ outcome }) => outcome !== undefined), 30_000, 'the answers');
     expect(asked.flatMap(({ outcome }) => (outcome?.ok === false ? outcome.error.message : []))).toEqual([]);
@@ -298,7 +278,7 @@ describe('an agent that is created from a checkpoint', () => {
     const scene = new Scene('restore-11');
     const { world, leader } = scene.cluster;
     scene.result(deployment(agent));
-    const replacing = declaration({ replaces: scene.created(), writtenBy: 1 });
+    const replacing = declaration({ replaces: scene.created() });
     for (const node of world.nodes) world.host(node).disk.syncMsLeast = 10;
     const deploy = (n: number): void => {
       world.request(leader, deployment(`web-${n}`));
