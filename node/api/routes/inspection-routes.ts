@@ -69,7 +69,7 @@ export const inspectionRoutes: readonly Route[] = [
     answer: Type.Object({
       runs: number('runs of flows that have not ended'),
       approvals: number('open questions of those runs'),
-      tasks: number('tasks that are queued or running'),
+      tasks: number('tasks that are queued, running or dead-lettered'),
       messages: number('messages of the agent without an answer, and messages that wait in an inbox'),
       forks: number('forks, and branches that are not reconciled yet'),
     }),

@@ -116,7 +116,9 @@ export class DeletionGuard {
       const ttlMs = Math.floor(untilMs - this.#context.nowMs);
       const agent = ttlMs > 0 ? waiting.next().value : undefined;
       if (agent !== undefined) {
-        this.#ask({ type: 'unfinishedWork', agent, closedBy: index, ttlMs }, (outcome) => {
+        // Another review may have closed the agent earlier. The entry at `index` then tells its host nothing.
+        const closedBy = this.#decisions.state.closedAgents.get(agent) ?? index;
+        this.#ask({ type: 'unfinishedWork', agent, closedBy, ttlMs }, (outcome) => {
           if (outcome.ok) reports.set(agent, outcome.result as UnfinishedWork);
           askNext();
         });

@@ -4,7 +4,7 @@ export interface UnfinishedWork {
   runs: number;
   /** Open questions of those runs to people. */
   approvals: number;
-  /** Tasks that are queued or running. */
+  /** Tasks that are queued, running or dead-lettered. */
   tasks: number;
   /** Messages that the agents sent and that are not answered yet, and messages that wait in an inbox. */
   messages: number;

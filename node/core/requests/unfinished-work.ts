@@ -31,14 +31,13 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
     return done({ ok: true, result: noWork });
   const instance = at.hosting.get(agent);
   const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
-  // A node that lags may still know an earlier closure, after which the agent admitted work again.
-  const isClosed = (): boolean => state.index >= (closedBy ?? 0) && instance?.closure.index !== undefined;
-  const mayReport = (): boolean => instance?.isActive === true && (closedBy === undefined || isClosed());
-  if (instance === undefined || !mayReport()) return refuse();
+  const mayReport = (): boolean =>
+    instance?.isActive === true && (closedBy === undefined || instance.closure.isInForce(closedBy));
+  if (instance?.isActive !== true) return refuse();
   const report = (): void => {
     if (!mayReport()) return refuse();
     // Counted first: a task that ends during the read may turn into a message or a run that the read does not see.
-    const tasks = instance.closure.tasksLeft;
+    const tasks = instance.closure.tasksLeft + instance.closure.deadLetters;
     const letters = instance.mailbox.letters.length;
     readOwnWork(at, request, asked, instance, (own) => {
       if (own === undefined) return refuse();
@@ -48,7 +47,7 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
     });
   };
   if (closedBy === undefined) report();
-  else instance.closure.whenDrained(report);
+  else instance.closure.whenDrained(closedBy, asked.ttlMs, report);
 }
 
 /** The work in the state of a flow agent or an inbox. Only the code of another agent knows what its state means. */

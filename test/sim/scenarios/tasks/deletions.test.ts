@@ -1,20 +1,20 @@
 import { describe, expect, test } from 'vitest';
+import type { Event } from '../../../../node/core/interface/event.ts';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
-/** Sends the messages that a task names, and never ends the task "hang". */
+/** Sends the messages that a task names, never ends the task "hang", and crashes in the task "crash". */
 const sender: Program = {
   start: (_context, state = toBytes('null')) => ({
     state,
     hangs: (payload) => fromBytes(payload) === '"hang"',
-    handle: (payload) => ({
-      ok: true,
-      value: toBytes('null'),
-      state,
-      ...(fromBytes(payload).startsWith('{"send"') && { outputs: payload }),
-    }),
+    handle(payload) {
+      if (fromBytes(payload) === '"crash"') throw new Error('it crashed');
+      const outputs = fromBytes(payload).startsWith('{"send"') ? payload : undefined;
+      return { ok: true, value: toBytes('null'), state, outputs };
+    },
   }),
 };
 
@@ -25,10 +25,14 @@ const team = { type: 'setGroup', ...spec, group: 'team', replicas: 2 } as const;
 /** A group of two senders, and the agent `nowhere`, which no node can run, so that messages to it stay undelivered. */
 class Scene {
   readonly cluster: Cluster;
+  /** Drops the events for which it returns true. */
+  isLost: (event: Event, node: string) => boolean = () => false;
   #tasks = 0;
 
   constructor(seed: string, settings = {}) {
-    this.cluster = new Cluster(seed, { nodes: 5, settings }, { agents: 1, clients: 0 }, { sender }).begin();
+    this.cluster = new Cluster(seed, { nodes: 5, settings }, { agents: 1, clients: 0 }, { sender });
+    this.cluster.loseEvents((event, node) => this.isLost(event, node));
+    this.cluster.begin();
     this.ask(team);
     this.ask({ ...team, group: 'nowhere', replicas: 1, capabilities: ['missing'] });
     this.world.runFor(1_000);
@@ -111,6 +115,31 @@ describe('the guard of deletions', () => {
     scene.world.request(scene.bystander, scene.task('hang'));
     scene.world.runFor(100);
     expect(scene.ask({ type: 'delete', agent })).toMatchObject(refusal('1 unfinished task'));
+  });
+
+  test('names a dead-lettered task until an operator has cancelled it', () => {
+    const scene = new Scene('dead letter');
+    expect(scene.ask(scene.task('crash'))).toMatchObject({ error: { code: 'taskSetAside' } });
+    expect(scene.ask(scene.task(1)).ok).toBe(true);
+    expect(scene.ask({ type: 'delete', agent })).toMatchObject(refusal('1 unfinished task'));
+    expect(scene.ask({ type: 'taskCancel', agent, task: 't1', ttlMs: 5_000 }).ok).toBe(true);
+    expect(scene.ask({ type: 'delete', agent }).ok).toBe(true);
+  });
+
+  test('asks a host once, even if the question overtakes the closure', () => {
+    const scene = new Scene('overtaken');
+    const { world, cluster } = scene;
+    const host = scene.bystander;
+    scene.ask(deployment('late', { constraints: { affinities: [on(host)] } }));
+    world.runFor(500);
+    let questions = 0;
+    scene.isLost = (event, node) => {
+      if (node !== host || event.type !== 'message') return false;
+      if (event.message.type === 'forward') questions += 1;
+      return event.message.type === 'appendRequest' && questions === 0;
+    };
+    expect(cluster.ask(cluster.leader, { type: 'delete', agent: 'late' }).ok).toBe(true);
+    expect(questions).toBe(1);
   });
 
   test('admits no task between the report and the deletion', () => {
