@@ -190,7 +190,12 @@ describe('the packed package, in a project elsewhere', () => {
     expect(Object.keys(metafile.inputs).filter((name) => name !== '<stdin>')).toEqual([
       expect.stringMatching(/client-browser\.mjs$/),
     ]);
-    expect(Object.values(metafile.outputs)[0]?.exports).toEqual(['ConclaveError', 'RunFailed', 'connect']);
+    expect(Object.values(metafile.outputs)[0]?.exports).toEqual([
+      'ConclaveError',
+      'RunFailed',
+      'StreamRestarted',
+      'connect',
+    ]);
   });
 
   test('the package deploys an agent', { timeout: slowMs }, async () => {
