@@ -614,8 +614,6 @@ class ContainerFleet implements DockerFleet {
       nodes.map(async ({ handle, state }) => {
         const container = this.engine.getContainer(handle);
         if (state === 'paused') await container.unpause();
-        // A node takes the signal of `stop` for its second one, which ends it without a drain.
-        if (state === 'running' || state === 'paused') await unlessStatus(container.kill({ signal: 'SIGINT' }), 409);
         // Also for a held node, whose container runs. The engine does not restart a container that was stopped.
         await unlessStatus(container.stop(), 304);
       }),

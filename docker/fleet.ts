@@ -128,8 +128,8 @@ export interface Fleet {
   /** Returns the last lines of the node's log. */
   logs(node: string, linesMax?: number): Promise<string>;
   /**
-   * `conclave down`: stops all nodes at once, without a drain, since no node is left to take their agents. Keeps their data
-   * and settings for `up`. Returns the names of the nodes that ran.
+   * `conclave down`: does `stop` for all nodes at once, so they finish open model calls, and hand their agents to nodes on other
+   * hosts. Keeps their data and settings for `up`. Returns the names of the nodes that ran.
    */
   stopAll(): Promise<string[]>;
   /** `conclave down --volumes`: removes everything that `up` created for this cluster, secrets included; returns one line for each removed item. */

@@ -62,7 +62,7 @@ const adminsMax = 100;
 const silenceMsMax = 60_000;
 
 /** What to do when no node answers. */
-const startNodes = '"conclave up" with the number of nodes starts those that are down.';
+const startNodes = '"conclave up" starts those that are down.';
 const checkAddresses = 'Check the address, and whether the nodes run there.';
 const timeWasUp = 'the time limit was reached; --timeout allows more';
 

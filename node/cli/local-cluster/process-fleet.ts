@@ -513,7 +513,7 @@ class ProcessFleet implements Fleet {
     if (!(await waitForExit(record, stopTimeoutMs))) await this.kill(node);
   }
 
-  /** Stops a node without its drain, since no other node will be left. A second signal has that meaning. */
+  /** Stops a node without its drain, since its data is about to be deleted. A second signal has that meaning. */
   async #end(node: string): Promise<void> {
     const record = await this.#signal(node, 'SIGTERM');
     // The kernel could merge two equal signals.
@@ -551,16 +551,20 @@ class ProcessFleet implements Fleet {
     return `${lines.slice(-linesMax).join('\n')}\n`;
   }
 
-  async stopAll(): Promise<string[]> {
+  stopAll(): Promise<string[]> {
+    return this.#endEach((node) => this.stop(node));
+  }
+
+  async #endEach(end: (node: string) => Promise<void>): Promise<string[]> {
     const alive = (await this.list()).filter((node) => node.state !== 'exited');
     // All at the same time, since those that are left would replace the others.
-    await Promise.all(alive.map(({ name, state }) => (state === 'paused' ? this.kill(name) : this.#end(name))));
+    await Promise.all(alive.map(({ name, state }) => (state === 'paused' ? this.kill(name) : end(name))));
     return alive.map(({ name }) => name);
   }
 
   async down(): Promise<string[]> {
     const records = await this.#records.list();
-    await this.stopAll();
+    await this.#endEach((node) => this.#end(node));
     await this.#options.home.forget();
     return records.map(
       (record) => `process of ${nameOf(record)}${record.process ? ` (pid ${record.process.pid})` : ''} and its data`,

@@ -1,7 +1,10 @@
+import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Testbed } from '../harness/testbed.ts';
 
 const source = `
@@ -88,4 +91,38 @@ test('the run has outlived all that, and a confirmed deletion says what it loses
   const { code, err } = await testbed.conclave('flows', '--delete', 'refund', '--yes');
   expect([code, err]).toEqual([0, `The deletion loses ${lost}.\n`]);
   await expect.poll(() => succeed('flows'), { timeout: 30_000 }).toContain('No flows are deployed');
+});
+
+const asker = `
+import { flow } from 'conclave/flow';
+export default flow('asker', (run) => run.step('ask', async ({ baseURL, apiKey }) => {
+  const headers = { authorization: 'Bearer ' + apiKey, 'content-type': 'application/json' };
+  const body = JSON.stringify({ model: 'm', messages: [] });
+  return (await (await fetch(baseURL + '/chat/completions', { method: 'POST', headers, body })).json()).id;
+}));
+`;
+
+test('down waits for an open model call, so that the run does not pay for it again after up', async () => {
+  const isReady = (): Promise<boolean> =>
+    fetch(`${testbed.nodes[0]?.admin}/health/ready`).then(
+      ({ ok }) => ok,
+      () => false,
+    );
+  let calls = 0;
+  const provider = createServer(async (_request, response) => {
+    const id = `answer ${++calls}`;
+    if (calls === 1) await vi.waitUntil(async () => !(await isReady()), 30_000);
+    response.setHeader('content-type', 'application/json').end(JSON.stringify({ id, choices: [] }));
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void provider.close());
+  await once(provider, 'listening');
+  await succeed('provider', 'set', 'local', '--url', `http://127.0.0.1:${(provider.address() as AddressInfo).port}/v1`);
+  await mkdir(at('asker'));
+  await writeFile(at('asker/agent.ts'), asker);
+  await succeed('deploy', at('asker'), '--count', '1');
+  await succeed('run', 'asker', '--id', 'question', '--detach');
+  await vi.waitUntil(() => calls === 1, 30_000);
+  await succeed('down');
+  await testbed.up(1);
+  expect(await succeed('run', 'asker', '--id', 'question')).toContain('answer 1');
 });
