@@ -302,12 +302,25 @@ describe('the token of an open stream', () => {
     await expect.poll(stream.hasEnded).toBe(true);
   });
 
-  it('the stream continues after its token has expired', async () => {
-    const url = (await listen()) + path;
-    const { events } = await follow(url);
-    vi.setSystemTime(Date.now() + 2 * 3_600_000);
-    expect((await follow(url)).response.status).toBe(401);
-    node.report(1);
-    await expect.poll(() => events).toHaveLength(1);
+  it.each(['token', 'ticket'])('the expiry of its token ends the stream of a %s, and no other', async (kind) => {
+    const plain = `${await listen()}${path}?level=warn`;
+    const stream = await follow(kind === 'ticket' ? await withTicket(plain) : plain);
+    const other = await follow(plain, { authorization: `Bearer ${await makeToken({ expires: '3h' })}` });
+    // The ticket has expired, and its token has not.
+    vi.setSystemTime(Date.now() + 600_000);
+    node.report(1, 'memberDead');
+    await expect.poll(() => stream.events).toHaveLength(1);
+    vi.setSystemTime(Date.now() + 3_600_000);
+    node.report(2, 'memberDead');
+    await expect.poll(() => other.events).toHaveLength(2);
+    expect(stream.events).toHaveLength(1);
+    await expect.poll(stream.hasEnded).toBe(true);
+  });
+
+  it('a ticket does not outlive its token', async () => {
+    token = await makeToken({ expires: '30s' });
+    const url = await withTicket(`${await listen()}${path}?follow=false`);
+    vi.setSystemTime(Date.now() + 40_000);
+    expect((await fetch(url)).status).toBe(401);
   });
 });

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import { errors } from '../../node/core/model/errors.ts';
 import { agentView } from './fake-node.ts';
@@ -122,6 +122,27 @@ describe('a followed task', () => {
     });
     expect(payload).toMatch(/^: conclave\n\nevent: dropped\ndata: \{"count":3\}\n\nevent: result\n/);
     await small.close();
+  });
+
+  it('a followed task tells nothing more once its token has expired', async () => {
+    onTestFinished(() => void vi.useRealTimers());
+    const server = await served.node.serve({
+      ask: async (_operation, progress) => {
+        progress?.(1, new TextEncoder().encode('"early"'));
+        vi.setSystemTime(Date.now() + 2 * 3_600_000);
+        progress?.(2, new TextEncoder().encode('"late"'));
+        return { ok: true, result: { agent: 'a', task: 't', value: new TextEncoder().encode('"late"') } };
+      },
+    });
+    onTestFinished(() => server.close());
+    const { payload } = await server.inject({
+      method: 'POST',
+      url: '/api/v1/cluster/agents/a/tasks',
+      headers: { authorization: `Bearer ${served.token}`, ...stream },
+      payload: { payload: 1 },
+    });
+    expect(payload).toMatch(/"early"\n\nevent: error\n.*outcomeUnknown/);
+    expect(payload).not.toContain('"late"');
   });
 
   it('a followed task ends in an error with its status', async () => {

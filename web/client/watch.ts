@@ -129,8 +129,6 @@ class Watch {
         this.#deadLetters.want();
       }
       if (address.peek().view === 'sites' && lost.peek() === undefined) this.#sites.want();
-      // An open stream outlives its token. The node's clock decides, so the node is asked.
-      if (Date.now() > (caller.peek()?.expires_ms ?? 0)) await loadCaller(this.#stop).catch(() => undefined);
     }
   }
 }

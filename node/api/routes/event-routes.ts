@@ -4,8 +4,9 @@ import { EventAnswer } from '../json/answers.ts';
 import { list, number, text } from '../json/fields.ts';
 import { reportJson } from '../json/report-json.ts';
 import { EventsQuery } from '../json/schemas.ts';
+import type { TokenIds } from '../streams/event-tickets.ts';
 import { streamHeaders } from '../streams/stream-headers.ts';
-import { base, type Route, rawHeaders } from './route.ts';
+import { base, endOfToken, type Route, rawHeaders } from './route.ts';
 
 /** The routes for events. */
 export const eventRoutes: readonly Route[] = [
@@ -20,7 +21,7 @@ export const eventRoutes: readonly Route[] = [
       'any node without gap or repetition of the events that have an `id`. One without an `id` may then come again, also as ' +
       'the copy that the log has of it. A comment every second shows that the node still ' +
       'runs, and `X-Accel-Buffering` keeps nginx from buffering. A node has at most 64 followers, and disconnects those ' +
-      'that do not read. The stream ends when its token is revoked or its key retired, and continues when the token expires.',
+      'that do not read. The stream ends when its token expires or is revoked, or its key is retired.',
     answer: list(EventAnswer),
     streams: true,
     errors: ['backlogFull'],
@@ -40,12 +41,11 @@ export const eventRoutes: readonly Route[] = [
       const headers = rawHeaders(api, reply);
       reply.hijack();
       if (isHead) return void reply.raw.writeHead(200, { ...headers, ...streamHeaders }).end();
-      const { tokenIds = {} } = request;
       api.events.follow(reply.raw, headers, {
         since: Number(since),
         level,
         isNamed: query.named !== 'false',
-        isWithdrawn: () => api.whyWithdrawn(tokenIds) !== undefined,
+        isWithdrawn: () => endOfToken(api, request) !== undefined,
       });
       return undefined;
     },
@@ -57,8 +57,8 @@ export const eventRoutes: readonly Route[] = [
     summary: 'Issues a ticket, with which a browser can read the events without a token',
     description:
       'The ticket works at any node as `?ticket=` of the events, and for nothing else. It expires soon, because proxies ' +
-      'write URLs to their logs. An open stream continues until the token that asked for the ticket is revoked, or its key retired.',
+      'write URLs to their logs. An open stream continues until the token that asked for the ticket is no longer valid.',
     answer: Type.Object({ ticket: text(), ttl_ms: number() }),
-    handle: (api, { tokenIds = {} }) => api.tickets.issue(tokenIds),
+    handle: (api, { tokenIds }) => api.tickets.issue(tokenIds as TokenIds),
   },
 ];

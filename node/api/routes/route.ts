@@ -183,6 +183,13 @@ export const rawHeaders = (api: Api, reply: FastifyReply): Record<string, string
   ...api.headers(),
 });
 
+/** Why the token of an answer that goes on is no longer valid; undefined while it is. */
+export function endOfToken(api: Api, { tokenIds }: FastifyRequest): Error | undefined {
+  if (tokenIds === undefined) return undefined;
+  const isOver = Date.now() >= tokenIds.expiresMs;
+  return api.whyWithdrawn(tokenIds) ?? (isOver ? errors.tokenInvalid({ reason: 'it has expired' }) : undefined);
+}
+
 /** The name of the request's token, as the log records it. */
 export const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
 

@@ -19,6 +19,7 @@ import {
   type Api,
   agentOf,
   base,
+  endOfToken,
   idempotencyKey,
   perform,
   type Route,
@@ -158,7 +159,12 @@ export const taskRoutes: readonly Route[] = [
       api.taskStreams.admit();
       const headers = rawHeaders(api, reply);
       reply.hijack();
-      await api.taskStreams.run(reply.raw, headers, (progress) => api.ask({ ...operation, progress: true }, progress));
+      await api.taskStreams.run(
+        reply.raw,
+        headers,
+        (progress) => api.ask({ ...operation, progress: true }, progress),
+        () => endOfToken(api, request) !== undefined,
+      );
       return undefined;
     },
   },

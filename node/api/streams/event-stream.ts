@@ -23,10 +23,7 @@ export interface SubscriberOptions {
    * Whether events carry their kind as name. Without names, `onmessage` of a browser's `EventSource` receives them all.
    */
   isNamed: boolean;
-  /**
-   * Whether the subscriber's token was revoked, or its key retired. Its expiry ends no stream: a client with a fixed
-   * token could not resume.
-   */
+  /** Whether the subscriber's token has expired or was revoked, or its key retired. */
   isWithdrawn(): boolean;
 }
 
@@ -71,7 +68,7 @@ export class EventStream {
       else if (isAtLeast(report.kind, level)) follower.offer(report);
     });
     const heartbeat = setInterval(() => {
-      // A revocation in a snapshot has no event, and a node may drop a key only after the event of its retirement.
+      // An expiry and a revocation in a snapshot have no event, and a node may drop a key only after its retirement's event.
       if (wanted.isWithdrawn()) follower.end();
       follower.beat();
     }, this.#limits.heartbeatMs).unref();

@@ -1,10 +1,11 @@
 import { jwtVerify, SignJWT } from 'jose';
 import { errors } from '../../core/model/errors.ts';
 
-/** The ids by which a token is revoked, or retired with its key. */
+/** What ends a token: the ids by which it is revoked or retired with its key, and its expiry in ms since 1970. */
 export interface TokenIds {
   id?: string | undefined;
   keyId?: string | undefined;
+  expiresMs: number;
 }
 
 const ticketMs = 60_000;
@@ -25,15 +26,17 @@ export class EventTickets {
     this.#keys = keys;
   }
 
-  /** The ticket has the ids of the token that asks, so that it ends with a revocation or with the token's key. */
-  async issue({ id, keyId }: TokenIds): Promise<{ ticket: string; ttl_ms: number }> {
-    const ticket = await new SignJWT({ ...(id !== undefined && { sub: id }), key: keyId })
+  /** The ticket has the ids of the token that asks, so that the ticket and its streams end with that token. */
+  async issue({ id, keyId, expiresMs }: TokenIds): Promise<{ ticket: string; ttl_ms: number }> {
+    const nowMs = Date.now();
+    const ttlMs = Math.min(ticketMs, expiresMs - nowMs);
+    const ticket = await new SignJWT({ ...(id !== undefined && { sub: id }), key: keyId, until_ms: expiresMs })
       .setProtectedHeader({ alg: algorithm, typ: named.typ })
       .setIssuer(named.issuer)
       .setAudience(named.audience)
-      .setExpirationTime(new Date(Date.now() + ticketMs))
+      .setExpirationTime(new Date(nowMs + ttlMs))
       .sign(this.#keys()[0] as Uint8Array);
-    return { ticket, ttl_ms: ticketMs };
+    return { ticket, ttl_ms: ttlMs };
   }
 
   /**
@@ -42,9 +45,9 @@ export class EventTickets {
    */
   async check(ticket: string): Promise<TokenIds> {
     try {
-      const expected = { ...named, algorithms: [algorithm], requiredClaims: ['exp'] };
+      const expected = { ...named, algorithms: [algorithm], requiredClaims: ['exp', 'until_ms'] };
       const { payload } = await Promise.any(this.#keys().map((key) => jwtVerify(ticket, key, expected)));
-      return { id: payload.sub, keyId: payload['key'] as string | undefined };
+      return { id: payload.sub, keyId: payload['key'] as string | undefined, expiresMs: Number(payload['until_ms']) };
     } catch {
       throw errors.tokenInvalid({
         reason: `the ticket in the URL is invalid or has expired; "POST /api/v1/cluster/events/ticket" gives another one`,

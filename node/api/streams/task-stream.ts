@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Outcome, Results } from '../../core/interface/operation.ts';
 import { errors } from '../../core/model/errors.ts';
-import { asProblem } from '../json/problem.ts';
+import { asProblem, type Problem, problemOf } from '../json/problem.ts';
 import { jsonText, taskText, toSafeJson } from '../json/views.ts';
 import { streamHeaders } from './stream-headers.ts';
 
@@ -43,7 +43,13 @@ export class TaskStreams {
     throw errors.backlogFull({ what: 'tasks that are followed at this node', max: streamsMax });
   }
 
-  async run(response: ServerResponse, headers: Record<string, string>, ask: Ask): Promise<void> {
+  /** `isWithdrawn`: whether the reader's token is no longer valid. The stream then ends, and the task goes on. */
+  async run(
+    response: ServerResponse,
+    headers: Record<string, string>,
+    ask: Ask,
+    isWithdrawn: () => boolean,
+  ): Promise<void> {
     const { heartbeatMs, waitingBytesMax } = this.#limits;
     // If the client has disconnected already, the task runs all the same.
     if (!response.destroyed) this.#open.add(response);
@@ -51,14 +57,21 @@ export class TaskStreams {
     response.on('error', () => this.#open.delete(response));
     response.writeHead(200, { ...headers, ...streamHeaders });
     response.write(': conclave\n\n');
-    const heartbeat = setInterval(() => response.write(': still here\n\n'), heartbeatMs).unref();
+    const send = (text: string): void => {
+      if (response.writableEnded) return;
+      // `tokenInvalid` would say that nothing was changed. The client gets that error when it repeats the task.
+      if (isWithdrawn()) response.end(errorEvent(problemOf(errors.outcomeUnknown({ what: 'task' }))));
+      else response.write(text);
+    };
+    const heartbeat = setInterval(() => send(': still here\n\n'), heartbeatMs).unref();
     try {
       const heard = new Heard();
       const outcome = await ask((number, value) => {
         if (response.writableLength > waitingBytesMax || response.destroyed) return heard.miss(number);
-        response.write(droppedEvent(heard.take(number)) + eventText('progress', jsonText(value), number));
+        send(droppedEvent(heard.take(number)) + eventText('progress', jsonText(value), number));
       });
-      response.end(droppedEvent(heard.missedCount) + lastEvent(outcome));
+      send(droppedEvent(heard.missedCount) + lastEvent(outcome));
+      response.end();
     } finally {
       clearInterval(heartbeat);
     }
@@ -100,9 +113,10 @@ const droppedEvent = (count: number): string => (count === 0 ? '' : eventText('d
 
 function lastEvent(outcome: Outcome): string {
   if (outcome.ok) return eventText('result', taskText(outcome.result as Results['task']));
-  const { status, body } = asProblem(outcome.error);
-  return eventText('error', toSafeJson({ status, ...body }));
+  return errorEvent(asProblem(outcome.error));
 }
+
+const errorEvent = ({ status, body }: Problem): string => eventText('error', toSafeJson({ status, ...body }));
 
 /** Formats an event. Each line of the text becomes a `data` line of the same event. */
 function eventText(event: string, data: string, id?: number): string {

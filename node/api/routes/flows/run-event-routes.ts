@@ -1,9 +1,8 @@
 import type { FastifyRequest } from 'fastify';
 import type { Static } from 'typebox';
-import { errors } from '../../../core/model/errors.ts';
 import { RunAnswer, RunEventAnswer, runJson } from '../../json/run-json.ts';
 import { streamHeaders } from '../../streams/stream-headers.ts';
-import { type Api, idempotencyKey, type Route, rawHeaders } from '../route.ts';
+import { endOfToken, idempotencyKey, type Route, rawHeaders } from '../route.ts';
 import {
   flowsBase,
   RunEventsQuery,
@@ -17,13 +16,6 @@ import {
 } from './run-requests.ts';
 
 const url = `${flowsBase}/:flow/runs/:run/events`;
-
-/** Why the token of an answer that goes on is no longer valid; undefined while it is. */
-export function endOfToken(api: Api, { caller }: FastifyRequest): Error | undefined {
-  if (caller === null) return undefined;
-  const isOver = Date.now() >= caller.expiresMs;
-  return api.whyWithdrawn(caller) ?? (isOver ? errors.tokenInvalid({ reason: 'it has expired' }) : undefined);
-}
 
 /** A browser that reconnects repeats the URL, and names its position in the header. */
 function positionIn({ headers, query }: FastifyRequest): number {

@@ -5,10 +5,9 @@ import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { FoundFlow } from '../../../flows/model/directory.ts';
 import { problemOf } from '../../json/problem.ts';
 import { type Caller, checkRole } from '../access.ts';
-import { endOfToken } from '../flows/run-event-routes.ts';
 import { FlowParams, flowsBase, valueBodyBytesMax } from '../flows/run-requests.ts';
 import { traceparentOf } from '../flows/run-routes.ts';
-import { type Api, nameOfCaller, type Route, rawHeaders } from '../route.ts';
+import { type Api, endOfToken, nameOfCaller, type Route, rawHeaders } from '../route.ts';
 import { agentCardOf, findWithCard, fullNameOf, originOf } from './agent-card.ts';
 import type { Exchange } from './exchange.ts';
 
