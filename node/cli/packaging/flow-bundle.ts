@@ -5,6 +5,7 @@ import type { BuildFailure, BuildOptions, BuildResult, Message, PluginBuild } fr
 import { packageDirectory } from '../local-cluster/package-directory.ts';
 import { UsageError } from '../output/command-error.ts';
 import { quoted } from '../output/shell-word.ts';
+import { boundQueues } from './bound-queues.ts';
 import { bundleTarget } from './bundle-target.ts';
 import type { FlowFolder } from './flow-folder.ts';
 
@@ -48,7 +49,7 @@ export const flowBuildOptions = ({ folder, entry }: FlowFolder) =>
     target: bundleTarget,
     logLevel: 'silent',
     banner: { js: commonJs },
-    plugins: [ownModule],
+    plugins: [ownModule, boundQueues],
   }) satisfies BuildOptions;
 
 /** Bundles the flows with their packages. `rebuild`: of an incremental context. Throws `UsageError`. */

@@ -65,6 +65,7 @@ async function expectRefused(type: string, caller: string): Promise<void> {
 describe('in JavaScript', () => {
   test.each([
     'openai',
+    "LangChain's queue",
     "undici's fetch",
     'a full pool of undici',
     'a retry of undici',
@@ -85,11 +86,18 @@ describe.skipIf(python === undefined)('in Python (needs python3)', () => {
     'urllib',
     'the streams of asyncio',
     'a shared thread pool',
+    'a key from a shared asyncio.Queue',
     "a plain thread with the step's key",
     "a child process with the step's key",
   ])('a call through %s counts for its own run', (caller) => expectAttributed('python-callers', caller));
 
   test('a call from a plain thread is refused', () => expectRefused('python-callers', 'a plain thread'));
+
+  test("a worker task of one step is refused when it takes another run's job", async () => {
+    const [refused, own] = (await ask('python-callers', 'a worker task', 2)).sort((a, b) => a.counted - b.counted);
+    expect(refused).toEqual({ answer: expect.stringContaining('step_unknown'), paid: [], counted: 0 });
+    expect(own?.paid).toEqual([own?.counted]);
+  });
 
   describe.each([
     ['requests', ['requests']],

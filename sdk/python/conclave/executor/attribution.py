@@ -10,16 +10,26 @@ from __future__ import annotations
 import os
 import re
 import socket
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextvars import ContextVar
 from functools import wraps
-from itertools import chain
+from itertools import chain, islice
 from typing import Any, Callable, Iterable
 from urllib.parse import urlsplit
+from weakref import WeakKeyDictionary
 
 from .surroundings import current_step
 
 _REQUEST_LINE = re.compile(rb"[A-Z]{3,7} /[!-~]* HTTP/1\.1\r\n")
 """No part of a body matches, since the gateway takes only JSON."""
+
+_JOB_FIELDS_MAX = 32
+
+_serves_other_runs: ContextVar[bool] = ContextVar("conclave_serves_other_runs", default=False)
+
+
+def _sending_step() -> str | None:
+    return None if _serves_other_runs.get() else current_step.get()
 
 
 def _attribute_sockets(gateway: tuple[str | None, int | None]) -> None:
@@ -30,7 +40,7 @@ def _attribute_sockets(gateway: tuple[str | None, int | None]) -> None:
 
         Returns how many bytes of `data` were sent. The earlier request has been answered, so the kernel has room.
         """
-        step = current_step.get()
+        step = _sending_step()
         line = step and _REQUEST_LINE.match(data)
         if not line or not _is_connected_to(connection, gateway):
             return 0
@@ -81,9 +91,43 @@ def _attribute_thread_pools() -> None:
 
     @wraps(submit)
     def submit_in_step(self: Any, work: Callable[..., Any], /, *args: Any, **options: Any) -> Any:
-        return submit(self, in_step, current_step.get(), work, *args, **options)
+        return submit(self, in_step, _sending_step(), work, *args, **options)
 
     ThreadPoolExecutor.submit = submit_in_step  # type: ignore[method-assign,assignment]
+
+
+def detach_worker_tasks() -> None:
+    """A task has the context of the step that created it, also if it is a worker that takes the jobs of all runs.
+
+    A job is an item of an `asyncio.Queue` with an open future for its answer. Other items, such as the connections of a
+    pool, say nothing about their taker. A worker may send several jobs in one request, so a task that has taken a job of
+    another run counts for no step from then on, and the gateway refuses its requests.
+    """
+    import asyncio
+
+    put, get = asyncio.Queue.put_nowait, asyncio.Queue.get_nowait
+    owners: WeakKeyDictionary[Any, str] = WeakKeyDictionary()
+
+    def execution() -> str:
+        return (current_step.get() or "").partition("/")[0]
+
+    def futures_in(item: Any) -> list[Any]:
+        parts = item if isinstance(item, (tuple, list, dict)) else getattr(item, "__dict__", ())
+        first = islice(parts.values() if isinstance(parts, dict) else parts, _JOB_FIELDS_MAX)
+        return [part for part in first if isinstance(part, (asyncio.Future, Future))]
+
+    def put_job(self: Any, item: Any) -> None:
+        put(self, item)
+        if execution():
+            owners.update((future, execution()) for future in futures_in(item) if not future.done())
+
+    def get_job(self: Any) -> Any:
+        item = get(self)
+        if owners and any(owners.get(future, execution()) != execution() for future in futures_in(item)):
+            _serves_other_runs.set(True)
+        return item
+
+    asyncio.Queue.put_nowait, asyncio.Queue.get_nowait = put_job, get_job  # type: ignore[method-assign,assignment]
 
 
 def attribute_requests(gateway_url: str) -> None:

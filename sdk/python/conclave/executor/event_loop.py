@@ -7,6 +7,7 @@ import threading
 from contextvars import Context, ContextVar, copy_context
 from typing import Any, Callable, Coroutine, Protocol
 
+from .attribution import detach_worker_tasks
 from .surroundings import current_step, show_error, start_thread
 
 
@@ -51,6 +52,7 @@ def _create_task(event_loop: Any, work: Any, **options: Any) -> asyncio.Task[Any
     return (asyncio.Task if function is None else function.create_task)(work, loop=event_loop, **options)
 
 
+detach_worker_tasks()
 loop = _FlowLoop()
 loop.set_task_factory(_create_task)
 _has_turned = threading.Event()

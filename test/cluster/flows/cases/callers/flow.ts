@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { Agent as HttpAgent, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { ChatOpenAI } from '@langchain/openai';
 import OpenAI from 'openai';
 import * as undici from 'undici';
 import { flow, type StepContext } from '../../../../../sdk/flow/flow.ts';
@@ -17,6 +18,7 @@ const post = (prompt: string, key = process.env['OPENAI_API_KEY']) => ({
 
 // All runs share these. With one connection each, the requests of the later runs wait in a queue.
 const openai = new OpenAI();
+const langChain = new ChatOpenAI({ model: 'gpt-5', maxConcurrency: 1 });
 const pool = new undici.Agent({ connections: 1 });
 const retrying = pool.compose(undici.interceptors.retry({ methods: ['POST'], minTimeout: 1 }));
 const httpAgent = new HttpAgent({ keepAlive: true, maxSockets: 1 });
@@ -40,6 +42,7 @@ async function sendFromChild(prompt: string, { baseURL, apiKey }: StepContext): 
 
 const callers: Record<string, (prompt: string, step: StepContext) => Promise<unknown>> = {
   openai: (prompt) => openai.chat.completions.create(questionOf(prompt)),
+  "LangChain's queue": (prompt) => langChain.invoke(prompt),
   "undici's fetch": async (prompt) => (await undici.fetch(url, post(prompt))).text(),
   'a full pool of undici': async (prompt) => (await undici.fetch(url, { ...post(prompt), dispatcher: pool })).text(),
   'a retry of undici': async (prompt) =>

@@ -98,6 +98,29 @@ async def by_streams(prompt):
     return answer.decode()
 
 
+async def by_worker(prompt):
+    """The first step creates the worker, which thus has that step's context."""
+
+    async def work():
+        while True:
+            asked, answer = await jobs.get()
+            answer.set_result(await by_streams(asked))
+
+    jobs, answer = shared("jobs", asyncio.Queue), asyncio.get_running_loop().create_future()
+    shared("worker", lambda: asyncio.create_task(work()))
+    await jobs.put((prompt, answer))
+    return await answer
+
+
+async def with_pooled_key(prompt):
+    keys = shared("keys", asyncio.Queue)
+    shared("filled", lambda: keys.put_nowait(KEY))
+    key = await keys.get()
+    answer = await asyncio.to_thread(by_urllib, prompt, key)
+    await keys.put(key)
+    return answer
+
+
 def in_thread(prompt, key=KEY):
     answers = queue.SimpleQueue()
     threading.Thread(target=lambda: answers.put(by_urllib(prompt, key))).start()
@@ -117,6 +140,8 @@ CALLERS = {
     "urllib": by_urllib,
     "the streams of asyncio": by_streams,
     "a shared thread pool": lambda prompt: POOL.submit(by_urllib, prompt).result(),
+    "a worker task": by_worker,
+    "a key from a shared asyncio.Queue": with_pooled_key,
     "a plain thread": in_thread,
     "requests": by_requests,
     "httpx": functools.partial(by_httpx, "httpx"),
