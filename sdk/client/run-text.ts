@@ -16,24 +16,21 @@ interface Shown {
   text: string;
   /** How much of the text the present try has said. */
   said: number;
-  hasFailed: boolean;
 }
 
 /** Text that was not given out yet. With `discarded`, it is the beginning of a try that says something else. */
 export type NewText = Omit<TextChange, 'discarded'> & { text: string; discarded?: string };
 
 /** The run as it was when the reader came. */
-export type RunSoFar = Pick<RunDetail, 'id' | 'position'>;
+export type RunSoFar = Pick<RunDetail, 'position'>;
 
 /** Compares each new try of a stream with what was given out, so that only its news follow. */
 export class StreamTexts {
   readonly #streams = new Map<string, Shown>();
-  readonly #run: string;
   /** The events that happened before the reader came, and are not taken yet. */
   #backlog: number;
 
-  constructor({ id, position }: RunSoFar) {
-    this.#run = id;
+  constructor({ position }: RunSoFar) {
     this.#backlog = position;
   }
 
@@ -49,19 +46,15 @@ export class StreamTexts {
   *#compare(event: RunEvent): Generator<NewText> {
     if (event.type === 'ended' && event.status === 'succeeded') {
       for (const [stream, shown] of this.#streams) {
-        // The function has caught the failure of the stream, or the last try was shorter than an earlier one.
-        if (shown.hasFailed) shown.said = 0;
+        // The stream was given up, or its last try was shorter than an earlier one.
         if (shown.said < shown.text.length) yield changed(stream, shown, '');
       }
-    } else if (event.type === 'closed' && event.error !== null) {
-      const shown = this.#streams.get(`${this.#run}/${event.key}`);
-      if (shown !== undefined) shown.hasFailed = true;
     }
     if (!('stream' in event)) return;
     const { stream, name } = event;
-    const shown = this.#streams.get(stream) ?? { name, text: '', said: 0, hasFailed: false };
+    const shown = this.#streams.get(stream) ?? { name, text: '', said: 0 };
     this.#streams.set(stream, shown);
-    if (event.type === 'restarted') return void Object.assign(shown, { said: 0, hasFailed: false });
+    if (event.type === 'restarted') return void (shown.said = 0);
     const known = shown.said < shown.text.length ? shown.text.slice(shown.said, shown.said + event.text.length) : '';
     if (!event.text.startsWith(known)) return yield changed(stream, shown, event.text);
     const text = event.text.slice(known.length);

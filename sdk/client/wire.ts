@@ -49,6 +49,8 @@ export interface RunInfo {
   status: RunStatus;
   started_at: string;
   ended_at: string | null;
+  /** How long it lay failed or cancelled until a retry. */
+  halted_ms: number;
   /** The name of a token, `schedule` or `task`; null if another run called this one. */
   started_by: string | null;
   parent: { agent: string; run: string } | null;

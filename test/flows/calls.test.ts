@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest';
-import { flow } from '../../sdk/flow/flow.ts';
+import { runJson } from '../../node/api/json/run-json.ts';
+import { runSpanMs } from '../../node/cli/output/run-text.ts';
+import { flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 const retry = async (cluster: SmallCluster, flowName: string, id: string) =>
@@ -227,4 +229,63 @@ test.for([
   expect(await cluster.detail(healthy)).toMatchObject({ status: 'succeeded' });
   cluster.stalled.clear();
   expect(await cluster.end(stalled)).toBe(count);
+});
+
+test.for([false, true])(
+  'a waiting run is cancelled with the agent of its caller; deployed anew: %s',
+  async (isAnew) => {
+    const cluster = new SmallCluster();
+    const parent = flow('parent', (run) => run.call('child'));
+    cluster.deploy('child', [flow('child', (run) => run.event('never'))]);
+    cluster.deploy('parent', [parent]);
+    const run = await cluster.start('parent');
+    await cluster.pass(20_000);
+    const child = (await cluster.detail(run)).steps[0]?.child ?? run;
+    cluster.delete('parent-1');
+    if (isAnew) cluster.deploy('parent', [parent]);
+    cluster.crash('child-1');
+    await cluster.pass(20_000);
+    expect(await cluster.detail(child)).toMatchObject({
+      status: 'cancelled',
+      error: { message: 'The run that called it no longer exists.' },
+    });
+  },
+);
+
+test('a run that succeeds voids the text of each stream that has not finished, also in called runs', async () => {
+  const cluster = new SmallCluster();
+  const say = (run: Run, name: string) =>
+    run.stream(name, async function* () {
+      yield 'text';
+      await cluster.pause(name.endsWith('slow') ? 60_000 : 100);
+      if (name.endsWith('broken')) throw Object.assign(new Error('cut'), { retry: false });
+    });
+  const leaf = flow('leaf', say);
+  const middle = flow('middle', (run, name: string) => run.call(leaf, name).catch(() => null));
+  const top = flow('top', async (run) => {
+    for (const how of ['whole', 'broken', 'slow']) {
+      const ways = [say(run, `own ${how}`), run.call(leaf, `called ${how}`), run.call(middle, `deep ${how}`)];
+      await Promise.all(ways.map((way) => Promise.race([way.catch(() => null), run.sleep('5 s')])));
+    }
+  });
+  cluster.deploy('top', [top, middle, leaf], 2);
+  const run = await cluster.start('top');
+  expect(await cluster.end(run)).toBeNull();
+  const shown = new Set<string>();
+  for (const event of await cluster.events(run)) {
+    if (event.type === 'piece') shown.add(event.name);
+    if (event.type === 'restarted') shown.delete(event.name);
+  }
+  expect([...shown].sort()).toEqual(['called whole', 'deep whole', 'own whole']);
+});
+
+test('the duration of a run leaves out the time in which it lay failed', async () => {
+  const cluster = new SmallCluster();
+  const work = (step: StepContext) => (step.try === 1 ? Promise.reject(new Error('down')) : cluster.pause(2_000));
+  cluster.deploy('work', [flow('work', (run) => run.step('work', work, { retries: 0 }))]);
+  const run = await cluster.start('work');
+  await cluster.pass(3_600_000);
+  await retry(cluster, 'work', 'r');
+  await cluster.end(run);
+  expect(runSpanMs(runJson(await cluster.detail(run)), cluster.nowMs)).toBe(2_000);
 });

@@ -1,6 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { parseExactly } from '../../node/core/primitives/exact-json.ts';
 import { whyNotJson } from '../../node/core/primitives/plain-json.ts';
+import { toBytes } from '../../node/core/primitives/text.ts';
+import { whyRounded } from '../../node/flows/model/value.ts';
 import { flow, type Run } from '../../sdk/flow/flow.ts';
 import { strictJson } from '../../sdk/flow/json.ts';
 import { SmallCluster } from './small-cluster.ts';
@@ -97,4 +100,50 @@ test('a run replays although the details of its recorded approval would be refus
   await cluster.pass(5_000);
   reason = new Error('x');
   expect(await cluster.end(run)).toBeNull();
+});
+
+test('an integer that JavaScript would round is refused on each way into a flow', async () => {
+  const cluster = new SmallCluster();
+  const text = '{"id":9007199254740993}';
+  const refusal = /9007199254740993.*as a text/;
+  // Stands for a flow in Python.
+  const large = { toJSON: () => parseExactly(text) };
+  cluster.deploy('waits', [flow('waits', (run) => run.event('id'))]);
+  await expect(cluster.settle(cluster.service.start('waits', text, { by: 'test' }))).rejects.toThrow(refusal);
+  const run = await cluster.start('waits');
+  await expect(cluster.settle(cluster.service.signal(run, 'id', text))).rejects.toThrow(refusal);
+  const task = { type: 'task', agent: 'waits-1', task: 't', payload: toBytes(text), ttlMs: 1_000 } as const;
+  expect(await cluster.settle(cluster.ask(task))).toMatchObject({ error: { message: expect.stringMatching(refusal) } });
+  cluster.deploy('gives', [flow('gives', () => large)]);
+  cluster.deploy('calls', [flow('calls', (run, name: string) => run.call(name, name === 'waits' ? large : null))]);
+  for (const name of ['waits', 'gives']) {
+    const call = await cluster.start('calls', name, name);
+    await cluster.pass(1_000);
+    await cluster.settle(cluster.service.retry({ ...(await cluster.detail(call)), ...call }));
+    await cluster.pass(1_000);
+    expect(await cluster.detail(call)).toMatchObject({
+      retries: 1,
+      error: { message: expect.stringMatching(refusal) },
+    });
+  }
+});
+
+test('what JavaScript writes has no rounded integer, and one is found beside any value', () => {
+  const digits = fc.bigInt({ min: -(10n ** 25n), max: 10n ** 25n });
+  const numbers = fc.oneof(digits.map(Number), fc.double({ noNaN: true, noDefaultInfinity: true }));
+  const values = fc.array(
+    fc.oneof(
+      fc.jsonValue(),
+      numbers,
+      digits.map((id) => `\\" ${id} \\`),
+    ),
+  );
+  fc.assert(
+    fc.property(values, (value) => {
+      expect(whyRounded('node', JSON.stringify(value))).toBeUndefined();
+      const json = `[${JSON.stringify(value)},-12345678901234567891]`;
+      expect(whyRounded('node', json)).toContain('-12345678901234567891');
+      expect(whyRounded('python3', json)).toBeUndefined();
+    }),
+  );
 });

@@ -22,8 +22,8 @@ const figure = (title: string, fromPx: number, cell: (run: Run) => string): Colu
   cell,
 });
 
-const tookMs = ({ started_at: started, ended_at: ended }: Run): number =>
-  (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started);
+const tookMs = ({ started_at: started, ended_at: ended, halted_ms: haltedMs }: Run): number =>
+  (ended === null ? Date.now() : Date.parse(ended)) - Date.parse(started) - haltedMs;
 
 const columns: readonly Column<Run>[] = [
   { title: 'Run', cell: ({ id }) => id },

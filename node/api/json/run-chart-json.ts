@@ -30,7 +30,7 @@ const { steps: _steps, input: _input, result: _result, ...ofRun } = RunDetailAns
 export const RunChartAnswer = Type.Object(
   {
     ...ofRun,
-    duration_ms: span.duration_ms,
+    duration_ms: number('so far, without `halted_ms`'),
     rows: list(ChartRow, 'the operations of a called run follow its call'),
     shortened: list(Type.Object(span), 'long stretches without a step, which take less of the axis than their time'),
     complete: flag('false if operations or called runs are left out'),
@@ -115,7 +115,7 @@ export function runChartJson(tree: RunTree, nowMs: number): RunChartAnswer {
   const { steps: _, ...run } = runDetailJson({ ...tree.run, steps: [] });
   return {
     ...run,
-    duration_ms: Math.max(0, (endedMs ?? nowMs) - startedMs),
+    duration_ms: Math.max(0, (endedMs ?? nowMs) - startedMs - run.halted_ms),
     rows: rows.map((row) => ({
       ...stepJson(row.step),
       run: row.run,

@@ -91,6 +91,7 @@ export const RunAnswer = Type.Object(
     }),
     started_at: time(),
     ended_at: orNull(time()),
+    halted_ms: number('how long it lay failed or cancelled until a retry'),
     started_by: orNull(text(), 'the name of a token, `schedule` or `task`; `null` if another run called this one'),
     parent: orNull(Type.Object({ agent: text(), run: text() }), 'the run that called this one'),
     usage: RunUsage,
@@ -110,6 +111,7 @@ export const runJson = (run: RunSummary): RunAnswer => ({
   status: run.status,
   started_at: timeJson(run.startedMs),
   ended_at: timeOrNull(run.endedMs),
+  halted_ms: run.haltedMs ?? 0,
   started_by: run.startedBy ?? null,
   parent: run.parent ?? null,
   usage: usageJson(run.usage),
@@ -233,7 +235,11 @@ const ofOperation = { at: time(), key: text(), kind: Kind, name: text() };
 export const RunEventAnswer = Type.Union(
   [
     event('piece', { ...ofStream, text: text() }, 'the next text of a stream'),
-    event('restarted', ofStream, 'a new try begins: the earlier pieces of this stream are void'),
+    event(
+      'restarted',
+      ofStream,
+      'the earlier pieces of this stream are void: a new try begins, or the run succeeds without it',
+    ),
     event(
       'delayed',
       { at: time(), run: text('this run or one that it called'), name: text(), due_at: time(), error: RunFailure },

@@ -51,8 +51,10 @@ export const momentText = (at: string): string => at.slice(0, 19).replace('T', '
 export const delayText = ({ name, at, due_at: due, error }: Extract<RunEventAnswer, { type: 'delayed' }>): string =>
   `step ${name} is tried again in ${spanText(Date.parse(due) - Date.parse(at))}, after ${error.name}: ${error.message}`;
 
-export const runSpanMs = ({ started_at: started, ended_at: ended }: RunAnswer, nowMs: number): number =>
-  (ended === null ? nowMs : Date.parse(ended)) - Date.parse(started);
+export const runSpanMs = (
+  { started_at: started, ended_at: ended, halted_ms: haltedMs }: RunAnswer,
+  nowMs: number,
+): number => (ended === null ? nowMs : Date.parse(ended)) - Date.parse(started) - haltedMs;
 
 /** What a run does, or why it has failed. */
 export const runNote = ({ current, error }: RunAnswer): string =>

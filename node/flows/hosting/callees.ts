@@ -36,9 +36,11 @@ export class Callees {
   choose(caller: Run, { name, settings }: { name: string; settings?: RunSettings }): Callee | Failure {
     const types = this.#ports.types();
     const { type, agent } = this.#journal;
+    const own = types.find((each) => each.type === type)?.agents ?? [];
+    const callerCreated = own.find(({ id }) => id === agent)?.created ?? 0;
     if (settings !== undefined) {
-      const { id = agent, created = 0 } = this.#idlest(types.find((each) => each.type === type)?.agents ?? []) ?? {};
-      return { agent: id, created, type, flow: name, code: caller.start.code, settings };
+      const { id = agent, created = 0 } = this.#idlest(own) ?? {};
+      return { agent: id, created, type, flow: name, code: caller.start.code, settings, callerCreated };
     }
     const found = findFlow(types, name);
     if (found instanceof ConclaveError)
@@ -54,6 +56,7 @@ export class Callees {
       flow: found.flow.name,
       code: found.manifest.code,
       settings: found.flow,
+      callerCreated,
     };
   }
 

@@ -11,9 +11,9 @@ import { obey } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
 import { codeOf, fireDue, reviewBudget } from '../journal/lifecycle.ts';
 import {
-  awaitedAgents,
   type Envelope,
   isEnvelope,
+  linkedAgents,
   onReply,
   pingLostCalls,
   type Reply,
@@ -27,6 +27,7 @@ import type { Manifest } from '../model/manifest.ts';
 import type { ModelCall } from '../model/model-call.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
+import { whyRounded } from '../model/value.ts';
 import { Callees, loadOfFullAgent } from './callees.ts';
 import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
 import { Flushes } from './flushes.ts';
@@ -139,7 +140,7 @@ export class FlowAgent implements NodeAgent {
     this.#followers.answerReady();
     if (journal.log.isWritten) journal.forgetOld();
     if (journal.log.needsCleaning) this.#clean();
-    if (this.#awaitsCalledRuns) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
+    if (this.#hasLinkedRuns) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
   }
 
   query(question: string, answer: (bytes: Uint8Array) => void): void {
@@ -179,6 +180,8 @@ export class FlowAgent implements NodeAgent {
     if (isReplyTask(task)) return this.#onReply(JSON.parse(text) as Reply);
     const message: unknown = readMessageId(task) && JSON.parse(text);
     if (isEnvelope(message)) return this.#receive(task, message);
+    const reason = whyRounded(this.#manifest.code.runtime, text);
+    if (reason !== undefined) return errors.bodyMalformed({ reason });
     const flow = this.#manifest.flows[0]?.name ?? '';
     const run = isId(task) ? task : codeOf(task);
     const started = obey(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
@@ -280,8 +283,9 @@ export class FlowAgent implements NodeAgent {
     else this.#flushes.requestSoon();
   }
 
-  get #awaitsCalledRuns(): boolean {
-    return this.#journal.callsAt.size + this.#journal.reserving.size > 0;
+  get #hasLinkedRuns(): boolean {
+    const { called, callsAt, reserving } = this.#journal;
+    return called.size + callsAt.size + reserving.size > 0;
   }
 
   #lookForLostCalls(): void {
@@ -289,13 +293,13 @@ export class FlowAgent implements NodeAgent {
     const agents = new Set(entries.map(({ id, created }) => `${id} ${created}`));
     // An agent that was created and deleted since the last look has left the list as it was.
     const ids = new Set(entries.map(({ id }) => id));
-    const missing = new Set(awaitedAgents(this.#journal).filter((id) => !ids.has(id)));
+    const missing = new Set(linkedAgents(this.#journal).filter((id) => !ids.has(id)));
     const seen = [...agents, ...missing].join();
-    if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, (agent, created) => agents.has(`${agent} ${created}`));
+    const exists = (agent: string, created?: number): boolean =>
+      created ? agents.has(`${agent} ${created}`) : ids.has(agent);
+    if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, exists);
     this.#agentsSeen = seen;
-    this.#cancelLook = this.#awaitsCalledRuns
-      ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls())
-      : undefined;
+    this.#cancelLook = this.#hasLinkedRuns ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls()) : undefined;
     this.#settle(true);
   }
 

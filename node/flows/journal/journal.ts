@@ -48,6 +48,8 @@ export class Journal {
   readonly window: SendWindow;
   /** The number of calls without an answer, by the agent that works on them. */
   readonly callsAt = new Map<string, number>();
+  /** The unfinished runs that another run has called. */
+  readonly called = new Set<Run>();
   /** The runs that have reservations. Such a run is not forgotten, since it has to pass on their costs and releases. */
   readonly reserving = new Set<Run>();
   /** The called runs that this instance has failed for lack of room, and whose callers may not know that yet. */
@@ -152,6 +154,8 @@ export class Journal {
     run.apply(record);
     run.bytes += bytes;
     this.#countBytes(run, 1);
+    if (run.end !== undefined) this.called.delete(run);
+    else if (run.start.parent !== undefined) this.called.add(run);
     this.#index(run, record);
     this.changed.add(run);
   }
@@ -293,6 +297,7 @@ export class Journal {
     this.runs.delete(run.id);
     this.#restoredForgotten.delete(run);
     this.changed.delete(run);
+    this.called.delete(run);
     this.refused.delete(run);
     this.reserving.delete(run);
     this.#finished.delete(run);

@@ -3,18 +3,18 @@ import type { Failure, OperationSpec } from '../model/executor-protocol.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
 import type { Usage } from '../model/usage.ts';
-import type { Value } from '../model/value.ts';
+import { type Value, whyRounded } from '../model/value.ts';
 import type { StreamEvent } from '../model/views.ts';
 import { deny, passReservations, pauseAsked, raiseBudget, shortageText, tellParent, withdraw } from './budget.ts';
 import type { Journal } from './journal.ts';
 import { announceQuestions, settleQuestions } from './questions.ts';
-import type { Child, Closing, Opening, RunEnd } from './records.ts';
+import type { Child, Closing, Opening, RunEnd, Streaming } from './records.ts';
 import { isStep, type Operation, type Run, streamOf } from './run.ts';
 
 /** The decisions about a run, from its first operation to its end. */
 
-/** The flow that a call means, and the agent that is to run it. */
-export type Callee = Omit<Child, 'run'> & { flow: string; code: Code; settings: RunSettings };
+/** The flow that a call means, and the agent that is to run it. `callerCreated`: `created` of the calling agent. */
+export type Callee = Omit<Child, 'run'> & { flow: string; code: Code; settings: RunSettings; callerCreated: number };
 
 export const budgetExceeded = 'BudgetExceeded';
 const askForMore = ' Allow as much again?';
@@ -63,14 +63,22 @@ function dueMsOf(journal: Journal, run: Run, spec: OperationSpec<Value>): number
   return spec.kind === 'sleep' ? spec.untilMs : undefined;
 }
 
+/** The failure of a call whose input or result would not reach the code as it was sent. */
+export function roundingOf({ runtime }: Code, value: Value | undefined): Failure | undefined {
+  const reason = whyRounded(runtime, value);
+  return reason === undefined ? undefined : { name: 'TypeError', message: `The call has failed: ${reason}.` };
+}
+
 function openCall(journal: Journal, run: Run, opening: Opening, input: Value, callee: Callee | Failure): void {
   if ('message' in callee) return closeOperation(journal, run, write(journal, run, opening), { error: callee });
+  const error = roundingOf(callee.code, input);
+  if (error !== undefined) return closeOperation(journal, run, write(journal, run, opening), { error });
   const { key } = opening;
   const { agent, type, created, flow, code, settings } = callee;
   const root = run.start.parent === undefined ? run.id.slice(0, 100) : run.id.slice(0, run.id.lastIndexOf('.'));
   const id = `${root}.${codeIn(run, key)}`;
   write(journal, run, { ...opening, child: { agent, run: id, type, created } });
-  const parent = { agent: run.agent, run: run.id, key, isBudgeted: run.isBudgeted };
+  const parent = { agent: run.agent, run: run.id, key, isBudgeted: run.isBudgeted, created: callee.callerCreated };
   const { traceparent } = run.start;
   const start = { id, flow, code, input, parent, ...settingsOf(settings), ...(traceparent && { traceparent }) };
   journal.write(run, { t: 'noted', link: key, note: { kind: 'start', start } });
@@ -94,6 +102,7 @@ export function endIfTooLarge(journal: Journal, run: Run, opened = 0): boolean {
 export function closeOperation(journal: Journal, run: Run, operation: Operation, outcome: Closing): void {
   if (operation.closed !== undefined) return;
   journal.write(run, { t: 'closed', atMs: journal.nowMs(), key: operation.key, ...outcome });
+  if (operation.kind === 'stream' && outcome.error === undefined) tellStreaming(journal, run, operation, true);
   settleQuestions(journal, run, operation, outcome.request);
   withdraw(journal, run, operation.key);
   reviewBudget(journal, run);
@@ -107,8 +116,27 @@ export function beginTry(journal: Journal, run: Run, step: Operation): void {
   if (isRestart) tellParent(journal, run, { kind: 'stream', event: { type: 'restarted', ...streamOf(run, step) } });
 }
 
+function tellStreaming(journal: Journal, run: Run, step: Operation, isFinished: boolean): void {
+  tellParent(journal, run, { kind: 'streaming', streaming: { ...streamOf(run, step), isFinished } });
+}
+
+export function relayStreaming(journal: Journal, run: Run, streaming: Streaming): void {
+  if (!takesStreams(journal, run)) return;
+  journal.write(run, { t: 'streaming', ...streaming });
+  tellParent(journal, run, { kind: 'streaming', streaming });
+}
+
+/** A stream whose failure was caught, or that has lost a race, leaves half a text. Readers must not take it for the whole. */
+function voidUnfinishedStreams(journal: Journal, run: Run): void {
+  const own = run.operations.values().filter(({ hasPieces, closed }) => hasPieces && (!closed || closed.error));
+  const below = [...(run.unfinishedStreams ?? [])].map(([stream, name]) => ({ stream, name }));
+  for (const stream of [...own.map((step) => streamOf(run, step)), ...below])
+    journal.write(run, { t: 'streamed', event: { type: 'restarted', ...stream } });
+}
+
 export function addPiece(journal: Journal, run: Run, step: Operation, text: string): void {
   if (endIfTooLarge(journal, run)) return;
+  if (!step.hasPieces) tellStreaming(journal, run, step, false);
   journal.write(run, { t: 'piece', key: step.key, text });
   tellParent(journal, run, { kind: 'stream', event: { type: 'piece', ...streamOf(run, step), text } });
 }
@@ -131,10 +159,15 @@ export function delayStep(
   if (isNew) addStreamEvent(journal, run, { type: 'delayed', atMs, run: run.id, name: step.name, dueMs, error });
 }
 
+/**
+ * After a retry the readers need what a called run has streamed before it learned of the failure. That holds for a
+ * failure at a full agent, too. Only a run that is too large by itself never goes on.
+ */
+const takesStreams = ({ limits }: Journal, run: Run): boolean =>
+  run.end?.status !== 'succeeded' && run.bytes <= limits.runBytesMax;
+
 export function addStreamEvent(journal: Journal, run: Run, event: StreamEvent): void {
-  // After a retry the readers need what a called run has streamed before it learned of the failure. That holds for a
-  // failure at a full agent, too. Only a run that is too large by itself never goes on.
-  if (run.end?.status === 'succeeded' || run.bytes > journal.limits.runBytesMax) return;
+  if (!takesStreams(journal, run)) return;
   // The waits of many called runs must not fill the journal of their caller.
   if (event.type === 'delayed' && run.bytes > journal.limits.runBytesMax / 2) return;
   journal.write(run, { t: 'streamed', event });
@@ -244,6 +277,7 @@ export function fireDue(journal: Journal): void {
  */
 export function endRun(journal: Journal, run: Run, end: RunEnd): void {
   if (run.end !== undefined) return;
+  if (end.status === 'succeeded') voidUnfinishedStreams(journal, run);
   journal.write(run, { t: 'ended', atMs: journal.nowMs(), ...end });
   const reason = `The run that called it has ${end.status === 'cancelled' ? 'been cancelled' : 'ended'}.`;
   const note = {
@@ -256,6 +290,10 @@ export function endRun(journal: Journal, run: Run, end: RunEnd): void {
   }
   withdraw(journal, run);
   reviewBudget(journal, run);
+  tellEnd(journal, run, end);
+}
+
+export function tellEnd(journal: Journal, run: Run, end: RunEnd): void {
   const outcome = end.error === undefined ? { value: end.value } : { error: end.error };
   const { round, hasCleanedUp } = run;
   tellParent(journal, run, { kind: 'end', round, ...outcome, ...(hasCleanedUp && { hasCleanedUp }) });

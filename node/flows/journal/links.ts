@@ -4,7 +4,17 @@ import { bytesOf } from '../model/value.ts';
 import { addUsage, deny, grant, idVia, pause as pauseReservation, release, writeOff } from './budget.ts';
 import { cancelRun } from './cancellation.ts';
 import type { Journal } from './journal.ts';
-import { addStreamEvent, closeOperation, endIfTooLarge, failRun, killRun, reviewBudget } from './lifecycle.ts';
+import {
+  addStreamEvent,
+  closeOperation,
+  endIfTooLarge,
+  failRun,
+  killRun,
+  relayStreaming,
+  reviewBudget,
+  roundingOf,
+  tellEnd,
+} from './lifecycle.ts';
 import { relayQuestion } from './questions.ts';
 import { type Denial, type Note, toParent } from './records.ts';
 import { retryRun } from './retry.ts';
@@ -183,13 +193,16 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
       return void (note.cleansUp ? cancelRun : killRun)(journal, run, note.reason);
     case 'retry':
       journal.write(run, { t: 'round', round: note.round });
-      return run.end?.error === undefined ? undefined : retryRun(journal, run);
+      // The caller may have refused the result, and waits for an end again.
+      return run.end && (run.end.error === undefined ? tellEnd(journal, run, run.end) : retryRun(journal, run));
     case 'granted':
     case 'paused':
     case 'denied':
       return onVerdict(journal, run, note);
     case 'stream':
       return addStreamEvent(journal, run, note.event);
+    case 'streaming':
+      return relayStreaming(journal, run, note.streaming);
     case 'question':
       return relayQuestion(journal, run, run.operation(link), note.event);
     case 'usage':
@@ -219,16 +232,24 @@ function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Not
   const call = run.operation(link);
   // No retry lets such a run go on, and the results of its calls would fill the agent.
   if (run.end !== undefined && run.bytes > journal.limits.runBytesMax) return;
-  if (end.error === undefined) closeOperation(journal, run, call, { value: end.value });
+  const rounding = roundingOf(run.start.code, end.value);
+  if (end.error === undefined)
+    closeOperation(journal, run, call, rounding ? { error: rounding } : { value: end.value });
   else if (run.end === undefined && end.round >= call.round)
     closeOperation(journal, run, call, { error: end.error, ...(end.hasCleanedUp && { hasCleanedUp: true }) });
 }
 
 /**
- * Asks after the runs that were called at agents which seem to be deleted: such a run would never answer, nor release what it has reserved. A link with
- * notes under way asks as well, since the agent may have answered those before it was deleted.
+ * Asks after the runs at agents which seem to be deleted. Such a called run would never answer, nor release what it has
+ * reserved, and such a caller would never cancel its call. A link with notes under way asks as well, since the agent may
+ * have answered those before it was deleted.
  */
-export function pingLostCalls(journal: Journal, exists: (agent: string, created: number) => boolean): void {
+export function pingLostCalls(journal: Journal, exists: (agent: string, created?: number) => boolean): void {
+  for (const run of journal.called) {
+    const { parent } = run.start;
+    if (parent && !exists(parent.agent, parent.created))
+      journal.write(run, { t: 'noted', link: toParent, note: { kind: 'ping' } });
+  }
   for (const run of journal.runs.values()) {
     if (run.end !== undefined && !journal.reserving.has(run)) continue;
     const reserving = new Set(run.reservations?.values().map(({ key }) => key));
@@ -241,9 +262,10 @@ export function pingLostCalls(journal: Journal, exists: (agent: string, created:
   }
 }
 
-/** The agents whose runs owe an answer to a call, or the release of a reservation. An agent may come several times. */
-export function* awaitedAgents({ callsAt, reserving }: Journal): Generator<string> {
+/** The agents whose runs owe or await an answer to a call, or owe the release of a reservation. One may come several times. */
+export function* linkedAgents({ called, callsAt, reserving }: Journal): Generator<string> {
   yield* callsAt.keys();
+  for (const { start } of called) if (start.parent !== undefined) yield start.parent.agent;
   for (const run of reserving) {
     for (const { key } of run.reservations?.values() ?? []) {
       const { child } = run.operation(key);

@@ -18,8 +18,11 @@ export interface RunStart extends RunSettings {
   by?: string;
   labels?: Record<string, string>;
   traceparent?: string;
-  /** `key`: the parent's call. `isBudgeted`: the parent or one above it has a budget. */
-  parent?: RunAddress & { key: string; isBudgeted: boolean };
+  /**
+   * `key`: the parent's call. `isBudgeted`: the parent or one above it has a budget. `created`: as in `Child`; earlier
+   * releases did not store it.
+   */
+  parent?: RunAddress & { key: string; isBudgeted: boolean; created?: number };
 }
 
 /** `created`: the log index of the agent's creation. */
@@ -45,6 +48,13 @@ export type Closing = Outcome<Value> & {
   hasCleanedUp?: true;
 };
 
+/** A stream has its first piece, or has finished. */
+export interface Streaming {
+  stream: string;
+  name: string;
+  isFinished: boolean;
+}
+
 /** Why a reservation is never granted. `spent`: the run with the budget has ended, or no longer exists. */
 export type Denial = 'spent' | 'unpriced';
 
@@ -59,9 +69,10 @@ export type Note =
   | { kind: 'granted'; id: string; outputMax: number }
   | { kind: 'paused'; id: string }
   | { kind: 'denied'; id: string; denial: Denial }
-  /** Finds out whether the child still exists. */
+  /** Finds out whether the other run still exists. */
   | { kind: 'ping' }
   | { kind: 'stream'; event: StreamEvent }
+  | { kind: 'streaming'; streaming: Streaming }
   | { kind: 'question'; event: QuestionEvent }
   | { kind: 'usage'; usage: Usage }
   | { kind: 'reserve'; id: string; demand: Demand }
@@ -93,6 +104,7 @@ export type RunRecord =
   | { t: 'piece'; key: string; text: string }
   /** An event of a stream below this run. */
   | { t: 'streamed'; event: StreamEvent }
+  | ({ t: 'streaming' } & Streaming)
   /** An approval below the call `key` was opened or closed. */
   | { t: 'relayed'; key: string; event: QuestionEvent }
   | { t: 'threw'; key: string; error: Failure; dueMs: number; counts: boolean }

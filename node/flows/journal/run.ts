@@ -114,6 +114,8 @@ export class Run {
   readonly events: RunEvent[];
   /** The events of called runs that came after the end. Readers get them after a retry. */
   lateEvents: RunEvent[] | undefined;
+  /** The names of the streams below the run that have pieces and have not finished, by stream. */
+  unfinishedStreams: Map<string, string> | undefined;
   readonly links = new Map<string, Link>();
   /** Events that were sent to the run, by id; `undefined` once an operation has taken one. */
   signals: Map<string, { name: string; value: Value } | undefined> | undefined;
@@ -131,6 +133,8 @@ export class Run {
   /** Executors that crashed with this run since it last made progress. */
   crashes = 0;
   retries = 0;
+  /** The time from its ends to their retries. */
+  haltedMs = 0;
   /** The parent's `retries`, as far as it has told. */
   round = 0;
   end: (RunEnd & { atMs: number }) | undefined;
@@ -265,6 +269,10 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     run.events.push({ type: 'piece', ...streamOf(run, step), text });
   },
   streamed: (run, { event }) => addCalledEvent(run, event),
+  streaming(run, { stream, name, isFinished }) {
+    if (isFinished) run.unfinishedStreams?.delete(stream);
+    else (run.unfinishedStreams ??= new Map()).set(stream, name);
+  },
   relayed(run, { key, event }) {
     const questions = (run.operation(key).questions ??= new Map());
     if (event.type === 'asked') questions.set(event.approval, event);
@@ -351,6 +359,7 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     );
     if (isUncancelled) uncancel(run);
     if (dueMs !== undefined) (run.cancellation as Cancellation).dueMs = dueMs;
+    run.haltedMs += Math.max(0, atMs - (run.end?.atMs ?? atMs));
     run.end = undefined;
     run.isSuspended = false;
     run.crashes = 0;

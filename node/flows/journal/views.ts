@@ -72,7 +72,7 @@ export class Views {
       startedMs,
       usage,
       operations: run.operations.size,
-      ...(run.retries > 0 && { retries: run.retries }),
+      ...(run.retries > 0 && { retries: run.retries, haltedMs: run.haltedMs }),
       ...(end && { endedMs: end.atMs }),
       ...(end?.error && { error: end.error }),
       ...(run.cancellation && { cancelReason: run.cancellation.reason }),

@@ -41,3 +41,14 @@ export const textOf = async (value: Value, blobs: Blobs): Promise<string> =>
 const contentOf = (value: Value): string => (typeof value === 'string' ? value : `#${value.blob.slice(-64)}`);
 
 export const isSameValue = (a: Value, b: Value): boolean => contentOf(a) === contentOf(b);
+
+/** Says why a flow in this runtime would get another integer than `value` has; undefined if it would not, or for a blob. */
+export function whyRounded(runtime: string, value: Value | undefined): string | undefined {
+  if (runtime !== 'node' || typeof value !== 'string' || !/(?<![.\d])\d{16}/.test(value)) return undefined;
+  // Without its escapes, a string ends at the next quote.
+  for (const [token] of value.replaceAll(/\\./g, '').matchAll(/"[^"]*"|[\d.eE+-]+/g)) {
+    if (/^-?\d{16,}$/.test(token) && String(Number(token)) !== token)
+      return `a flow in JavaScript would round the integer ${token.slice(0, 40)}, so it has to be sent as a text`;
+  }
+  return undefined;
+}

@@ -34,6 +34,8 @@ export interface RunSummary {
   operations: number;
   /** How often the run went on after an end; missing for none. */
   retries?: number;
+  /** The time from those ends to their retries. */
+  haltedMs?: number;
   /** The first operation that is not over. */
   current?: { kind: OperationKind; name: string };
   /** The oldest open approval of the run or of a run below it. */
@@ -97,7 +99,7 @@ export interface ApprovalView {
 /** The events that the readers of a run's callers get too. `stream` names one `run.stream`. */
 export type StreamEvent =
   | { type: 'piece'; stream: string; name: string; text: string }
-  /** A new try begins: the earlier pieces of this stream are void. */
+  /** The earlier pieces of this stream are void: a new try begins, or the run succeeds without the stream's end. */
   | { type: 'restarted'; stream: string; name: string }
   /** An attempt of the step `name` in `run` has failed for a new reason, and the next one begins at `dueMs`. */
   | { type: 'delayed'; atMs: number; run: string; name: string; dueMs: number; error: Failure };

@@ -26,7 +26,7 @@ import {
   type RunFilter,
   readApprovalId,
 } from '../model/requests.ts';
-import { type Blobs, textOf, type Value, valueOf } from '../model/value.ts';
+import { type Blobs, textOf, type Value, valueOf, whyRounded } from '../model/value.ts';
 import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from '../model/views.ts';
 import { merged } from './merged.ts';
 import { answerNote, cancelNote, retryNote } from './run-notes.ts';
@@ -114,7 +114,13 @@ export class FlowService {
   async start(name: string, input: string, { id, ...options }: StartOptions): Promise<Changed> {
     const found = await this.find(name);
     const run = id ?? this.#init.unique();
-    const start = { kind: 'start', run, flow: found.flow.name, input: await this.#valueOf(input), ...options } as const;
+    const start = {
+      kind: 'start',
+      run,
+      flow: found.flow.name,
+      input: await this.#valueOf(input, found),
+      ...options,
+    } as const;
     if (id === undefined) return changedBy(await this.#send(rankedFor(run, found.agents)[0]?.id ?? '', start));
     const result = await this.#startOnce(found.agents, { ...start, newest: newestOf(found.agents) });
     if (result.ok || result.newest === undefined) return changedBy(result);
@@ -221,7 +227,8 @@ export class FlowService {
 
   /** Sends an event to a run. Of several with the same `id`, the first counts. */
   async signal({ agent, run }: RunAddress, name: string, value: string, id = this.#init.unique()): Promise<Changed> {
-    return this.#command(agent, { kind: 'signal', run, name, id, value: await this.#valueOf(value) });
+    const type = (await this.types()).find(({ agents }) => agents.some((each) => each.id === agent));
+    return this.#command(agent, { kind: 'signal', run, name, id, value: await this.#valueOf(value, type) });
   }
 
   /** Waits some seconds for the run's clean-up, so that most answers show the end. `kills`: the run gets no clean-up. */
@@ -281,11 +288,13 @@ export class FlowService {
     throw errors.runUnknown({ flow: agent, run });
   }
 
-  #valueOf(text: string): Promise<Value> {
+  #valueOf(text: string, receiver: FlowType | undefined): Promise<Value> {
     const { valueBytesMax } = flowLimits;
     if (text.length * 3 > valueBytesMax && toBytes(text).byteLength > valueBytesMax) {
       throw errors.bodyMalformed({ reason: `a value has at most ${valueBytesMax} bytes of JSON` });
     }
+    const reason = receiver && whyRounded(receiver.manifest.code.runtime, text);
+    if (reason !== undefined) throw errors.bodyMalformed({ reason });
     return valueOf(text, this.#init.blobs);
   }
 

@@ -49,7 +49,7 @@ describe('runs', () => {
   it('an input stays as it was written, and a repeated start finds its run', async () => {
     deploy();
     const start = (input: string) => served.send('POST', '/flows/echo/runs', `{"input":${input},"id":"r"}`, json);
-    const input = '{"b":1.0,"2":12345678901234567890}';
+    const input = '{"b":1.0,"2":0.12345678901234567890}';
     expect((await start(input)).statusCode).toBe(201);
     expect((await start(input.replace(',', ',\n  '))).statusCode).toBe(200);
     expect((await start('2')).json().error.code).toBe('runExists');

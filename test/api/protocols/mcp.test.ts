@@ -94,7 +94,7 @@ test('a page needs an allowed origin, a header has to match the body, and long n
   const params = { name: 'start_run', arguments: { flow: 'echo', id: 'r', input: [0] }, _meta };
   const payload = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params }).replace(
     '[0]',
-    '[12345678901234567890]',
+    '[0.12345678901234567890]',
   );
   const usual = {
     authorization: `Bearer ${await tokenWith('task')}`,
@@ -110,5 +110,5 @@ test('a page needs an allowed origin, a header has to match the body, and long n
   expect(await status({ 'mcp-name': 'list_runs' })).toBe(400);
   expect((await cluster.service.runs({}, 1)).items).toEqual([]);
   expect(await status({ origin: 'https://desk.example' })).toBe(200);
-  expect((await cluster.service.detail({ agent: 'echo-1', run: 'r' })).input).toBe('[12345678901234567890]');
+  expect((await cluster.service.detail({ agent: 'echo-1', run: 'r' })).input).toBe('[0.12345678901234567890]');
 });

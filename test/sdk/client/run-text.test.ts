@@ -19,7 +19,7 @@ async function given(
     yield { type: 'ended', at: '', status: 'succeeded', error: null };
   }
   let text = '';
-  for await (const part of textOf({ id: 'r', position }, events(), options)) text += part;
+  for await (const part of textOf({ position }, events(), options)) text += part;
   return text;
 }
 
@@ -31,11 +31,9 @@ it.each([[[['abc'], ['a', 'bx']]], [[['abc'], ['ab']]]])('the tries %j throw wit
   await expect(given(tries)).rejects.toMatchObject({ name: 'StreamRestarted', change: { discarded: 'abc' } });
 });
 
-it('the text of a stream whose failure the function has caught is void', async () => {
-  const error = { name: 'Error', message: 'cut' };
-  const failed: RunEvent[] = [{ type: 'closed', at: '', key: '1', kind: 'stream', name: 'report', error }];
-  await expect(given([['half']], {}, failed)).rejects.toThrow('is void');
-  expect(await given([['half']], {}, failed, 3)).toBe('');
+it('the text of a stream that is given up is void', async () => {
+  await expect(given([['half'], []])).rejects.toThrow('is void');
+  expect(await given([['half'], []], {}, [], 3)).toBe('');
 });
 
 it('a reader who comes after a restart gets only the present try', async () => {

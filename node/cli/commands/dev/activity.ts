@@ -126,7 +126,7 @@ async function textOf(
   if (event.type === 'started') return `started with ${valueText((await run.get({ signal })).input)}`;
   if (event.type === 'asked') return `waits for the approval ${event.approval} of a called run`;
   if (event.type === 'retried') return 'is retried';
-  if (event.type === 'restarted') return `stream ${event.name} begins again`;
+  if (event.type === 'restarted') return `stream ${event.name} discards its text`;
   if (event.type === 'delayed') return delayText(event);
   if (event.type === 'ended') {
     if (event.status !== 'succeeded') return `${event.status}${failureText(event.error)}`;

@@ -78,7 +78,7 @@ class StreamPrinter {
 
   /** A person at a terminal sees the note. A file or a pipe would get both texts as one. */
   #onRestart(name: string): void {
-    if (this.#console.out.isTTY) return this.note(`${name} begins again; its text so far is void.`);
+    if (this.#console.out.isTTY) return this.note(`The text of ${name} so far is void.`);
     const { type, id } = this.#run;
     const next = `The run is not affected: "conclave runs ${type} ${id} --follow" prints its text anew.`;
     const message = `The text so far of "${printable(name)}" is void, since its try has failed.\n${next}`;

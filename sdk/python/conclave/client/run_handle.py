@@ -66,7 +66,7 @@ class RunHandle(Generic[Output]):
         text. If that text is void, `on_restart` gets the name of the stream, and the new text follows from its
         beginning; without `on_restart`, `StreamRestarted` is raised.
         """
-        texts = StreamTexts(self.id, self._call("GET", self._path(values="false"))["position"])
+        texts = StreamTexts(self._call("GET", self._path(values="false"))["position"])
         event: dict[str, Any] = {}
         for event in self.events():
             for news in texts.take(event):

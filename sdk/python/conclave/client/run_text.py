@@ -19,7 +19,6 @@ class _Shown:
         self.name = name
         self.text = ""
         self.said = 0
-        self.has_failed = False
 
     def add(self, piece: str) -> NewText:
         known = self.text[self.said : self.said + len(piece)]
@@ -38,10 +37,9 @@ class _Shown:
 class StreamTexts:
     """Compares each new try of a stream with what was given out, so that only its news follow."""
 
-    def __init__(self, run: str, position: int) -> None:
+    def __init__(self, position: int) -> None:
         """`position`: that of the run when the reader came."""
         self._streams: dict[str, _Shown] = {}
-        self._run = run
         self._backlog = position
 
     def take(self, event: dict[str, Any]) -> list[NewText]:
@@ -60,16 +58,12 @@ class StreamTexts:
         kind = event["type"]
         if kind == "ended" and event["status"] == "succeeded":
             for shown in self._streams.values():
-                # The function has caught the failure of the stream, or the last try was shorter than an earlier one.
-                if shown.has_failed:
-                    shown.said = 0
+                # The stream was given up, or its last try was shorter than an earlier one.
                 if shown.said < len(shown.text):
                     yield shown.replace("")
-        elif kind == "closed" and event["error"] and (failed := self._streams.get(f"{self._run}/{event['key']}")):
-            failed.has_failed = True
         elif kind in ("piece", "restarted"):
             shown = self._streams.setdefault(event["stream"], _Shown(event["name"]))
             if kind == "piece":
                 yield shown.add(event["text"])
             else:
-                shown.said, shown.has_failed = 0, False
+                shown.said = 0
