@@ -67,8 +67,14 @@ async function load({ file, variables }: Extract<ToExecutor<string>, { type: 'lo
 
 let executor: Executor | undefined;
 
+function onPing(): void {
+  const stuck = executor?.countStuck() ?? [];
+  if (stuck.length > 0) send({ type: 'worn', stuck });
+  send({ type: 'pong' });
+}
+
 function take(order: ToExecutor<string>): void {
-  if (order.type === 'ping') send({ type: 'pong' });
+  if (order.type === 'ping') onPing();
   else if (order.type !== 'load') executor?.take(order);
   else {
     load(order).then(

@@ -8,6 +8,8 @@ import type { Surroundings } from './surroundings.ts';
 
 const stepTimeoutMs = 3_600_000;
 const retriesDefault = 3;
+/** The node sends a ping every two seconds. */
+const stuckRoundsMax = 2;
 /** The node ends an executor that passes these limits, with the steps of all its runs. */
 const nameLengthMax = 2_000;
 const dateMsMax = Date.UTC(9999, 11, 31, 23, 59, 59, 999);
@@ -99,6 +101,7 @@ export class Executor {
   readonly #flows: readonly Flow[];
   readonly #there: Surroundings;
   readonly #replays = new Map<number, Replay>();
+  #hasAbandoned = false;
 
   /** The main flow comes first. */
   constructor(flows: readonly Flow[], there: Surroundings) {
@@ -117,8 +120,15 @@ export class Executor {
     else if (order.type === 'interrupt') replay?.onInterrupt(order.reason);
     else if (order.type === 'drop') {
       this.#replays.delete(order.execution);
+      this.#hasAbandoned ||= replay?.isWaiting === true;
       replay?.drop(order.reason);
     } else this.#begin(order);
+  }
+
+  /** Call it at each ping. Returns the executions that may wait for a lock or a limiter which a dropped function holds. */
+  countStuck(): number[] {
+    const stuck = [...this.#replays].filter(([, replay]) => replay.countStuckRound() > stuckRoundsMax);
+    return this.#hasAbandoned ? stuck.map(([execution]) => execution) : [];
   }
 
   /** A promise was rejected, and nothing waits for it. Returns true if the reason came from an operation of a run. */

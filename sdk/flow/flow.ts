@@ -117,7 +117,7 @@ export interface FlowOptions<Input = unknown> {
   /** Most runs of this flow that work at one agent at a time; 100 by default. Runs that only wait do not count. */
   parallel?: number;
   /**
-   * What the run and all that it calls may spend on models. It is checked before each step. At the limit the run fails
+   * What the run and all that it calls may spend on models. It holds call by call. At the limit the run fails
    * or, with `onLimit: 'ask'`, asks a person for as much again.
    */
   budget?: { tokens?: number; usd?: number; onLimit?: 'fail' | 'ask' };

@@ -49,9 +49,17 @@ export function strictJson(value: unknown, what: string): string {
   }
 }
 
+/**
+ * `Promise.all` of functions that return nothing gives an array of `undefined`, after their work is done. Readers outside of
+ * flows see `null` for each, as they do for `undefined` itself. The space at the end tells `fromJson` the difference.
+ */
+const voidsEnd = 'null] ';
+const isVoids = (value: unknown): value is undefined[] =>
+  Array.isArray(value) && value.length > 0 && value.every((item) => item === undefined);
+
 /** `strictJson` for a value of a run, whose size is limited. */
 export function jsonOf(value: unknown, what: string): string {
-  const text = strictJson(value, what);
+  const text = isVoids(value) ? `[${'null,'.repeat(value.length - 1)}${voidsEnd}` : strictJson(value, what);
   if (text.length * 3 > valueBytesMax && new TextEncoder().encode(text).byteLength > valueBytesMax) {
     throw finalError(
       `${what} has more than ${valueBytesMax} bytes of JSON. Store it elsewhere, and return its address.`,
@@ -60,4 +68,9 @@ export function jsonOf(value: unknown, what: string): string {
   return text;
 }
 
-export const fromJson = (text: string): unknown => (text === '' ? undefined : JSON.parse(text));
+export function fromJson(text: string): unknown {
+  if (text === '') return undefined;
+  const value = JSON.parse(text);
+  const hasVoids = text.endsWith(voidsEnd) && (value as unknown[]).every((item) => item === null);
+  return hasVoids ? value.fill(undefined) : value;
+}

@@ -81,6 +81,7 @@ export class Replay implements Racer {
   #cancelled: Set<string> | undefined;
   /** How the function has ended, while the run waits for its open work. */
   #ending: { end: End; how: string } | undefined;
+  #stuckRounds = 0;
   #isTurnPlanned = false;
   #isOver = false;
   #cancelPatience: (() => void) | undefined;
@@ -200,6 +201,17 @@ export class Replay implements Racer {
     if (step !== undefined && !this.#isOver) this.#try(step, { tries, failures, earlierTries });
   }
 
+  /** True if the function waits for an operation. Once it is dropped, it never releases a lock that it holds. */
+  get isWaiting(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  /** Returns how many calls in a row have found that the function waits for something other than its operations. */
+  countStuckRound(): number {
+    const isStuck = !this.#isOver && (!this.isWaiting || this.#cancelPatience !== undefined);
+    return (this.#stuckRounds = isStuck ? this.#stuckRounds + 1 : 0);
+  }
+
   drop(reason: string): void {
     this.#isOver = true;
     this.#cancelPatience?.();
@@ -249,6 +261,7 @@ export class Replay implements Racer {
     this.#cancelPatience?.();
     this.#cancelPatience = undefined;
     this.#taken += 1;
+    this.#stuckRounds = 0;
     if (outcome.cancelled !== undefined) this.#cancelled ??= new Set(this.#pending.keys());
     for (const keys of [this.#pending, this.#reported, this.#listening, this.#cancelled]) keys?.delete(key);
     this.#settle(pending, outcome);
@@ -350,7 +363,7 @@ export class Replay implements Racer {
     const known = this.#known.get(key);
     const message =
       `The function took another way than its journal: operation ${key} was ${known ? nameOf(known) : 'another one'}, ` +
-      `and now the function ${instead}. Move clocks, random numbers and I/O into steps, and start a new run.`;
+      `and now the function ${instead}. Move clocks, random numbers, I/O and limiters that runs share into steps, and start a new run.`;
     this.#end({ error: { name: 'ReplayMismatch', message } });
   }
 

@@ -69,7 +69,8 @@ export class SmallCluster {
   });
   readonly #options: Pick<FlowAgentInit, 'limits'>;
   readonly #manifests = new Map<string, Manifest>();
-  readonly #codes = new Map<string, readonly Flow[]>();
+  readonly #codes = new Map<string, () => readonly Flow[]>();
+  readonly #programs = new WeakMap<ExecutorEvents, Executor>();
   readonly #frozenTypes = new Map<string, NodeCodeType[]>();
   readonly #steps = new AsyncLocalStorage<{ agent: string; header: string }>();
   #timers: { atMs: number; run: () => void }[] = [];
@@ -80,11 +81,12 @@ export class SmallCluster {
     this.#options = options;
   }
 
-  /** Deploys or upgrades a type. The first flow is its main one. */
-  deploy(type: string, flows: readonly Flow[], replicas = 1): void {
+  /** Deploys or upgrades a type. The first flow is its main one. A function stands for the module, which each executor loads. */
+  deploy(type: string, flows: readonly Flow[] | (() => readonly Flow[]), replicas = 1): void {
+    const load = typeof flows === 'function' ? flows : () => flows;
     const blob = String(++this.#count).padStart(64, '0');
-    this.#codes.set(blob, flows);
-    const specs = new Executor(flows, undefined as never).specs();
+    this.#codes.set(blob, load);
+    const specs = new Executor(load(), undefined as never).specs();
     this.#manifests.set(type, { code: { blob, runtime: 'node' }, flows: specs });
     for (let number = 1; number <= replicas; number++) {
       const id = `${type}-${number}`;
@@ -112,6 +114,14 @@ export class SmallCluster {
     // In parts that end within lines, as a host reads them.
     for (let at = 0; at < agent.bytes.length; at += 997) agent.code.restore(agent.bytes.subarray(at, at + 997));
     agent.code.start();
+  }
+
+  /** What a node does every two seconds. */
+  ping(): void {
+    for (const events of [...this.executors]) {
+      const stuck = this.#programs.get(events)?.countStuck() ?? [];
+      if (stuck.length > 0) events.worn(stuck);
+    }
   }
 
   /** The host of the agent hears of no further deployment. */
@@ -322,7 +332,7 @@ export class SmallCluster {
       variablesVersion: () => this.variablesVersion,
       types: () => new Directory().read(this.#frozenTypes.get(agent) ?? this.#types()),
       openExecutor: (code, events) =>
-        this.openExecutor?.(code, events) ?? this.#openExecutor(agent, this.#codes.get(code.blob) ?? [], events),
+        this.openExecutor?.(code, events) ?? this.#openExecutor(agent, this.#codes.get(code.blob)?.() ?? [], events),
       print: (line) => void this.printed.push(line),
       tracer: this.tracer,
     };
@@ -342,6 +352,7 @@ export class SmallCluster {
       racers,
       onThrown() {},
     });
+    this.#programs.set(events, executor);
     return {
       send: (order: object) =>
         outside(() => executor.take(order as Exclude<ToExecutor<string>, { type: 'load' | 'ping' }>)),

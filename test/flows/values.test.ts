@@ -147,3 +147,16 @@ test('what JavaScript writes has no rounded integer, and one is found beside any
     }),
   );
 });
+
+test('the result of a Promise.all whose functions return nothing arrives as it is', async () => {
+  const cluster = new SmallCluster();
+  const notify = flow('notify', (run) => Promise.all(['a', 'b'].map((name) => run.step(name, () => {}))));
+  const work = flow('work', async (run) => {
+    const sent = await run.step('send', () => Promise.all([1, 2].map(async () => {})));
+    const nulls = await run.step('nulls', () => [null, null]);
+    return [sent, await run.call(notify, null), nulls].map((list) => list.map(String).join());
+  });
+  cluster.deploy('work', [work, notify]);
+  expect(await cluster.end(await cluster.start('work'))).toEqual(['undefined,undefined', 'undefined,undefined', 'null,null']);
+  expect(await cluster.end(await cluster.start('work:notify', null, 'n'))).toEqual([null, null]);
+});

@@ -191,3 +191,21 @@ test('readers who wait for runs leave room for other requests at their node, and
   const statuses = (await cluster.settle(Promise.all(readers))).map(({ status }) => status);
   expect(new Set(statuses)).toEqual(new Set(['cancelled']));
 });
+
+test('runs go on although functions that have left the process hold a lock of the module', async () => {
+  const cluster = new SmallCluster();
+  cluster.deploy('locked', () => {
+    let last: Promise<unknown> = Promise.resolve();
+    return [flow('locked', (run) => (last = last.then(() => run.sleep('2 s')).then(() => run.id)))];
+  });
+  const runs = [];
+  for (const id of 'abc') runs.push(await cluster.start('locked', null, id));
+  for (let round = 0; round < 20; round++) {
+    await cluster.pass(2_000);
+    cluster.ping();
+  }
+  const ends = [];
+  for (const run of runs) ends.push((await cluster.detail(run)).result);
+  expect(ends).toEqual(['"a"', '"b"', '"c"']);
+  expect(cluster.printed).toContainEqual(expect.stringContaining('limiter'));
+});

@@ -48,6 +48,8 @@ const privateExecutorsMax = 6;
 /** How many queued runs are passed over because their executor has to wait. */
 const passedOverMax = 16;
 const restartMs = 200;
+/** The least time between two moves of a stuck run. It doubles while the run makes no progress. */
+const unstuckMs = 4_000;
 
 const isSuspect = ({ crashes }: Run): boolean => crashes >= flowLimits.crashesBeforeAlone;
 
@@ -61,7 +63,7 @@ export class Executions {
   readonly #executors = new Map<string, OpenExecutor>();
   readonly #lanes = new Map<string, Lane>();
   /** The runs that have left a worn executor since they were stuck, with the number of their outcomes then. */
-  readonly #unstuck = new WeakMap<Run, number>();
+  readonly #unstuck = new WeakMap<Run, { outcomes: number; atMs: number; pauseMs: number }>();
   #count = 0;
   /** Set during the pause after a crash. */
   #cancelPause: (() => void) | undefined;
@@ -214,13 +216,26 @@ export class Executions {
       this.#executors.set(open.key, open);
     }
     for (const execution of open.executions) {
-      const { number, tries, run } = execution;
-      // A function that only computes for long looks the same, and has to get its time in the next executor.
-      if (!stuck.includes(number) || tries.size > 0 || this.#unstuck.get(run) === run.outcomes.length) continue;
-      this.#unstuck.set(run, run.outcomes.length);
-      this.#move(execution);
+      if (stuck.includes(execution.number) && execution.tries.size === 0) this.#unstick(execution);
     }
     this.#init.settle(false);
+  }
+
+  /** A function that only computes for long looks stuck as well, and has to get its time in one of the next executors. */
+  #unstick(execution: Execution): void {
+    const { run } = execution;
+    const { nowMs, print } = this.#init.ports;
+    const before = this.#unstuck.get(run);
+    const isAgain = before?.outcomes === run.outcomes.length;
+    if (isAgain && nowMs() < before.atMs + before.pauseMs) return;
+    const pauseMs = isAgain ? 2 * before.pauseMs : unstuckMs;
+    this.#unstuck.set(run, { outcomes: run.outcomes.length, atMs: nowMs(), pauseMs });
+    if (before === undefined) {
+      print(
+        `The run ${run.id} goes on in another process, since it may wait for a lock or a limiter that a waiting run holds. Use those of the module only inside steps.`,
+      );
+    }
+    this.#move(execution);
   }
 
   /** The run is replayed in another executor. */

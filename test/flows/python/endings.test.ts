@@ -106,6 +106,18 @@ describe.skipIf(python === undefined)('races, cancellations and finally in Pytho
     },
   );
 
+  test('the error in a TaskGroup ends the run as it would outside one (needs Python 3.11)', async ({ skip }) => {
+    const [failing, cancelled] = [await start('grouped', true), await start('grouped', false)];
+    const message = await cluster.end(failing);
+    skip(String(message).includes("no attribute 'TaskGroup'"));
+    await cluster.settle(cluster.service.retry({ ...(await cluster.detail(failing)), ...failing }));
+    await send(failing, 'go');
+    await rest(cancelled);
+    await cancel(cancelled);
+    const ends = [message, await cluster.end(failing), await cluster.end(cancelled)];
+    expect(ends).toEqual(['down', 'done', 'The run was cancelled by ann.']);
+  });
+
   test('a run goes on in a new process if its own dropped function holds a lock', async () => {
     const run = await start('locks');
     await cluster.suspended(run, 1);

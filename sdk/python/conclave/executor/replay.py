@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import builtins
 import threading
 from collections import deque
 from contextvars import copy_context
@@ -31,6 +32,15 @@ def _name_of(kind: str, name: str) -> str:
 def _operation_error_in(error: BaseException | None) -> OperationError | None:
     cause = error if error is None or isinstance(error, OperationError) else error.__cause__
     return cause if isinstance(cause, OperationError) and cause.key is not None else None
+
+
+def _ungrouped(error: BaseException) -> BaseException:
+    """A `TaskGroup` wraps the errors of operations. The first failure among them is what a retry has to repeat."""
+    if not isinstance(error, getattr(builtins, "BaseExceptionGroup", ())):
+        return error
+    parts = [_ungrouped(part) for part in error.exceptions]  # type: ignore[attr-defined]
+    failures = [part for part in parts if not isinstance(part, Cancelled)]
+    return (failures or parts)[0] if all(map(_operation_error_in, failures)) else error
 
 
 class Replay:
@@ -210,6 +220,7 @@ class Replay:
             self._on_ended({"value": value}, "returned")
 
     def on_raised(self, error: BaseException) -> None:
+        error = _ungrouped(error)
         with self._lock:
             if self.is_over:
                 return

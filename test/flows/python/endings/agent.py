@@ -161,3 +161,15 @@ def locks(run):
 @flow
 def waits_widely(run):
     return len(run.all(lambda _: run.sleep("1 day"), range(1_000), parallel=1_000))
+
+
+@flow
+async def grouped(run, fails):
+    def work(step):
+        if fails and step.attempt == 1:
+            raise FinalError("down")
+
+    async with asyncio.TaskGroup() as group:
+        group.create_task(run.step("work", work))
+        group.create_task(run.event("go"))
+    return "done"
