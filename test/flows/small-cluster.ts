@@ -49,6 +49,8 @@ export class SmallCluster {
   /** The executors that are open. */
   readonly executors = new Set<ExecutorEvents>();
   variablesVersion = '';
+  /** Of the types that are deployed from now on. */
+  runtime: Manifest['code']['runtime'] = 'node';
   /** While set, no step becomes durable. */
   isDiskStalled = false;
   /** Returns true for a message that is to be given up undelivered, or delivered without its answer. */
@@ -87,7 +89,7 @@ export class SmallCluster {
     const blob = String(++this.#count).padStart(64, '0');
     this.#codes.set(blob, load);
     const specs = new Executor(load(), undefined as never).specs();
-    this.#manifests.set(type, { code: { blob, runtime: 'node' }, flows: specs });
+    this.#manifests.set(type, { code: { blob, runtime: this.runtime }, flows: specs });
     for (let number = 1; number <= replicas; number++) {
       const id = `${type}-${number}`;
       if (!this.agents.has(id)) {

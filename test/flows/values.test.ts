@@ -157,6 +157,10 @@ test('the result of a Promise.all whose functions return nothing arrives as it i
     return [sent, await run.call(notify, null), nulls].map((list) => list.map(String).join());
   });
   cluster.deploy('work', [work, notify]);
-  expect(await cluster.end(await cluster.start('work'))).toEqual(['undefined,undefined', 'undefined,undefined', 'null,null']);
+  expect(await cluster.end(await cluster.start('work'))).toEqual([
+    'undefined,undefined',
+    'undefined,undefined',
+    'null,null',
+  ]);
   expect(await cluster.end(await cluster.start('work:notify', null, 'n'))).toEqual([null, null]);
 });

@@ -66,6 +66,7 @@ export class PythonCluster extends SmallCluster {
         print,
       });
     const standIns = specs.map(({ name, ...options }) => flow(name, () => {}, options as FlowOptions));
+    this.runtime = 'python3';
     this.deploy('python', standIns);
     return specs;
   }
