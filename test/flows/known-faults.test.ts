@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { flow, type Run } from '../../sdk/flow/flow.ts';
+import { type Flow, flow, type Run } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 /** Programs that other systems for durable execution once got wrong, and retries and restores beside them. */
@@ -8,7 +8,7 @@ const refuse = (): never => {
   throw Object.assign(new Error('refused'), { retry: false });
 };
 
-async function started(body: (run: Run) => unknown, ...others: Parameters<SmallCluster['deploy']>[1]) {
+async function started(body: (run: Run) => unknown, ...others: readonly Flow[]) {
   const cluster = new SmallCluster();
   cluster.deploy('work', [flow('work', body), ...others]);
   const run = await cluster.start('work');

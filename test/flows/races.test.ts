@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { flow, type Run } from '../../sdk/flow/flow.ts';
+import { type Flow, flow, type Run } from '../../sdk/flow/flow.ts';
 import { Random } from '../../sim/engine/random.ts';
 import { SmallCluster } from './small-cluster.ts';
 
-async function started(body: (run: Run) => unknown, ...others: Parameters<SmallCluster['deploy']>[1]) {
+async function started(body: (run: Run) => unknown, ...others: readonly Flow[]) {
   const cluster = new SmallCluster();
   cluster.deploy('work', [flow('work', body), ...others]);
   const run = await cluster.start('work');

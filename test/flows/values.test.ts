@@ -128,7 +128,7 @@ test('an integer that JavaScript would round is refused on each way into a flow'
   }
 });
 
-test('what JavaScript writes has no rounded integer, and one is found beside any value', () => {
+test('what JavaScript writes has no rounded integer, and one is found beside any value', async () => {
   const digits = fc.bigInt({ min: -(10n ** 25n), max: 10n ** 25n });
   const numbers = fc.oneof(digits.map(Number), fc.double({ noNaN: true, noDefaultInfinity: true }));
   const values = fc.array(
@@ -138,7 +138,7 @@ test('what JavaScript writes has no rounded integer, and one is found beside any
       digits.map((id) => `\\" ${id} \\`),
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(values, (value) => {
       expect(whyRounded('node', JSON.stringify(value))).toBeUndefined();
       const json = `[${JSON.stringify(value)},-12345678901234567891]`;

@@ -295,11 +295,11 @@ test('requests are refused with the codes of the specification, and tokens hold 
     expect([answer.statusCode, answer.json().error?.code], answer.body).toEqual([status, code]);
   }
   expect((await cluster.service.runs({ flow: 'echo' }, 10)).items).toEqual([]);
-  const long = JSON.stringify(sending({ data: [0] })).replace('[0]', '[12345678901234567890]');
+  const long = JSON.stringify(sending({ data: [0] })).replace('[0]', '[0.12345678901234567890]');
   expect((await post(long, await tokenWith('task', { agent_type: 'echo' }))).statusCode).toBe(200);
   const [run] = (await cluster.service.runs({ flow: 'echo' }, 10)).items;
   expect((await cluster.service.detail({ agent: run?.agent ?? '', run: run?.id ?? '' })).input).toBe(
-    '[12345678901234567890]',
+    '[0.12345678901234567890]',
   );
 });
 
