@@ -1,3 +1,5 @@
+import { stateFolder } from '../local-cluster/home.ts';
+import { ignoreStateFolder } from '../local-cluster/ignore-files.ts';
 import { type Console, exitCodes, printError } from '../output/output.ts';
 import { Client, type ClientOptions } from './client.ts';
 import { withSuggestion } from './suggestion.ts';
@@ -24,6 +26,8 @@ export class Session {
   async run(work: (options: Globals) => Promise<void>): Promise<void> {
     const options = this.globals;
     try {
+      // An earlier release may have made the folder, and the project may have got a Dockerfile since.
+      for (const warning of await ignoreStateFolder(stateFolder())) this.console.err.write(`${warning}\n`);
       await work(options);
     } catch (error) {
       this.exitCode = printError(this.console, options.json, error);

@@ -15,6 +15,7 @@ import {
 import { KeptPrograms, keptProgramsDirectory } from '../../../docker/upgrade/kept-programs.ts';
 import { accessHome } from './home-access.ts';
 import { forgetCertificate, readCertificate } from './home-certificate.ts';
+import { ignoreStateFolder, removeEmptyStateFolder, stateFolderName } from './ignore-files.ts';
 
 /** Length of a libp2p pre-shared key file: two header lines and 32 bytes in base 16. */
 const networkKeyBytes = '/key/swarm/psk/1.0.0/\n/base16/\n'.length + 64;
@@ -88,10 +89,14 @@ export interface HomeOptions {
  * Returns the state directory of the cluster with that name: `.conclave/<name>` in the working directory, or `<name>`
  * in the directory that CONCLAVE_HOME names. Creates nothing. Throws `FleetError` for an invalid cluster name.
  */
-export function homeDirectory(name: string, { env = process.env, cwd = process.cwd() }: HomeOptions = {}): string {
+export function homeDirectory(name: string, options?: HomeOptions): string {
   checkClusterName(name);
-  return join(resolve(cwd, env['CONCLAVE_HOME'] || '.conclave'), name);
+  return join(stateFolder(options), name);
 }
+
+/** The folder that has the state directories of all clusters. */
+export const stateFolder = ({ env = process.env, cwd = process.cwd() }: HomeOptions = {}): string =>
+  resolve(cwd, env['CONCLAVE_HOME'] || stateFolderName);
 
 export const invitationFileOf = ({ directory }: FleetHome): string => join(directory, 'secrets', 'invitation');
 
@@ -271,7 +276,7 @@ class DirectoryHome implements Home {
 
   async tidy(): Promise<void> {
     await removeIfEmpty(this.directory);
-    if (dirname(this.directory).endsWith('.conclave')) await removeIfEmpty(dirname(this.directory));
+    await removeEmptyStateFolder(dirname(this.directory));
   }
 
   #secret(file: string): string {
@@ -291,6 +296,7 @@ class DirectoryHome implements Home {
     return accessHome(this.directory, async () => {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await chmod(this.directory, 0o700);
+      await ignoreStateFolder(dirname(this.directory));
       await writePrivately(path, content);
     });
   }

@@ -8,6 +8,7 @@ import { joinAddressText } from '../../../../docker/join-address.ts';
 import { readRelay } from '../../../core/primitives/site-invitation-text.ts';
 import type { Session } from '../../client/session.ts';
 import { homeDirectory, writePrivately } from '../../local-cluster/home.ts';
+import { ignoreStateFolder } from '../../local-cluster/ignore-files.ts';
 import { whole } from '../../options/whole-number.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
@@ -94,6 +95,7 @@ async function readSecret(file: string): Promise<string> {
 async function keepSecret(file: string, secret: string): Promise<void> {
   try {
     await mkdir(dirname(file), { recursive: true, mode: 0o700 });
+    await ignoreStateFolder(dirname(file));
     await writePrivately(file, `${secret}\n`);
   } catch (error) {
     throw new CommandRefused(
