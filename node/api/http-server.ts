@@ -1,4 +1,4 @@
-import { createServer, type Server } from 'node:http';
+import { createServer, type Server, type ServerOptions } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 
 /** Returns the certificate chain and its key as PEM; another object after a renewal. */
@@ -12,17 +12,21 @@ const keepAliveMs = 72_000;
 const handshakeTimeoutMs = 10_000;
 
 /** Creates the server of the API, without a handler for requests. Without credentials it speaks plain HTTP. */
-export function createHttpServer(credentials: Credentials | undefined): Server {
-  const server = credentials === undefined ? createServer() : createRenewingServer(credentials);
-  server.keepAliveTimeout = keepAliveMs;
-  server.requestTimeout = receiveTimeoutMs;
-  return server;
+export function createHttpServer(credentials: Credentials | undefined, receiveMs = receiveTimeoutMs): Server {
+  const options: ServerOptions = {
+    keepAliveTimeout: keepAliveMs,
+    headersTimeout: receiveMs,
+    requestTimeout: receiveMs,
+    // Node looks for late requests only this often, by default every 30 s.
+    connectionsCheckingInterval: Math.ceil(receiveMs / 30),
+  };
+  return credentials === undefined ? createServer(options) : createRenewingServer(credentials, options);
 }
 
 /** Gives each new connection the current certificate, so that a renewal needs neither a signal nor a timer. */
-function createRenewingServer(credentials: Credentials): Server {
+function createRenewingServer(credentials: Credentials, options: ServerOptions): Server {
   let used = credentials();
-  const server = createSecureServer({ ...used, handshakeTimeout: handshakeTimeoutMs });
+  const server = createSecureServer({ ...options, ...used, handshakeTimeout: handshakeTimeoutMs });
   server.prependListener('connection', () => {
     const current = credentials();
     if (current !== used) server.setSecureContext((used = current));

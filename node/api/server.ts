@@ -13,7 +13,7 @@ import type { Extension } from './earlier/extension.ts';
 import { guard } from './guard.ts';
 import { type Credentials, createHttpServer, receiveTimeoutMs } from './http-server.ts';
 import { contentHash } from './json/content-hash.ts';
-import { mayBeLeftOut, readJsonBodies } from './json/json-body.ts';
+import { mayBeLeftOut, nestingRefusal, readJsonBodies } from './json/json-body.ts';
 import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf } from './json/problem.ts';
 import { toSafeJson } from './json/views.ts';
 import { buildLazyValidator } from './lazy-validation.ts';
@@ -126,7 +126,10 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
   await server.register(async (raw) => {
     // Values, checkpoints and proxied bodies are raw bytes, whatever their content type is.
     raw.removeAllContentTypeParsers();
-    raw.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
+    const jsonUrls = new Set(rawRoutes.filter(({ bodyType }) => bodyType === 'application/json').map(({ url }) => url));
+    raw.addContentTypeParser('*', { parseAs: 'buffer' }, ({ routeOptions }, body, done) =>
+      done(jsonUrls.has(routeOptions.url ?? '') ? nestingRefusal(body.toString()) : null, body),
+    );
     for (const route of [...kvRoutes, ...rawRoutes]) register(raw, route, api, bearer);
   });
   return server;

@@ -1,4 +1,4 @@
-import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import { type Fields, isNestedTooDeeply, isObject, nestedTooDeeply } from '../../core/primitives/plain-json.ts';
 import { Refusal } from './earlier-route.ts';
 
 /** How a field is read. `read` returns undefined for a wrong value. */
@@ -92,6 +92,7 @@ export function readFields<S extends Shape>(given: Readonly<Fields>, shape: S, .
 export function objectIn(body: string, parse: (text: string) => unknown = JSON.parse): Fields {
   const refusal = (type: string, msg: string): Refusal => new Refusal(422, [{ type, msg, loc: ['body'] }]);
   if (body === '') throw refusal('missing', 'Field required');
+  if (isNestedTooDeeply(body)) throw refusal('json_invalid', `JSON is ${nestedTooDeeply}`);
   let parsed: unknown;
   try {
     parsed = parse(body);

@@ -1,13 +1,6 @@
-const [quote, backslash, comma, colon, space] = [0x22, 0x5c, 0x2c, 0x3a, 0x20];
-const opens = (code: number): boolean => code === 0x7b || code === 0x5b;
-const closes = (code: number): boolean => code === 0x7d || code === 0x5d;
+import { closes, endOfString, opens } from '../../core/primitives/plain-json.ts';
 
-/** The position of the quote that ends the string which begins at `from`. */
-function endOfString(json: string, from: number): number {
-  let at = from + 1;
-  while (at < json.length && json.charCodeAt(at) !== quote) at += json.charCodeAt(at) === backslash ? 2 : 1;
-  return at;
-}
+const [quote, comma, colon, space] = [0x22, 0x2c, 0x3a, 0x20];
 
 /** Removes the white space between tokens, so that a value is the same however a client lays it out. */
 function compact(json: string): string {

@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { errors } from '../../core/model/errors.ts';
 import { hasLongNumber, parseExactly } from '../../core/primitives/exact-json.ts';
+import { isNestedTooDeeply, nestedTooDeeply } from '../../core/primitives/plain-json.ts';
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -32,6 +33,8 @@ export function readJsonBodies(server: FastifyInstance): void {
     // Decoding would put U+FFFD in the place of such bytes.
     if (!isUtf8(bytes)) return done(errors.bodyMalformed({ reason: 'the body is not valid UTF-8' }));
     const text = bytes.toString();
+    const tooDeep = nestingRefusal(text);
+    if (tooDeep !== null) return done(tooDeep);
     if (request.routeOptions.config.keepsText) request.bodyText = text;
     parse(request, text, (error, body: { payload?: unknown } | undefined) => {
       if (typeof body === 'object' && body !== null && 'payload' in body && hasLongNumber(text)) {
@@ -41,6 +44,10 @@ export function readJsonBodies(server: FastifyInstance): void {
     });
   });
 }
+
+/** The refusal of a body that is nested beyond the limit; null for any other body. */
+export const nestingRefusal = (json: string): Error | null =>
+  isNestedTooDeeply(json) ? errors.bodyMalformed({ reason: `the body is ${nestedTooDeeply}` }) : null;
 
 /** Whether a request may come without a body: the route takes none, or every field has a default or is optional. */
 export function mayBeLeftOut(schema: unknown): boolean {

@@ -10,7 +10,33 @@ export const isWhole = (value: unknown, min: number, max: number): boolean =>
 export const isListOf = (value: unknown, lengthMax: number, isOne: (each: unknown) => boolean): boolean =>
   Array.isArray(value) && value.length <= lengthMax && value.every((each) => isOne(each));
 
+/** Levels of lists and objects in a request or a value. Code that walks a deeper value could overflow the stack. */
 const nestingMax = 200;
+export const nestedTooDeeply = `nested more than ${nestingMax} deep`;
+
+const [quote, backslash] = [0x22, 0x5c];
+/** Whether the character with this code begins, or ends, a list or an object. */
+export const opens = (code: number): boolean => code === 0x7b || code === 0x5b;
+export const closes = (code: number): boolean => code === 0x7d || code === 0x5d;
+
+/** The position of the quote that ends the string which begins at `from`. */
+export function endOfString(json: string, from: number): number {
+  let at = from + 1;
+  while (at < json.length && json.charCodeAt(at) !== quote) at += json.charCodeAt(at) === backslash ? 2 : 1;
+  return at;
+}
+
+/** Looks at a JSON text before it is parsed, and stops at the first level beyond the limit. */
+export function isNestedTooDeeply(json: string): boolean {
+  let depth = 0;
+  for (let at = 0; at < json.length && depth <= nestingMax; at++) {
+    const code = json.charCodeAt(at);
+    if (code === quote) at = endOfString(json, at);
+    else if (opens(code)) depth++;
+    else if (closes(code)) depth--;
+  }
+  return depth > nestingMax;
+}
 
 /**
  * Finds the first part of a value that JSON would not preserve. Returns where it is and why, such as `.bids is a Map`,
@@ -24,7 +50,7 @@ export function whyNotJson(value: unknown, plain: object = Object.prototype, nes
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return undefined;
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : ` is ${value}`;
   if (typeof value !== 'object') return ` is ${value === undefined ? 'undefined' : `a ${typeof value}`}`;
-  if (nesting >= nestingMax) throw new TypeError(`it is nested more than ${nestingMax} deep, or in a circle`);
+  if (nesting >= nestingMax) throw new TypeError(`it is ${nestedTooDeeply}, or in a circle`);
   const prototype: object | null = Object.getPrototypeOf(value);
   const isArray = Array.isArray(value);
   const root: unknown = isArray && prototype !== null ? Object.getPrototypeOf(prototype) : prototype;

@@ -1,4 +1,4 @@
-import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
+import { type Fields, isNestedTooDeeply, isObject, nestedTooDeeply } from '../../core/primitives/plain-json.ts';
 import { Refusal } from './refusal.ts';
 import { estimateInput, type InputEstimate } from './token-estimate.ts';
 import { type UnseenInput, unseenInputOf } from './unseen-input.ts';
@@ -68,6 +68,8 @@ function withUsage(body: string, fields: Fields): string | undefined {
 
 /** Throws `Refusal`. */
 export function readRequest(path: ModelPath, body: string): ModelRequest {
+  if (isNestedTooDeeply(body))
+    throw new Refusal(400, 'invalid_body', `The body is ${nestedTooDeeply}. No provider was asked.`);
   const fields = fieldsIn(body);
   if (typeof fields?.model !== 'string' || fields.model.length > 256)
     throw new Refusal(400, 'invalid_body', 'The body is no JSON object with a "model". No provider was asked.');
