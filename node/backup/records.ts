@@ -14,10 +14,8 @@ export interface BackupHeader {
   contents: BackupContents;
 }
 
-/** The key files with which a node could join the cluster. Later generations are also in the replicated state. */
+/** The public keys that verify the cluster's tokens. Files of earlier releases also have a `networkKey`, which nothing reads. */
 export interface BackupKeys {
-  /** The file of the network key in base 64; null in a cluster without one. */
-  networkKey: string | null;
   tokenPublicKeysPem: string;
 }
 

@@ -6,6 +6,7 @@ import { taskLimits } from '../core/model/task-limits.ts';
 import { noBytes } from '../core/primitives/bytes.ts';
 import { type Restored, type RestoredHolder, restore, stateOnDisk } from '../core/replication/restored.ts';
 import { StoredResults } from '../core/replication/stored-results.ts';
+import { backupHead } from '../core/state-machine/backup/backup-head.ts';
 import type { AgentRecord, ClusterState } from '../core/state-machine/cluster-state.ts';
 import { decodeCommand } from '../core/state-machine/command.ts';
 import { encodeState } from '../core/state-machine/state-snapshot.ts';
@@ -41,8 +42,8 @@ export interface Salvage {
   /** Names of the members of which no directory was given. Their snapshots may have later steps. */
   absent: string[];
   agents: SalvagedAgent[];
-  /** The records of a backup with all of this. */
-  records(release: string): Generator<BackupRecord>;
+  /** The records of a backup with all of this. `hasLinkKeys`: only for a file that will be encrypted. */
+  records(release: string, hasLinkKeys: boolean): Generator<BackupRecord>;
 }
 
 interface Replica extends RestoredHolder {
@@ -89,7 +90,7 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
     log: { node: survivor.name, index: state.index, lastMs },
     absent: absent.map(({ profile }) => profile.name),
     agents: found.map(({ agent, replica }) => ({ name: agent.id, step: replica && stepOf(agent, replica) })),
-    *records(release) {
+    *records(release, hasLinkKeys) {
       const { logVersion } = state;
       const contents = contentsOf(state);
       // A log that was just compacted has no entry with a time.
@@ -97,8 +98,8 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
       yield { kind: 'header', header: { cluster, index, logVersion, takenMs, release, contents } };
       // Key files are not part of a data directory. The state has the signing keys only after their first rotation.
       const tokenPublicKeysPem = publicKeysFile(state.keys.signing.map(({ key }) => key));
-      yield { kind: 'keys', keys: { networkKey: null, tokenPublicKeysPem } };
-      yield { kind: 'cluster', bytes: encodeState(state) };
+      yield { kind: 'keys', keys: { tokenPublicKeysPem } };
+      yield { kind: 'cluster', bytes: encodeState(state, backupHead(hasLinkKeys)) };
       for (const { agent, replica } of found) if (replica !== undefined) yield* recordsOf(agent, replica);
       const lost = found.filter(({ replica }) => replica === undefined);
       yield { kind: 'trailer', missing: lost.map(({ agent }) => ({ name: agent.id, reason: 'no snapshot has it' })) };

@@ -9,6 +9,7 @@ import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
 import { joined } from '../core/primitives/bytes.ts';
 import type { Fields } from '../core/primitives/plain-json.ts';
 import { toJson } from '../core/primitives/text.ts';
+import { hasKeys } from '../core/state-machine/backup/backup-head.ts';
 import {
   type BackupIndex,
   type Declaration,
@@ -143,17 +144,26 @@ export class OpenedBackup {
     };
   }
 
-  /** What only one cluster may have, in words, and the steps by which the restored one takes it over. */
-  ties(): { what: string[]; steps: Step[]; schedule: BackupSchedule | undefined } {
+  /**
+   * What only one cluster may have, in words, and the steps by which the restored one takes it over. `keyless`: the links
+   * that cannot be taken over, because the file was written without their keys.
+   */
+  ties(): { what: string[]; keyless: string[]; steps: Step[]; schedule: BackupSchedule | undefined } {
     const { sites, home, backups } = this.#index.state;
-    const names = [...sites.values()].map(({ name }) => name).join(', ');
+    const links = (withKeys: boolean): string[] => {
+      const names = [...sites.values()].filter((site) => hasKeys(site) === withKeys).map(({ name }) => name);
+      const { record } = home;
+      return [
+        ...(names.length > 0 ? [`its sites (${names.join(', ')})`] : []),
+        ...(record && hasKeys(record) === withKeys ? [`its place as the site ${record.site} of another cluster`] : []),
+      ];
+    };
     const what = [
-      ...(sites.size > 0 ? [`its sites (${names})`] : []),
-      ...(home.record === undefined ? [] : [`its place as the site ${home.record.site} of another cluster`]),
+      ...links(true),
       ...(backups === undefined ? [] : [`its schedule of backups to ${backups.schedule.to}`]),
     ];
     const steps = tieBatches(this.#index).map((ties) => stepOf({ type: 'restoreTies', id: this.id, ties }));
-    return { what, steps, schedule: backups?.schedule };
+    return { what, keyless: links(false), steps, schedule: backups?.schedule };
   }
 
   /** The chosen agent, to be created under the name `as`. */

@@ -120,7 +120,7 @@ describe('a backup file', () => {
 
   it('hides its content when it is encrypted, and tells a wrong passphrase from none', async () => {
     const file = await bufferOf(encrypted(writeBackup(records), passphrase));
-    for (const text of ['in the clear', 'c2VjcmV0', 'counter']) expect(file.includes(text)).toBe(false);
+    for (const text of ['in the clear', 'a public key', 'counter']) expect(file.includes(text)).toBe(false);
     expect(await problemWith([file], undefined)).toBe('passphraseNeeded');
     expect(await problemWith(await piecesOf(records, true), 'another')).toBe('passphraseWrong');
   });

@@ -7,7 +7,7 @@ export function sampleRecords(states: readonly Uint8Array[]): BackupRecord[] {
   const contents = { types, agents: states.length, groups: 1, values: 3, tokens: 0, accounts: 0, branched: [] };
   return [
     { kind: 'header', header: { cluster: 'c1', index: 90, logVersion: 1, takenMs: 0, release: '0.1.0', contents } },
-    { kind: 'keys', keys: { networkKey: 'c2VjcmV0', tokenPublicKeysPem: 'a public key' } },
+    { kind: 'keys', keys: { tokenPublicKeysPem: 'a public key' } },
     { kind: 'cluster', bytes: Buffer.from('the replicated state') },
     ...states.flatMap((state, at): BackupRecord[] => [
       {

@@ -3,6 +3,7 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { readBackup } from '../../node/backup/reader.ts';
 import { backupName } from '../../node/backup/stores/names.ts';
 import { summarizeBackup } from '../../node/backup/summary.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
@@ -35,7 +36,7 @@ function leader(before: (operation: Operation) => Outcome | undefined = () => un
       const answer = (answers as Record<string, (operation: Operation) => unknown>)[operation.type];
       return before(operation) ?? ({ ok: true, result: answer?.(operation) ?? {} } as Outcome);
     },
-    keys: () => ({ networkKey: null, tokenPublicKeysPem: '' }),
+    keys: () => ({ tokenPublicKeysPem: '' }),
     release: '0.1.0',
     secrets: async () => secrets,
     warn: () => undefined,
@@ -89,6 +90,20 @@ describe('a scheduled backup', () => {
     );
     const file = createReadStream(join(folder, backupName('c1', hour, false)));
     await expect(summarizeBackup(file)).rejects.toMatchObject({ problem: 'passphraseNeeded' });
+  });
+
+  it.each([true, false])('has the keys of links only if it is encrypted: %s', async (encrypt) => {
+    const { host, of } = leader(undefined, { CONCLAVE_BACKUP_PASSPHRASE: 'p' });
+    await takeNextBackup(host, scheduled({ encrypt }), never);
+    expect(of('backupBegin')).toMatchObject([{ hasLinkKeys: encrypt }]);
+    expect(await readdir(folder)).toHaveLength(1);
+  });
+
+  it("has nothing of the node's network key", async () => {
+    const keyFiles = () => ({ networkKey: Buffer.from('the network key'), tokenPublicKeysPem: 'public' });
+    const backups = createNodeBackups({ ...leader().host, keyFiles, secretsFile: undefined });
+    const [, keys] = await Array.fromAsync(readBackup(backups.take({ partial: false, hasLinkKeys: true })));
+    expect(keys).toEqual({ kind: 'keys', keys: { tokenPublicKeysPem: 'public' } });
   });
 
   it('refuses a passphrase that the file would shorten or change', async () => {

@@ -36,6 +36,16 @@ test('the backup has the signing keys of a rotation, which no key file of a node
   await compact(best.directory, (state) => {
     state.keys = { ...state.keys, signing: [{ generation: 2, key: 'rotated', revision: 1, madeMs: 1 }] };
   });
-  const [, keys] = (await salvage([best.directory])).records('0.1.0');
+  const [, keys] = (await salvage([best.directory])).records('0.1.0', false);
   expect(keys).toMatchObject({ keys: { tokenPublicKeysPem: expect.stringContaining('\nrotated\n') } });
+});
+
+test('the backup has no network key', async () => {
+  const { best } = await remains();
+  await compact(best.directory, (state) => {
+    state.keys = { ...state.keys, network: [{ generation: 2, key: 'the network key', revision: 1, madeMs: 1 }] };
+  });
+  const records = (await salvage([best.directory])).records('0.1.0', true);
+  const [state] = records.flatMap((record) => (record.kind === 'cluster' ? [Buffer.from(record.bytes)] : []));
+  expect(state?.includes('the network key')).toBe(false);
 });

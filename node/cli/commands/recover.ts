@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import type * as Recoverer from '../../recover/main.ts';
 import type { Session } from '../client/session.ts';
+import { passphraseOption, readPassphrase } from '../options/passphrase.ts';
 import { shortId } from '../output/cluster-table.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { exitCodes, print, tableOf } from '../output/output.ts';
@@ -37,6 +38,7 @@ interface Given {
   forceNewCluster?: boolean;
   snapshots?: boolean;
   out?: string;
+  passphraseFile?: string;
   and?: string[];
   confirm?: string;
   forceThisOne?: boolean;
@@ -63,6 +65,7 @@ export function registerRecoverCommand(program: Command, session: Session): void
     .option('--force-this-one', 'use this directory although another one has a longer log')
     .option('--snapshots', 'show what is left in directories that are snapshots of different times')
     .option('--out <file>', 'with --snapshots: write that as a backup')
+    .addOption(passphraseOption())
     .addHelpText('after', help)
     .action((directories: string[], given: Given) =>
       session.run(async ({ json }) => {
@@ -77,7 +80,7 @@ export function registerRecoverCommand(program: Command, session: Session): void
         }
         if (given.snapshots) {
           const salvage = await refusing(recoverer, recoverer.salvage(directories));
-          if (given.out !== undefined) await writeSalvage(salvage, given.out);
+          if (given.out !== undefined) await writeSalvage(salvage, given.out, await readPassphrase(given));
           return print(session.console, json, salvageJson(salvage, given.out), () => salvageText(salvage, given.out));
         }
         const recovery = await refusing(recoverer, recover(recoverer, directories[0] ?? '', given));

@@ -30,7 +30,7 @@ export function backupText(summary: BackupSummary): string {
   return [
     printable(`Backup of cluster ${cluster} at log index ${index}, written by Conclave ${release}`),
     `Taken      ${new Date(takenMs).toISOString()}`,
-    `Encrypted  ${summary.isEncrypted ? 'yes' : "no: the file has the cluster's secrets in the clear"}`,
+    `Encrypted  ${summary.isEncrypted ? 'yes' : "no: the file has the cluster's data in the clear"}`,
     `Cluster    ${others.join(', ')}; ${bytesText(summary.clusterBytes)} with the code of the types`,
     `Agents     ${agents.length} with a state, ${bytesText(summary.agentBytes)}` +
       (unstarted > 0 ? `; ${unstarted} that had never run` : ''),

@@ -9,7 +9,7 @@ import { type AttemptInit, type AttemptOutcome, CutAttempt } from './cut-attempt
 import { cutTimes } from './cut-times.ts';
 import { Pins, type PinsInit } from './pins.ts';
 
-interface BackupsInit extends PinsInit, AttemptInit {
+interface BackupsInit extends PinsInit, Omit<AttemptInit, 'hasLinkKeys'> {
   hasRoute(node: NodeId): boolean;
   hearsQuorum(): boolean;
 }
@@ -19,6 +19,7 @@ interface Wanted {
   done: Done<'backupBegin'>;
   /** From when on a cut counts that lacks agents which may be back soon; undefined unless it may be partial. */
   partialFromMs: number | undefined;
+  hasLinkKeys: boolean;
   deadlineMs: number;
   attempt: CutAttempt | undefined;
   attempts: number;
@@ -47,7 +48,7 @@ export class Backups {
   }
 
   /** A request that is known is a repetition. */
-  begin(request: string, { partial, ttlMs }: OperationOf<'backupBegin'>, done: Done<'backupBegin'>): void {
+  begin(request: string, { partial, hasLinkKeys, ttlMs }: OperationOf<'backupBegin'>, done: Done<'backupBegin'>): void {
     if (this.#wanted.has(request)) return;
     const max = backupLimits.takenMax;
     if (this.#wanted.size + this.#open.size >= max)
@@ -55,6 +56,7 @@ export class Backups {
     const { nowMs, settings } = this.#init.context;
     const wanted: Wanted = {
       done,
+      hasLinkKeys: hasLinkKeys === true,
       partialFromMs: partial ? nowMs + ttlMs / 2 : undefined,
       // Before the request's own time is up, so that its error says why.
       deadlineMs: nowMs + ttlMs - 2 * settings.tickMs,
@@ -96,7 +98,8 @@ export class Backups {
       return;
     }
     wanted.attempts += 1;
-    const attempt: CutAttempt = new CutAttempt(`${request}-${wanted.attempts}`, this.#init, (outcome) =>
+    const init = { ...this.#init, hasLinkKeys: wanted.hasLinkKeys };
+    const attempt: CutAttempt = new CutAttempt(`${request}-${wanted.attempts}`, init, (outcome) =>
       this.#onAttempt(request, wanted, attempt, outcome),
     );
     wanted.attempt = attempt;

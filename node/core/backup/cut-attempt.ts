@@ -5,6 +5,7 @@ import type { Cut, CutAnswer, CutStep } from '../model/backup/cut.ts';
 import { type ErrorBody, errors, toErrorBody } from '../model/errors.ts';
 import { blobOfSource } from '../model/flows/blob-references.ts';
 import { isStranded } from '../placement/placement.ts';
+import { backupHead } from '../state-machine/backup/backup-head.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
@@ -17,6 +18,8 @@ import { cutTimes } from './cut-times.ts';
 export interface AttemptInit {
   context: Context;
   state: ClusterState;
+  /** Whether the cut keeps the keys of sites' links. */
+  hasLinkKeys?: boolean;
   ask(operation: OperationOf<'backupStep'>, done: Done<'backupStep'>): void;
 }
 
@@ -200,7 +203,7 @@ export class CutAttempt {
     const { index, logVersion } = state;
     const head = { backup: this.id, cluster: context.out.cluster, index, logVersion, takenMs: this.#takenMs };
     const contents = contentsOf(state);
-    const encoder = new StateEncoder(state);
+    const encoder = new StateEncoder(state, backupHead(this.#init.hasLinkKeys === true));
     const encode = (): void => {
       if (encoder.encodeAgents(context.settings.snapshotStepAgents)) this.#next = encode;
       else this.#done({ ok: true, cut: { ...head, contents, state: encoder.takePieces(), agents, missing }, isFinal });

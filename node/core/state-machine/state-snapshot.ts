@@ -167,7 +167,12 @@ function headBeforeRequests(state: ClusterState): BeforeRequests {
   };
 }
 
-function headAfterRequests(state: ClusterState): Omit<Head, keyof BeforeRequests | 'requests'> {
+type AfterRequests = Omit<Head, keyof BeforeRequests | 'requests'>;
+
+/** Returns what is encoded in place of a part of the head. Must not change its argument, which the state shares. */
+export type HeadEdit = (head: AfterRequests) => AfterRequests;
+
+function headAfterRequests(state: ClusterState): AfterRequests {
   const { voters, voterNote, rebalance, audit } = state;
   return {
     admissions: state.admissions.encode(),
@@ -223,9 +228,9 @@ export class StateEncoder {
   readonly #lengthsText = new ListText();
   readonly #blocks: Uint8Array[] = [];
 
-  constructor(state: ClusterState) {
+  constructor(state: ClusterState, edit: HeadEdit = (head) => head) {
     this.#beforeRequests = toJson(headBeforeRequests(state));
-    this.#afterRequests = toJson(headAfterRequests(state));
+    this.#afterRequests = toJson(edit(headAfterRequests(state)));
     this.#requests = [...state.requests];
     this.#agents = Array.from(state.agents.values());
     this.#kv = [...state.kv];
@@ -275,7 +280,8 @@ export class StateEncoder {
 }
 
 /** Encodes the whole state at once. */
-export const encodeState = (state: ClusterState): Uint8Array => joined(new StateEncoder(state).takePieces());
+export const encodeState = (state: ClusterState, edit?: HeadEdit): Uint8Array =>
+  joined(new StateEncoder(state, edit).takePieces());
 
 /** The content of a snapshot, with its indexes, which no cluster state has adopted yet. */
 export interface DecodedState {

@@ -2,7 +2,7 @@ import { ByteSource } from '../../backup/byte-source.ts';
 import type { BackupKeys, BackupRecord } from '../../backup/records.ts';
 import { resultsRangeIn } from '../../core/backup/checkpoint-bytes.ts';
 import type { Operation, Outcome, Results } from '../../core/interface/operation.ts';
-import { backupLimits, type Cut } from '../../core/model/backup/cut.ts';
+import { backupLimits, type Cut, type CutOptions } from '../../core/model/backup/cut.ts';
 import type { ErrorBody } from '../../core/model/errors.ts';
 
 export type Ask = (operation: Operation) => Promise<Outcome>;
@@ -66,8 +66,8 @@ async function* agentRecords(ask: Ask, { backup, agents }: Cut): AsyncGenerator<
   }
 }
 
-export const beginCut = ({ ask }: CutSource, partial: boolean): Promise<Cut> =>
-  perform(ask, { type: 'backupBegin', partial, ttlMs: cutWithinMs });
+export const beginCut = ({ ask }: CutSource, options: CutOptions): Promise<Cut> =>
+  perform(ask, { type: 'backupBegin', ...options, ttlMs: cutWithinMs });
 
 /** Lets all nodes drop the checkpoints of a cut. */
 export const endCut = ({ ask }: CutSource, { backup }: Cut): Promise<unknown> => ask({ type: 'backupEnd', backup });

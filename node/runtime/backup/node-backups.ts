@@ -59,6 +59,10 @@ async function check(host: ScheduleHost, schedule: BackupSchedule): Promise<void
   const nowMs = host.nowMs();
   if (dueMsOf({ schedule, setMs: nowMs, doneThroughMs: nowMs }, nowMs) === undefined)
     throw new Error('the cron expression names no time that will come');
+  if (schedule.encrypt && !(await host.secrets())[passphraseName])
+    throw new Error(
+      `${passphraseName} is not set in the file of CONCLAVE_BACKUP_SECRETS_FILE, and only "--unsafe-unencrypted" does without it`,
+    );
   const { store } = await placeOf(host, schedule);
   const probe = `.conclave-probe-${randomUUID()}`;
   await store.list();
@@ -73,17 +77,14 @@ export function createNodeBackups(init: NodeBackupsInit): NodeBackups {
     ask,
     release,
     warn,
-    keys() {
-      const { networkKey, tokenPublicKeysPem } = keyFiles();
-      return { networkKey: networkKey ? Buffer.from(networkKey).toString('base64') : null, tokenPublicKeysPem };
-    },
+    keys: () => ({ tokenPublicKeysPem: keyFiles().tokenPublicKeysPem }),
     secrets: async () => ({ ...variables, ...(await readSecrets(secretsFile)) }),
     nowMs: Date.now,
     pause: (ms, signal) => delay(ms, undefined, { signal, ref: false }).catch(() => undefined),
   };
   return {
-    async *take(partial) {
-      const cut = await beginCut(host, partial);
+    async *take(options) {
+      const cut = await beginCut(host, options);
       try {
         yield* writeBackup(cutRecords(host, cut));
       } finally {

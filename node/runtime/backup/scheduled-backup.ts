@@ -61,12 +61,13 @@ async function takeOnce(
   signal: AbortSignal,
 ): Promise<StoredBackup> {
   const { store, passphrase } = await placeOf(host, schedule);
-  const cut = await beginCut(host, schedule.partial);
+  const cut = await beginCut(host, { partial: schedule.partial, hasLinkKeys: passphrase !== undefined });
   const { cluster, takenMs, missing } = cut;
   const name = backupName(cluster, dueMs, missing.length > 0);
   const plain = writeBackup(until(signal, cutRecords(host, cut)));
   const written = store.write(name, passphrase === undefined ? plain : encrypted(plain, passphrase));
   const bytes = await written.finally(() => endCut(host, cut));
+  if (passphrase === undefined) host.warn(`the backup ${name} is not encrypted, and has no keys of sites' links`);
   await prune(host, store, name, schedule.keep);
   return { name, bytes, takenMs, missing: missing.length };
 }

@@ -33,7 +33,7 @@ export function takeBackup(world: World, entry: NodeId, done: (taken: Taken) => 
       });
     });
 
-  ask({ type: 'backupBegin', partial, ttlMs: 20_000 }, (cut) => {
+  ask({ type: 'backupBegin', partial, hasLinkKeys: true, ttlMs: 20_000 }, (cut) => {
     backup = cut.backup;
     const checkpoints = new Map<string, Checkpoint>();
     const read = (before: Uint8Array): void => {

@@ -58,7 +58,7 @@ describe.skipIf(process.env['CI'] || !isOnPath('weed'))('outside of CI, where th
 
   test('scheduled backups reach a real S3 store once each, also after the leader is killed, and a failure is reported', async () => {
     const to = `s3://backups/prod?endpoint=${weed.endpoint}`;
-    const set = await testbed.conclave('backup', 'schedule', '--every', '5s', '--to', to, '--keep', '2', '--encrypt');
+    const set = await testbed.conclave('backup', 'schedule', '--every', '5s', '--to', to, '--keep', '2');
     expect(set).toMatchObject({ code: 0, err: '' });
     await eventually(async () => (await stored()).length).toBeGreaterThan(0);
     await testbed.conclave('kill', await leaderOf(testbed));

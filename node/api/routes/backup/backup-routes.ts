@@ -10,7 +10,15 @@ const { textLengthMax, everyMsMin, keepMax } = scheduleLimits;
 const stalledMs = 120_000;
 
 const MayBePartial = Type.Optional(Type.Boolean({ description: 'go on without agents whose state cannot be read' }));
-const TakeBody = Type.Object({ partial: MayBePartial }, { additionalProperties: false });
+const TakeBody = Type.Object(
+  {
+    partial: MayBePartial,
+    unsafe_link_keys: Type.Optional(
+      Type.Boolean({ description: "include the keys of sites' links; for a client that encrypts the file" }),
+    ),
+  },
+  { additionalProperties: false },
+);
 
 const Text = (description: string) => Type.String({ minLength: 1, maxLength: textLengthMax, description });
 const ScheduleBody = Type.Object(
@@ -20,7 +28,10 @@ const ScheduleBody = Type.Object(
     every_ms: Type.Optional(Type.Integer({ minimum: everyMsMin, maximum: 366 * 86_400_000 })),
     to: Text('an absolute path on the nodes, or `s3://bucket/prefix?endpoint=…&region=…`'),
     keep: Type.Integer({ minimum: 1, maximum: keepMax, default: 7 }),
-    encrypt: Type.Optional(Type.Boolean({ description: "with the passphrase in each node's file of secrets" })),
+    encrypt: Type.Optional(
+      Type.Boolean({ description: "with the passphrase in each node's file of secrets; the default" }),
+    ),
+    unsafe_unencrypted: Type.Optional(Type.Boolean({ description: 'store all data in the clear' })),
     partial: MayBePartial,
   },
   { additionalProperties: false },
@@ -63,9 +74,14 @@ function scheduleIn({
   every_ms,
   to,
   keep,
-  encrypt = false,
+  unsafe_unencrypted: isPlain = false,
+  encrypt = !isPlain,
   partial = false,
 }: Static<typeof ScheduleBody>): BackupSchedule {
+  if (encrypt === isPlain)
+    throw errors.bodyMalformed({
+      reason: 'backups are encrypted unless "unsafe_unencrypted" is true, and "encrypt" says otherwise',
+    });
   const rest = { to, keep, encrypt, partial };
   if (cron !== undefined && every_ms === undefined) return { when: { cron, timeZone: time_zone ?? 'UTC' }, ...rest };
   if (every_ms !== undefined && (cron ?? time_zone) === undefined) return { when: { everyMs: every_ms }, ...rest };
@@ -136,12 +152,13 @@ export const backupRoutes: readonly Route[] = [
     role: 'admin',
     summary: 'Takes a backup, and streams it as the answer',
     description:
-      "The file is not encrypted, and has the cluster's secrets. If the backup fails after its first bytes, the " +
+      "The file is not encrypted, and has all of the cluster's data. If the backup fails after its first bytes, the " +
       'connection is closed before the end of the answer, and the file has no trailer.',
     body: TakeBody,
     errors: ['backupFailed', 'agentsUnreadable'],
     async handle(api, request, reply) {
-      const file = (await api.backups()).take((request.body as Static<typeof TakeBody>).partial === true);
+      const { partial = false, unsafe_link_keys: hasLinkKeys = false } = request.body as Static<typeof TakeBody>;
+      const file = (await api.backups()).take({ partial, hasLinkKeys });
       const first = await file.next().catch((error: { body?: ErrorBody }) => {
         throw error.body === undefined ? error : thrown(error.body);
       });

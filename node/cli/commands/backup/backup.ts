@@ -21,6 +21,7 @@ interface ScheduleOptions {
   to?: string;
   keep?: number;
   encrypt?: boolean;
+  unsafeUnencrypted?: boolean;
   partial?: boolean;
   off?: boolean;
 }
@@ -48,7 +49,7 @@ function scheduleText({ schedule }: ScheduleAnswer): string {
   const lines = [
     `Schedule   ${cron === null ? `every ${(everyMs ?? 0) / 1_000} s` : `${cron} (${zone})`}${partial ? ', partial if need be' : ''}`,
     `Store      ${to}, the newest ${keep}`,
-    `Encrypted  ${encrypt ? 'yes' : "no: the files have the cluster's secrets in the clear"}`,
+    `Encrypted  ${encrypt ? 'yes' : "no: the files have all data in the clear, and no keys of sites' links"}`,
     `Next       ${dueMs === null ? 'never' : timeText(dueMs)}`,
     `Last       ${last === null ? 'none' : `${timeText(last.taken_ms)}, ${bytesText(last.bytes)}${lacks}`}`,
     ...(failure === null ? [] : [`FAILED     ${timeText(failure.at_ms)}: ${failure.reason}`]),
@@ -83,17 +84,23 @@ function endedText({ schedule }: ScheduleAnswer): string {
 
 function changeSchedule(client: Client, { off, ...options }: ScheduleOptions): Promise<ScheduleAnswer> {
   if (Object.keys(options).length === 0) return off ? client.delete(schedulePath) : client.get(schedulePath);
-  const { every, timeZone, ...rest } = options;
+  const { every, timeZone, unsafeUnencrypted, ...rest } = options;
   if (off || options.to === undefined || (every ?? options.cron) === undefined)
     throw new UsageError(
       'A schedule needs "--to" with "--cron" or "--every"; "--off" stands alone. Nothing was changed.',
     );
-  return client.put(schedulePath, { ...rest, every_ms: every, time_zone: timeZone });
+  return client.put(schedulePath, {
+    ...rest,
+    every_ms: every,
+    time_zone: timeZone,
+    unsafe_unencrypted: unsafeUnencrypted,
+  });
 }
 
 const takeHelp = `
 With a passphrase, from the file or from CONCLAVE_BACKUP_PASSPHRASE, the backup
-is encrypted. Without one it has the secrets of the cluster in the clear.
+is encrypted. Without one it has all data in the clear, and lacks the keys with
+which a restored cluster takes over the links of sites.
 
 Examples:
   conclave backup > cluster.backup
@@ -107,13 +114,13 @@ Examples:
 
 const scheduleHelp = `
 The leader takes the backups, so every node needs the store, and its secrets in
-the file that CONCLAVE_BACKUP_SECRETS_FILE names. A schedule raises the log to
-version 4: nodes with an older program cannot join after that.
+the file that CONCLAVE_BACKUP_SECRETS_FILE names. The backups are encrypted with
+CONCLAVE_BACKUP_PASSPHRASE from that file.
 
 Examples:
   conclave backup schedule --every 6h --to /mnt/backups --keep 28
   conclave backup schedule --cron '30 2 * * *' --time-zone Europe/Berlin \\
-    --to 's3://backups/prod?region=eu-west-1' --encrypt`;
+    --to 's3://backups/prod?region=eu-west-1'`;
 
 const partialOption = ['--partial', 'go on without agents whose state cannot be read'] as const;
 
@@ -167,7 +174,8 @@ function registerSchedule(backup: Command, session: Session): void {
     )
     .option('--to <store>', 'an absolute path on the nodes, or an s3:// URL')
     .option('--keep <count>', 'number of backups to keep (default: 7)', whole(1, 1_000))
-    .option('--encrypt', "encrypt with the passphrase in the nodes' secrets")
+    .addOption(new Option('--encrypt', 'the default').hideHelp().conflicts('unsafeUnencrypted'))
+    .option('--unsafe-unencrypted', 'store all data in the clear, without a passphrase')
     .option(...partialOption)
     .option('--off', 'end the schedule; its backups stay')
     .addHelpText('after', scheduleHelp)

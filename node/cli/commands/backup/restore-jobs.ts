@@ -93,6 +93,10 @@ export function clusterRestore(
   const notes = [
     ...(lacking.length > 0 ? [`Left out, as the backup has no state to go on from: ${counted(lacking.length)}.`] : []),
     ...tieLines(ties.what, takesOver),
+    ...ties.keyless.map(
+      (what) =>
+        `A backup without encryption has no keys of links, so no take-over brings back ${what}. Use a new invitation.`,
+    ),
     ...secretLines(backup.secretCommands),
   ];
   const look = async (cluster: Restoring) => clusterForecast(id, agents.length, await cluster.status());

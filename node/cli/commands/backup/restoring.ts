@@ -43,9 +43,9 @@ export class Restoring {
   }
 
   /** The cluster first tries the store, as for any new schedule. */
-  async schedule({ when, ...rest }: BackupSchedule): Promise<void> {
+  async schedule({ when, encrypt, ...rest }: BackupSchedule): Promise<void> {
     const times = 'cron' in when ? { cron: when.cron, time_zone: when.timeZone } : { every_ms: when.everyMs };
-    await repeated(() => this.#client.put('/backups/schedule', { ...rest, ...times }));
+    await repeated(() => this.#client.put('/backups/schedule', { ...rest, ...times, unsafe_unencrypted: !encrypt }));
   }
 
   async send(id: string, agent: string, checkpoint: Uint8Array): Promise<void> {

@@ -69,7 +69,8 @@ export async function takeBackup(client: Client, console: Console, options: Take
   const interrupted = new AbortController();
   async function* records(): AsyncGenerator<BackupRecord> {
     let agents = 0;
-    for await (const record of readBackup(client.download('/backups', { partial }, interrupted.signal))) {
+    const body = { partial, unsafe_link_keys: passphrase !== undefined };
+    for await (const record of readBackup(client.download('/backups', body, interrupted.signal))) {
       if (record.kind === 'header') agents = record.header.contents.agents;
       summing.add(record);
       status.show(() => `${sums.agents.length} of ${agents} agents, ${bytesText(sums.agentBytes)}`);
@@ -96,7 +97,9 @@ export async function takeBackup(client: Client, console: Console, options: Take
     `Backed up cluster ${printable(cluster)} at log index ${index}: ${agents.length} agents, ${bytesText(bytes)}${isEncrypted ? ', encrypted' : ''}.`,
     ...(isEncrypted
       ? []
-      : ['The file is not encrypted and has the secrets of the cluster; "--passphrase-file" encrypts it.']),
+      : [
+          `The file is not encrypted: it has all data in the clear, and no keys of sites' links. "--passphrase-file" encrypts it.`,
+        ]),
     ...backupWarnings(summary),
   ];
   console.err.write(`${lines.join('\n')}\n`);

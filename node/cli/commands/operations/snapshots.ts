@@ -1,4 +1,5 @@
 import { open, rm } from 'node:fs/promises';
+import { encrypted } from '../../../backup/encryption.ts';
 import { writeBackup } from '../../../backup/writer.ts';
 import type { Salvage, SalvagedAgent } from '../../../recover/main.ts';
 import { CommandRefused } from '../../output/command-error.ts';
@@ -10,12 +11,13 @@ import { readVersion } from '../version.ts';
 const rowsMax = 50;
 
 /** Writes what `conclave recover --snapshots` has found as a backup. An existing file is never replaced. */
-export async function writeSalvage(salvage: Salvage, path: string): Promise<void> {
+export async function writeSalvage(salvage: Salvage, path: string, passphrase: string | undefined): Promise<void> {
   const refused = (error: unknown): CommandRefused =>
     new CommandRefused(`${path} cannot be written: ${(error as Error).message}. Nothing was changed.`);
   const file = await open(path, 'wx', 0o600).catch((error: unknown) => Promise.reject(refused(error)));
   try {
-    await file.writeFile(writeBackup(salvage.records(readVersion())));
+    const plain = writeBackup(salvage.records(readVersion(), passphrase !== undefined));
+    await file.writeFile(passphrase === undefined ? plain : encrypted(plain, passphrase));
     await file.sync();
   } catch (error) {
     await rm(path, { force: true });

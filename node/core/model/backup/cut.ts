@@ -21,10 +21,17 @@ export interface Cut {
   logVersion: number;
   takenMs: number;
   contents: BackupContents;
-  /** The replicated state at `index`, as a snapshot encodes it. */
+  /** The replicated state at `index`, as a snapshot encodes it, without the keys that `backupHead` leaves out. */
   state: Uint8Array[];
   agents: (AgentStep & { node: NodeId })[];
   missing: MissingAgent[];
+}
+
+export interface CutOptions {
+  /** Agents that cannot be read are listed, and do not make the operation fail. */
+  partial: boolean;
+  /** The state keeps the keys of sites' links. Only for a file that will be encrypted. */
+  hasLinkKeys?: boolean;
 }
 
 /** What the node that takes a backup asks of the others: the first three in this order, then `renew` until `drop`. */
@@ -40,8 +47,7 @@ export interface CutAnswer {
 }
 
 export type CutOperation =
-  /** `partial`: agents that cannot be read are listed, and do not make the operation fail. */
-  | { type: 'backupBegin'; partial: boolean; ttlMs: number }
+  | ({ type: 'backupBegin'; ttlMs: number } & CutOptions)
   | { type: 'backupEnd'; backup: string }
   /** Between nodes. `agents` is for `release`. `index`: the entry node's at the beginning; older programs omit it. */
   | { type: 'backupStep'; node: NodeId; backup: string; step: CutStep; agents: string[]; index?: number; ttlMs: number }

@@ -7,18 +7,20 @@ import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { HomeState } from '../sites/home-state.ts';
 import { SiteTable } from '../sites/site-table.ts';
+import { hasKeys } from './backup-head.ts';
 
 /** What connects a cluster with others. Only one cluster may have it, so a restore brings it back only on request. */
 export function* tiesOf({ sites, home }: ClusterState): Generator<RestoredTie> {
   const stored = sites.encode();
   for (const site of stored?.removed ?? []) yield { kind: 'removedSite', site };
-  for (const { link: _, pending, ...site } of stored?.sites ?? []) {
+  for (const { link: _, pending, ...site } of stored?.sites.filter(hasKeys) ?? []) {
     yield { kind: 'site', site };
     for (const intent of pending) yield { kind: 'intent', siteId: site.id, intent };
   }
   const { record, agents = [], groups = [], types = [] } = home.encode() ?? {};
   // Home reports the events that it had not acknowledged as lost, by the gap in their numbers.
-  if (record !== undefined) yield { kind: 'home', record, agents, groups, types, eventsFrom: home.lastEvent + 1 };
+  if (record !== undefined && hasKeys(record))
+    yield { kind: 'home', record, agents, groups, types, eventsFrom: home.lastEvent + 1 };
 }
 
 /**

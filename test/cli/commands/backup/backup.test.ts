@@ -44,6 +44,7 @@ describe('conclave backup', () => {
     const out = createWriteStream(path, { mode: 0o644 });
     await once(out, 'open');
     expect(await backupTo(out)).toEqual({ code: 0, err: expect.stringMatching(/3 agents.*\n.*not encrypted/) });
+    expect(asked('backupBegin')).toMatchObject([{ hasLinkKeys: false }]);
     out.close();
     expect((await stat(path)).mode & 0o777).toBe(0o600);
     const records = await listOf(readBackup(createReadStream(path)));
@@ -63,7 +64,7 @@ describe('conclave backup', () => {
     const done = await here.conclave('backup', '--out', path, '--passphrase-file', passphrase, '--partial', '--json');
     expect(done).toMatchObject({ code: 0, err: expect.stringMatching(/PARTIAL.*lost/) });
     expect(done.json()).toMatchObject({ encrypted: true, missing: [{ name: 'lost' }] });
-    expect(asked('backupBegin')).toMatchObject([{ partial: true }]);
+    expect(asked('backupBegin')).toMatchObject([{ partial: true, hasLinkKeys: true }]);
     await expect(summarizeBackup([readFileSync(path)])).rejects.toMatchObject({ problem: 'passphraseNeeded' });
   });
 
@@ -131,6 +132,7 @@ describe('the schedule of backups', () => {
       '30 2 * * *',
       '--time-zone',
       'Asia/Tokyo',
+      '--unsafe-unencrypted',
       '--to',
       to,
     );
@@ -151,6 +153,15 @@ describe('the schedule of backups', () => {
     expect(asked('setBackupSchedule').at(-1)).toEqual({ type: 'setBackupSchedule' });
   });
 
+  it('is not stored without encryption for "encrypt": false alone', async () => {
+    const answer = await fetch(`${here.url}/api/v1/cluster/backups/schedule`, {
+      method: 'PUT',
+      headers: { authorization: `Bearer ${await makeToken()}`, 'content-type': 'application/json' },
+      body: JSON.stringify({ every_ms: 60_000, to: here.directory, encrypt: false }),
+    });
+    expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('unsafe_unencrypted')]);
+  });
+
   it('says that "--off" changed nothing when there was no schedule', async () => {
     here.node.answers = { backupSchedule: () => ({ cluster: 'c1' }) };
     const ended = await here.conclave('backup', 'schedule', '--off');
@@ -163,8 +174,10 @@ describe('the schedule of backups', () => {
     [['--cron', '0 0 30 2 *'], 'no time that will come'],
     [['--cron', '0 0 * * *', '--time-zone', 'Mars/Olympus'], 'Mars/Olympus'],
     [['--every', '1h', '--encrypt'], 'CONCLAVE_BACKUP_PASSPHRASE is not set'],
-    [['--every', '1h', '--to', 'relative'], 'absolute path'],
-    [['--every', '1h', '--to', 's3://bucket?endpoint=http://127.0.0.1:1'], 'AWS_ACCESS_KEY_ID'],
+    [['--every', '1h'], 'CONCLAVE_BACKUP_PASSPHRASE is not set.*--unsafe-unencrypted'],
+    [['--every', '1h', '--encrypt', '--unsafe-unencrypted'], 'cannot be used with'],
+    [['--every', '1h', '--unsafe-unencrypted', '--to', 'relative'], 'absolute path'],
+    [['--every', '1h', '--unsafe-unencrypted', '--to', 's3://bucket?endpoint=http://127.0.0.1:1'], 'AWS_ACCESS_KEY_ID'],
     [['--every', '2s'], "'--every <duration>'.* from 5s to 366d"],
     [['--keep', '3'], '--cron'],
   ])('is refused with %j', async (options, reason) => {
