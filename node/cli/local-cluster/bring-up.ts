@@ -42,7 +42,10 @@ const logLinesShown = 15;
 
 /** The fields of `GET /api/v1/cluster/status` that are needed here. */
 export type StatusNode = Pick<StatusView['nodes'][number], 'id' | 'name' | 'admin' | 'status' | 'membership'> &
-  Pick<StatusView['nodes'][number], 'reachable' | 'voter' | 'leader' | 'agents' | 'removed'> & { plain_api?: boolean };
+  Pick<StatusView['nodes'][number], 'reachable' | 'voter' | 'leader' | 'agents' | 'removed'> & {
+    plain_api?: boolean;
+    drain?: { stopping: boolean } | null;
+  };
 export interface Status {
   cluster: string;
   mode: StatusView['mode'];
@@ -229,9 +232,10 @@ export async function waitForMembers(options: Omit<BringUpOptions, 'count'> & { 
 }
 
 function namesMissing(nodes: readonly FleetNode[], status: Status | undefined): string[] {
+  // After `down`, the log lists each node as stopping until it has admitted the node's new start.
   const members = (status?.nodes ?? []).filter(
-    ({ membership, reachable, status: shown }) =>
-      membership === 'alive' && reachable && (shown === 'active' || shown === 'draining'),
+    ({ membership, reachable, status: shown, drain }) =>
+      membership === 'alive' && reachable && drain?.stopping !== true && (shown === 'active' || shown === 'draining'),
   );
   const names = new Set(members.map((member) => member.name));
   return nodes.map((node) => node.name).filter((name) => !names.has(name));
