@@ -46,12 +46,12 @@ function Liveness() {
 
 function Session() {
   if (caller.value === undefined || nodes.value === undefined) return null;
-  const { name, role, expires_ms: expiresMs } = caller.value;
+  const { name, role, rights, expires_ms: expiresMs } = caller.value;
   return (
     <div class="row last session">
       <Liveness />
       <span class="muted caller">
-        {name}, role {role}, until {timeText(expiresMs).slice(0, -3)}
+        {name}, role {[role, ...rights].join(' + ')}, until {timeText(expiresMs).slice(0, -3)}
       </span>
       <button type="button" onClick={() => logOut()}>
         Log out

@@ -1,6 +1,6 @@
 import type { KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
-import { roles } from '../core/model/access/listed-token.ts';
+import { type Grant, type Right, rights, roles } from '../core/model/access/listed-token.ts';
 import { errors } from '../core/model/errors.ts';
 import { tokenKeysOf } from './public-keys.ts';
 import { type Caller, keyIdOf } from './routes/access.ts';
@@ -95,19 +95,33 @@ export class BearerCheck {
 }
 
 /** Throws `tokenInvalid` for claims that limit the token in a way that this node does not understand. */
-function callerOf({ jti, sub, aud, exp, role: claimed, agent, agent_type: type }: JWTPayload): Caller {
+function callerOf(claims: JWTPayload): Caller {
+  const { jti, sub, aud, exp, agent, agent_type: type } = claims;
   const caller = {
     ...(typeof jti === 'string' && { id: jti }),
     name: typeof sub === 'string' ? sub : '',
     expiresMs: Number(exp) * 1_000,
   };
   if ([aud].flat().includes(adminAudience)) return { ...caller, role: 'admin' };
-  const role = roles.find((one) => one === claimed);
-  if (role === undefined) throw errors.tokenInvalid({ reason: `its "role" is none of ${roles.join(', ')}` });
-  if (agent === undefined && type === undefined) return { ...caller, role };
-  if (typeof agent === 'string' && type === undefined) return { ...caller, role, agent };
-  if (typeof type === 'string' && agent === undefined) return { ...caller, role, type };
+  const grant = grantOf(claims);
+  if (agent === undefined && type === undefined) return { ...caller, ...grant };
+  if (typeof agent === 'string' && type === undefined) return { ...caller, ...grant, agent };
+  if (typeof type === 'string' && agent === undefined) return { ...caller, ...grant, type };
   throw errors.tokenInvalid({ reason: 'it may have one name, either as "agent" or as "agent_type"' });
+}
+
+const areRights = (claimed: unknown): claimed is Right[] =>
+  Array.isArray(claimed) && claimed.every((one) => rights.includes(one));
+
+function grantOf({ role: claimed, rights: given, container }: JWTPayload): Grant {
+  if (given !== undefined && !areRights(given))
+    throw errors.tokenInvalid({ reason: `its "rights" are no list of ${rights.join(', ')}` });
+  const role = roles.find((one) => one === claimed);
+  if (role === undefined && (claimed !== undefined || !given?.length))
+    throw errors.tokenInvalid({ reason: `its "role" is none of ${roles.join(', ')}` });
+  if (given?.includes('register') ? typeof container !== 'string' : container !== undefined)
+    throw errors.tokenInvalid({ reason: 'the right "register" and a name as "container" belong together' });
+  return { role, rights: given, container: container as string | undefined };
 }
 
 const tokenOf = (header: string | undefined): string | undefined => /^Bearer +([^\s]+) *$/i.exec(header ?? '')?.[1];

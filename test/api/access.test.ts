@@ -109,7 +109,6 @@ const task = [
   'POST /topics/:topic',
   'POST /api/v1/flows/:flow/runs',
   'POST /api/v1/flows/:flow/runs/:run/events/:name',
-  'POST /registrants',
   'POST /registrants/:registrant/heartbeat',
   'DELETE /registrants/:registrant',
   'POST /hub/messages',
@@ -123,6 +122,7 @@ const task = [
 ];
 const operate = [
   ...task,
+  'POST /registrants',
   'POST /discovery/scan',
   'POST /agents/deploy',
   'DELETE /agents/:agent',
@@ -196,6 +196,23 @@ const admin = [
   'DELETE /tokens/:token',
 ];
 
+/** What each right allows by itself. */
+const byRight = {
+  metrics: ['GET /token', 'GET /metrics'],
+  approve: ['GET /token', 'GET /api/v1/approvals', 'POST /api/v1/approvals/:approval'],
+  register: [
+    'GET /token',
+    'POST /registrants',
+    // The others are for the container's owner only.
+    'POST /registrants/:registrant/heartbeat',
+    'DELETE /registrants/:registrant',
+    'GET /hub/inboxes/:container',
+    'POST /hub/inboxes/:container/messages/:receipt',
+    'DELETE /hub/inboxes/:container/messages/:receipt',
+    'PUT /hub/inboxes/:container/key',
+  ],
+};
+
 describe('roles', () => {
   it('the server has no route beside those that this matrix tries', () => {
     const methods = served.server.printRoutes().match(/\b(GET|POST|PUT|PATCH|DELETE)\b/g);
@@ -227,22 +244,67 @@ describe('roles', () => {
     expect(error).toMatchObject({ code: 'roleForbids', details: { role: 'task', needed: 'operate' } });
   });
 
-  it.each([{}, { role: 'root' }, { role: 'read', agent: ['a'] }, { role: 'read', agent: 'a', agent_type: 't' }])(
-    'a limited token with the claims %j is invalid',
-    async (claims) => {
-      expect((await ask(await limited(claims), 'GET', `${cluster}/status`)).statusCode).toBe(401);
-    },
-  );
+  it.each([
+    {},
+    { rights: [] },
+    { rights: 'metrics' },
+    { role: 'read', rights: ['all'] },
+    { rights: ['register'] },
+    { role: 'read', container: 'a' },
+    { role: 'root', rights: ['metrics'] },
+    { role: 'root' },
+    { role: 'read', agent: ['a'] },
+    { role: 'read', agent: 'a', agent_type: 't' },
+  ])('a limited token with the claims %j is invalid', async (claims) => {
+    expect((await ask(await limited(claims), 'GET', `${cluster}/status`)).statusCode).toBe(401);
+  });
 
   it('a caller learns its own name, role and limits', async () => {
     const answer = await ask(await limited({ role: 'task', agent: 'a' }), 'GET', `${cluster}/token`);
     expect(answer.json()).toEqual({
       name: 'operator',
       role: 'task',
+      rights: [],
+      container: null,
       agent: 'a',
       type: null,
       expires_ms: expect.any(Number),
     });
+  });
+});
+
+describe('rights', () => {
+  const byRole = Object.entries({ none: [], read, task, operate, admin });
+  const matrix = byRole.flatMap(([role, ofRole]) =>
+    Object.entries(byRight).map(([right, ofRight]) => ({ role, right, routes: new Set([...ofRole, ...ofRight]) })),
+  );
+
+  it.each(matrix)('the role $role with the right $right has the routes of both, and no others', async (cell) => {
+    const { role, right, routes } = cell;
+    const claims = { ...(role !== 'none' && { role }), ...(right === 'register' && { container: 'a' }) };
+    // Whose container it is does not count here.
+    served.node.answers.registrants = () => errors.registrantUnknown({ registrant: 'a' });
+    expect(await allowedFor(await limited({ ...claims, rights: [right] }))).toEqual([...routes].sort());
+  });
+
+  it('a right keeps to the type of its token', async () => {
+    const token = await limited({ rights: ['approve', 'metrics'], agent_type: 'b' });
+    expect(await allowedFor(token)).toEqual(byRight.approve.toSorted());
+  });
+
+  it('the right to register is for one name, and for a container that can confirm its id', async () => {
+    served.token = await limited({ role: 'task', rights: ['register'], container: 'worker-1' });
+    const register = async (said: object) =>
+      (await served.send('POST', `${cluster}/registrants`, { url: 'http://127.0.0.1:9', ...said })).json().error?.code;
+    expect(await register({ name: 'worker-2' })).toBe('scopeForbids');
+    expect(await register({ name: 'worker-1', protocol: 'earlier' })).toBe('roleForbids');
+    expect(served.node.asked).toEqual([]);
+    expect(await register({ name: 'worker-1' })).toBeUndefined();
+  });
+
+  it('a refusal names the right that would do', async () => {
+    const { error } = (await ask(await limited({ role: 'task' }), 'POST', `${cluster}/registrants`)).json();
+    expect(error.message).toContain('"conclave token --register <name>"');
   });
 });
 

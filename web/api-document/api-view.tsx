@@ -16,6 +16,7 @@ interface Operation {
   summary: string;
   description?: string;
   'x-role'?: string;
+  'x-rights'?: string[];
   parameters: { name: string; in: string; required: boolean; description?: string; schema: Schema }[];
   requestBody?: { required: boolean; content: Content };
   responses: Record<string, { description: string; content?: Content }>;
@@ -53,11 +54,14 @@ const Bodies = ({
   ));
 
 function OperationDetails({ operation, schemas }: { operation: Operation; schemas: Schemas }) {
-  const { description, parameters, requestBody, responses, 'x-role': role } = operation;
+  const { description, parameters, requestBody, responses, 'x-role': role, 'x-rights': rights } = operation;
+  const orRight = rights === undefined ? '' : `, or the right ${rights.join(' or ')}`;
   return (
     <>
       <Paragraphs text={description} />
-      <p class="muted">{role === undefined ? 'Needs no token.' : `Needs a token with at least the role ${role}.`}</p>
+      <p class="muted">
+        {role === undefined ? 'Needs no token.' : `Needs a token with at least the role ${role}${orRight}.`}
+      </p>
       {parameters.length > 0 && <h3>Parameters</h3>}
       {parameters.map(({ name, in: place, required, description: about, schema }) => (
         <Field

@@ -134,9 +134,12 @@ class Watch {
 }
 
 async function loadCaller(stop: AbortSignal): Promise<void> {
-  const answer = await request<Caller>('/token', { signal: stop });
+  const { role, ...answer } = await request<Omit<Caller, 'role'> & { role: Caller['role'] | null }>('/token', {
+    signal: stop,
+  });
+  if (role === null) return logOut('The token has no role, and the page needs at least the role read.');
   const scope = answer.agent ?? answer.type;
-  if (scope === null) caller.value = answer;
+  if (scope === null) caller.value = { ...answer, role };
   else logOut(`The token is valid only for "${scope}", and the page needs one for the whole cluster.`);
 }
 

@@ -2,7 +2,7 @@ import './action.css';
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Role } from '../../node/core/model/access/listed-token.ts';
+import type { Right, Role } from '../../node/core/model/access/listed-token.ts';
 import { may } from '../client/caller.ts';
 import { isCurrent } from '../client/connection.ts';
 import { token } from '../client/token.ts';
@@ -13,6 +13,8 @@ interface ActionProps {
   question: string;
   /** The lowest role to which the action is offered. */
   role: Role;
+  /** A right that allows the action to any role. */
+  right?: Right;
   /** The action cannot be undone. */
   isFinal?: boolean;
   /** What will happen, and fields whose values `act` receives. */
@@ -34,7 +36,7 @@ token.subscribe(() => {
 
 /** A button that changes the cluster, after a confirmation. It is missing if the role forbids it, or the cluster's state is unknown. */
 export function Action(props: ActionProps) {
-  if (!may(props.role) || !isCurrent.value) return null;
+  if (!may(props.role, props.right) || !isCurrent.value) return null;
   return (
     <button type="button" aria-haspopup="dialog" onClick={() => (asked.value = props)}>
       {props.verb}…

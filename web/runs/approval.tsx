@@ -49,6 +49,7 @@ export function Approval({ id, run, question, children }: ApprovalProps) {
       verb={verb}
       question={`${verb} this?`}
       role="operate"
+      right="approve"
       isFinal={!approved}
       act={(fields) =>
         post(

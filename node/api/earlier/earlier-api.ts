@@ -1,9 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import project from '../../../package.json' with { type: 'json' };
-import { roles } from '../../core/model/access/listed-token.ts';
 import { problemOf } from '../json/problem.ts';
-import { type Caller, roleOf } from '../routes/access.ts';
+import { type Caller, isAllowed, roleOf } from '../routes/access.ts';
 import { type Api, base } from '../routes/route.ts';
 import { checkToken, tokenIn } from './account-token.ts';
 import { agentRoutes } from './agent-routes.ts';
@@ -44,7 +43,7 @@ async function admit(api: Api, route: EarlierRoute, { headers }: FastifyRequest)
     throw new Refusal(route.invalidTokenStatus ?? 401, `The bearer token is not valid: ${caller}. ${advice}`);
   const { name, role } = caller;
   const needed = roleOf(route);
-  if (roles.indexOf(role) >= roles.indexOf(needed)) return caller;
+  if (isAllowed(caller, route)) return caller;
   const problem = `The account "${name}" has the role ${role}, and this request needs ${needed}`;
   throw new Refusal(403, `${problem}. Nothing was changed. Use another account.`);
 }

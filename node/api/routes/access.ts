@@ -1,20 +1,19 @@
 import { createHash } from 'node:crypto';
 import { isInbox } from '../../core/hub/inbox-name.ts';
-import { type Role, roles } from '../../core/model/access/listed-token.ts';
+import { type Grant, hasRole, type Right, type Role } from '../../core/model/access/listed-token.ts';
 import { errors } from '../../core/model/errors.ts';
 import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 
 /** The sender of a request, as its token describes it. */
-export interface Caller {
+export interface Caller extends Grant {
   /** The id under which the cluster may list the token. */
   id?: string;
   /** Names the key that signed the token. */
   keyId?: string;
   name: string;
-  role: Role;
   /** The only agent, or the only type with its agents, for which the token is valid. */
-  agent?: string;
-  type?: string;
+  agent?: string | undefined;
+  type?: string | undefined;
   /** End of the token, ms since 1970. */
   expiresMs: number;
 }
@@ -26,6 +25,8 @@ export interface AccessRules {
   method: string;
   /** The lowest role that may use the route: `read` for `GET`, and `operate` otherwise, when omitted. */
   role?: Role;
+  /** Each of these rights allows the route as well, whatever the role. */
+  rights?: readonly Right[];
   /** The route says nothing about the cluster, so it also serves tokens for one agent or type. */
   isForAnyScope?: boolean;
   /** The route asks only `api.flows`, where a token for one type sees no other, so it also serves such tokens. */
@@ -34,10 +35,19 @@ export interface AccessRules {
 
 export const roleOf = ({ method, role }: AccessRules): Role => role ?? (method === 'GET' ? 'read' : 'operate');
 
-/** Throws `roleForbids` unless the caller's role is at least that of the route. */
-export function checkRole({ name, role }: Caller, route: AccessRules): void {
-  const needed = roleOf(route);
-  if (roles.indexOf(role) < roles.indexOf(needed)) throw errors.roleForbids({ name, role, needed });
+export const isAllowed = (caller: Grant, route: AccessRules): boolean =>
+  hasRole(caller, roleOf(route)) || route.rights?.some((right) => caller.rights?.includes(right)) === true;
+
+/** Throws `roleForbids` unless the caller has at least the role of the route, or one of the route's rights. */
+export function checkRole(caller: Caller, route: AccessRules): void {
+  if (isAllowed(caller, route)) return;
+  const [right] = route.rights ?? [];
+  throw errors.roleForbids({
+    name: caller.name,
+    role: caller.role ?? null,
+    needed: roleOf(route),
+    ...(right && { right }),
+  });
 }
 
 /**
@@ -48,7 +58,7 @@ export function checkInboxAccess(caller: Caller, route: AccessRules & { url: str
   const { agent, type } = path as { agent?: string; type?: string };
   const name = agent ?? type ?? '';
   if (!(isInbox(name) || isOfBlobs(name)) || (route.method === 'GET' && /:(agent|type)$/.test(route.url))) return;
-  checkRole(caller, { ...route, role: 'admin' });
+  checkRole(caller, { method: route.method, role: 'admin' });
 }
 
 export const hasScope = ({ agent, type }: Caller): boolean => agent !== undefined || type !== undefined;

@@ -9,6 +9,7 @@ export const metricsRoutes: readonly Route[] = [
   {
     method: 'GET',
     url: '/metrics',
+    rights: ['metrics'],
     summary: "Returns the node's metrics for Prometheus",
     answerType: 'text/plain',
     async handle(api, _request, reply) {

@@ -133,7 +133,7 @@ function operationOf(route: Described, schemas: Schemas) {
     tags: [tagOf(url)],
     summary,
     ...(description !== undefined && { description }),
-    ...(open ? { security: [] } : { 'x-role': roleOf(route) }),
+    ...(open ? { security: [] } : { 'x-role': roleOf(route), ...(route.rights && { 'x-rights': route.rights }) }),
     ...(takesTicket && { security: [{ token: [] }, { ticket: [] }] }),
     parameters: [
       ...parametersIn('path', params),

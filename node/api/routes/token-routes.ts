@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import { type ListedToken, roles, tokenNameLengthMax } from '../../core/model/access/listed-token.ts';
+import { type ListedToken, rights, roles, tokenNameLengthMax } from '../../core/model/access/listed-token.ts';
 import { list, number, orNull, text } from '../json/fields.ts';
 import { idPattern } from '../json/schemas.ts';
 import type { Caller } from './access.ts';
@@ -7,11 +7,16 @@ import { base, nameOfCaller, perform, type Route, read } from './route.ts';
 
 const claims = {
   name: text(),
-  role: text(roles.map((role) => `\`${role}\``).join(', ')),
+  role: orNull(Type.Enum([...roles]), '`null`: the token has only its rights'),
+  rights: list(Type.Enum([...rights])),
+  container: orNull(text(), 'the name under which the right `register` registers'),
   agent: orNull(text(), 'the only agent for which the token is valid'),
   type: orNull(text(), 'the only type for which the token is valid, with its agents'),
   expires_ms: number(),
 };
+
+const CallerAnswer = Type.Object(claims);
+export type CallerAnswer = Static<typeof CallerAnswer>;
 
 const TokensAnswer = Type.Object({
   tokens: list(
@@ -31,7 +36,9 @@ const TokenBody = Type.Object(
   {
     id: Id,
     name: TokenName,
-    role: Type.Enum([...roles]),
+    role: Type.Optional(Type.Enum([...roles])),
+    rights: Type.Optional(Type.Array(Type.Enum([...rights]), { uniqueItems: true })),
+    container: Type.Optional(TokenName),
     agent: Type.Optional(Id),
     type: Type.Optional(Id),
     expires_ms: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }),
@@ -39,16 +46,22 @@ const TokenBody = Type.Object(
   { additionalProperties: false },
 );
 
+const callerJson = (caller: Caller): CallerAnswer => ({
+  name: caller.name,
+  role: caller.role ?? null,
+  rights: [...(caller.rights ?? [])],
+  container: caller.container ?? null,
+  agent: caller.agent ?? null,
+  type: caller.type ?? null,
+  expires_ms: caller.expiresMs,
+});
+
 const tokensJson = (tokens: readonly ListedToken[]): TokensAnswer => ({
-  tokens: tokens.map(({ id, name, role, agent, agentType, expiresMs, listedBy, revokedMs }) => ({
-    id,
-    name,
-    role,
-    agent: agent ?? null,
-    type: agentType ?? null,
-    expires_ms: expiresMs,
-    listed_by: listedBy,
-    revoked_ms: revokedMs ?? null,
+  tokens: tokens.map((token) => ({
+    id: token.id,
+    ...callerJson({ ...token, type: token.agentType }),
+    listed_by: token.listedBy,
+    revoked_ms: token.revokedMs ?? null,
   })),
 });
 
@@ -57,12 +70,12 @@ export const tokenRoutes: readonly Route[] = [
   {
     method: 'GET',
     url: `${base}/token`,
-    summary: "Returns the name, role and end of the request's token",
-    answer: Type.Object(claims),
+    summary: "Returns the name, role, rights and end of the request's token",
+    answer: CallerAnswer,
+    rights,
     isForAnyScope: true,
     handle(_api, request) {
-      const { name, role, agent = null, type = null, expiresMs } = request.caller as Caller;
-      return { name, role, agent, type, expires_ms: expiresMs };
+      return callerJson(request.caller as Caller);
     },
   },
   {
@@ -85,15 +98,8 @@ export const tokenRoutes: readonly Route[] = [
     body: TokenBody,
     answer: TokensAnswer,
     async handle(api, request) {
-      const {
-        id,
-        name,
-        role,
-        agent,
-        type: agentType,
-        expires_ms: expiresMs,
-      } = request.body as Static<typeof TokenBody>;
-      const token = { id, name, role, agent, agentType, expiresMs, listedBy: nameOfCaller(request) };
+      const { type: agentType, expires_ms: expiresMs, ...said } = request.body as Static<typeof TokenBody>;
+      const token = { rights: [], ...said, agentType, expiresMs, listedBy: nameOfCaller(request) };
       return tokensJson(await perform(api, { type: 'listToken', token }));
     },
   },
@@ -103,7 +109,7 @@ export const tokenRoutes: readonly Route[] = [
     role: 'admin',
     summary: 'Revokes the token with an id, or all tokens with a name',
     description:
-      'Each node refuses the token and its tickets, and ends its streams of events, once it has applied the decision. ' +
+      'Each node refuses the token and its tickets, and ends its streams, once it has applied the decision. ' +
       'A node that is cut off accepts the token until it hears a leader again.',
     params: Type.Object({ token: TokenName }),
     answer: TokensAnswer,

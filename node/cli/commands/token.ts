@@ -1,19 +1,20 @@
 import { randomUUID } from 'node:crypto';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { TokensAnswer } from '../../api/routes/token-routes.ts';
-import type { Role } from '../../core/model/access/listed-token.ts';
+import type { Right, Role } from '../../core/model/access/listed-token.ts';
 import { partOf } from '../client/agent-path.ts';
 import { Client } from '../client/client.ts';
-import type { Session } from '../client/session.ts';
+import type { Globals, Session } from '../client/session.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
-import { signToken, validMsDefault } from '../local-cluster/token.ts';
+import { nameDefault, signToken, type TokenClaims, validMsDefault } from '../local-cluster/token.ts';
 import { duration } from '../options/duration.ts';
+import { CallRefused, ClusterUnreachable, UsageError } from '../output/command-error.ts';
 import { print, tableOf } from '../output/output.ts';
 
 const roleMeanings: Record<Role, string> = {
   read: 'read everything: status, states, events, metrics, plans',
-  task: 'also send, retry and cancel tasks, and register a container',
-  operate: 'also deploy code, move, delete, drain, and write keys',
+  task: 'also send, retry and cancel tasks, and start runs',
+  operate: 'also deploy code, move, delete, drain, approve, register, and write keys',
   admin: 'also accept the loss of data, manage access, and read the audit trail',
 };
 
@@ -28,12 +29,69 @@ function nameOf(text: string): string {
   );
 }
 
-interface TokenOptions {
+function addRight(text: string, before: Right[] = []): Right[] {
+  if (text === 'metrics' || text === 'approve') return [...new Set<Right>([...before, text])];
+  throw new InvalidArgumentError(
+    'Give metrics or approve. The right register comes with "conclave token --register <name>".',
+  );
+}
+
+/** The options that `token` and `open` share. */
+export interface GrantOptions {
   role: Role;
+  right?: Right[];
   tokenName?: string;
   expires?: number;
+  irrevocable?: boolean;
+}
+
+export const addGrantOptions = (command: Command, role: Role): Command =>
+  command
+    .addOption(roleOption(role))
+    .option('--right <right>', 'a single right: metrics or approve; may be repeated', addRight)
+    .option('--token-name <name>', 'who or what uses the token, for the audit trail and approvals', nameOf)
+    .option('--irrevocable', 'do not list the token, as the cluster has no leader; it lasts an hour at most');
+
+const irrevocableMsMax = 3_600_000;
+
+/** Signs a token for a person to use, and returns it once the cluster lists it: nobody could revoke it otherwise. */
+export async function issueToken(globals: Globals, claims: TokenClaims, irrevocable = false): Promise<string> {
+  const home = openHome(homeDirectory(globals.name));
+  const { validMs = irrevocable ? irrevocableMsMax : validMsDefault, name = nameDefault, ...limits } = claims;
+  if (irrevocable && validMs > irrevocableMsMax)
+    throw new UsageError('An irrevocable token lasts an hour at most. No token was made. Give a shorter "--expires".');
+  const id = randomUUID();
+  const token = await signToken(home, { ...limits, id, name, validMs });
+  if (irrevocable) return token;
+  try {
+    // CONCLAVE_TOKEN may be the expired token that this one is to replace.
+    const client = await Client.open({ ...globals, token: await signToken(home) });
+    await client.post('/tokens', { ...limits, id, name, expires_ms: Date.now() + validMs });
+  } catch (error) {
+    if (error instanceof ClusterUnreachable || (error instanceof CallRefused && error.status >= 500)) {
+      const advice = 'No token was made, since the cluster could not list it. "--irrevocable" makes one for an hour.';
+      throw new ClusterUnreachable(`${error.message} ${advice}`);
+    }
+    throw error;
+  }
+  return token;
+}
+
+interface TokenOptions extends GrantOptions {
+  register?: string;
   agent?: string;
   type?: string;
+}
+
+function claimsOf(options: TokenOptions, hasRole: boolean): TokenClaims {
+  const { right = [], register: container, tokenName: name = container, expires: validMs, agent, type } = options;
+  const rights: Right[] = container === undefined ? right : [...right, 'register'];
+  if (rights.some((one) => (agent ?? (one === 'approve' ? undefined : type)) !== undefined))
+    throw new UsageError(
+      'No right goes with "--agent", and only approve with "--type". No token was made. Make two tokens.',
+    );
+  const role = hasRole || rights.length === 0 ? options.role : undefined;
+  return { name, role, rights, container, validMs, agent, type };
 }
 
 const help = `
@@ -42,37 +100,30 @@ ${Object.entries(roleMeanings)
   .map(([role, meaning]) => `  ${role.padEnd(9)}${meaning}`)
   .join('\n')}
 
-The first token with a name raises the cluster's log to version 2. Nodes with an
-older program cannot join after that.
+Rights (a token with a right has no role, unless --role gives one):
+  metrics  read /metrics
+  approve  list and answer approvals
+  register register one container, renew its lease, and read its inbox
+
+The cluster lists the token, and "conclave tokens --revoke" takes it back.
 
 Examples:
-  curl -H "Authorization: Bearer $(conclave token)" http://127.0.0.1:8000/api/v1/cluster/status
-  conclave token --role read --token-name prometheus --expires 90d
+  export CONCLAVE_TOKEN=$(conclave token)
+  conclave token --right metrics --token-name prometheus --expires 90d
+  conclave token --register worker-1 --expires 90d
   conclave token --role task --type trading --token-name price-feed`;
 
 export function registerToken(program: Command, session: Session): void {
-  program
-    .command('token')
-    .description('print a bearer token for the HTTP API')
-    .addOption(roleOption('admin'))
-    .option(
-      '--token-name <name>',
-      'who or what uses the token; the cluster then lists it, and it can be revoked',
-      nameOf,
-    )
+  addGrantOptions(program.command('token').description('print a bearer token for the HTTP API'), 'admin')
+    .option('--register <name>', 'the right to register a container of this name', nameOf)
     .option('--expires <duration>', 'how long the token is valid, such as 15m or 30d (default: 12h)', duration(3_650))
     .addOption(new Option('--agent <agent>', 'only for this agent').argParser(nameOf).conflicts('type'))
     .option('--type <type>', 'only for this type and its agents', nameOf)
     .addHelpText('after', help)
-    .action(({ role, tokenName: name, expires: validMs = validMsDefault, agent, type }: TokenOptions) =>
+    .action((options: TokenOptions, command: Command) =>
       session.run(async (globals) => {
-        const id = name === undefined ? undefined : randomUUID();
-        const token = await signToken(openHome(homeDirectory(globals.name)), { id, name, role, validMs, agent, type });
-        // A token that could not be listed is not printed: nobody could revoke it.
-        if (id !== undefined) {
-          const client = await Client.open(globals);
-          await client.post('/tokens', { id, name, role, agent, type, expires_ms: Date.now() + validMs });
-        }
+        const claims = claimsOf(options, command.getOptionValueSource('role') !== 'default');
+        const token = await issueToken(globals, claims, options.irrevocable);
         print(session.console, globals.json, { token }, () => token);
       }),
     );
@@ -80,19 +131,21 @@ export function registerToken(program: Command, session: Session): void {
 }
 
 function tokensText({ tokens }: TokensAnswer): string {
-  if (tokens.length === 0) return 'No token is listed. "conclave token --token-name <name>" makes one that is.';
-  const rows = tokens.map(({ name, role, agent, type, expires_ms: expiresMs, revoked_ms: revokedMs, id }) => {
+  if (tokens.length === 0) return 'No token is listed. "conclave token" makes one.';
+  const rows = tokens.map((token) => {
+    const { name, role, rights, container, agent, type, expires_ms: expiresMs, revoked_ms: revokedMs, id } = token;
     const end = `${expiresMs < Date.now() ? 'expired' : 'until'} ${new Date(expiresMs).toISOString().slice(0, 16)}Z`;
     const scope = agent === null ? (type === null ? 'all' : `type ${type}`) : `agent ${agent}`;
-    return [name, role, scope, revokedMs === null ? end : 'revoked', id];
+    const given = rights.map((right) => (right === 'register' ? `register ${container}` : right)).join(', ');
+    return [name, role ?? '-', given || '-', scope, revokedMs === null ? end : 'revoked', id];
   });
-  return tableOf(['NAME', 'ROLE', 'FOR', 'VALID', 'ID'], rows);
+  return tableOf(['NAME', 'ROLE', 'RIGHTS', 'FOR', 'VALID', 'ID'], rows);
 }
 
 function registerTokens(program: Command, session: Session): void {
   program
     .command('tokens')
-    .description('list the tokens that have a name, or revoke one')
+    .description('list the tokens, or revoke one')
     .option('--revoke <name-or-id>', 'revoke the token with this id, or all with this name')
     .addHelpText('after', '\nExample:\n  conclave tokens --revoke price-feed')
     .action(({ revoke }: { revoke?: string }) =>

@@ -1,19 +1,19 @@
 import { importPKCS8, SignJWT } from 'jose';
 import { FleetError } from '../../../docker/fleet.ts';
-import type { Role } from '../../core/model/access/listed-token.ts';
+import type { Grant } from '../../core/model/access/listed-token.ts';
 import { type Home, openHome, othersText } from './home.ts';
 
+export const nameDefault = 'operator';
 export const validMsDefault = 12 * 3_600_000;
 /** Age at which a token is replaced, because some commands run for days. */
 const signAfterMs = 3_600_000;
 /** The key file is read at most this often. A client pauses longer before it opens a stream again. */
 const readKeyAfterMs = 100;
 
-export interface TokenClaims {
+export interface TokenClaims extends Grant {
   /** The id under which the cluster lists the token, so that it can be revoked. */
   id?: string | undefined;
   name?: string | undefined;
-  role?: Role | undefined;
   validMs?: number | undefined;
   /** The only agent, or the only type with its agents, for which the token is valid. */
   agent?: string | undefined;
@@ -41,10 +41,12 @@ export async function signToken(home: Home | string, claims: TokenClaims = {}): 
         `give both "--admin" and "--token".${await othersText(opened)}`,
     );
   }
-  const { id, name = 'operator', role = 'admin', validMs = validMsDefault, agent, type } = claims;
+  const { id, name = nameDefault, rights = [], container, validMs = validMsDefault, agent, type } = claims;
+  const role = claims.role ?? (rights.length === 0 ? 'admin' : undefined);
   // Older nodes know no limits. They refuse the other audience, and so never take a limited token for an admin's.
-  const isLimited = role !== 'admin' || (id ?? agent ?? type) !== undefined;
-  return new SignJWT(isLimited ? { role, agent, agent_type: type, ...(id !== undefined && { jti: id }) } : {})
+  const isLimited = role !== 'admin' || rights.length > 0 || (id ?? agent ?? type) !== undefined;
+  const limits = { role, rights, container, agent, agent_type: type, ...(id !== undefined && { jti: id }) };
+  return new SignJWT(isLimited ? limits : {})
     .setProtectedHeader({ alg: 'EdDSA', typ: 'at+jwt' })
     .setIssuer('conclave')
     .setAudience(isLimited ? 'conclave' : 'conclave-admin')

@@ -107,7 +107,7 @@ export const addresses: Phase = {
 
 interface TokenJson {
   name: string;
-  role: string;
+  role: string | null;
   agent: string | null;
   type: string | null;
   expires_ms: number;
@@ -133,6 +133,7 @@ export const token: Phase = {
       const scope = agent === null ? `the type ${type}` : `the agent ${agent}`;
       return { ...failed(`the token "${name}" is valid only for ${scope}`, newToken), isFatal: true };
     }
+    if (role === null) return { ...failed(`the token "${name}" has no role`, newToken), isFatal: true };
     if (role === 'read' || role === 'task') trial.readOnly = `the role ${role} may not deploy; operate may`;
     return ok(`"${name}" has the role ${role} until ${new Date(expiresMs).toISOString().slice(0, 16)}Z`);
   },

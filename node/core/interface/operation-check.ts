@@ -2,7 +2,7 @@ import { isCapability } from '../../../strategies/capability.ts';
 import { inboxType, isInbox } from '../hub/inbox-name.ts';
 import { auditLimits } from '../model/access/audit.ts';
 import { invitationLimits } from '../model/access/invitation.ts';
-import { type Role, roles, tokenNameLengthMax } from '../model/access/listed-token.ts';
+import { type Right, type Role, rights, roles, tokenNameLengthMax } from '../model/access/listed-token.ts';
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whatIsWrongWithContainer } from '../model/container-spec.ts';
@@ -308,10 +308,11 @@ export function checkApplyPlan({ request, contentHash, version, drain, moves }: 
 
 export const checkListToken: Check = ({ token }) => {
   if (!isObject(token)) return 'token';
-  const { id, name, role, agent = 'any', agentType = 'any', expiresMs, listedBy } = token;
+  const { id, name, role = 'read', container = 'any', agent = 'any', agentType = 'any', expiresMs, listedBy } = token;
+  const hasRights = isListOf(token.rights ?? [], rights.length, (one) => rights.includes(one as Right));
   const hasNames =
-    [id, agent, agentType].every(isId) && [name, listedBy].every((one) => isText(one, tokenNameLengthMax));
-  return hasNames && roles.includes(role as Role) && isWhole(expiresMs, 0, Number.MAX_SAFE_INTEGER)
+    [id, agent, agentType].every(isId) && [name, container, listedBy].every((one) => isText(one, tokenNameLengthMax));
+  return hasNames && hasRights && roles.includes(role as Role) && isWhole(expiresMs, 0, Number.MAX_SAFE_INTEGER)
     ? undefined
     : 'token';
 };

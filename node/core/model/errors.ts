@@ -48,12 +48,13 @@ const definitions = {
     'the token is expired, forged or meant for something else',
     (d) => `The bearer token is not valid: ${d.reason}. Nothing was changed. Get a new one with "conclave token".`,
   ),
-  roleForbids: define<{ name: string; role: string; needed: string }>(
+  roleForbids: define<{ name: string; role: string | null; needed: string; right?: string }>(
     403,
-    "the token's role does not allow the request",
+    "the token's role and rights do not allow the request",
     (d) =>
-      `The token "${d.name}" has the role ${d.role}, and this request needs ${d.needed}. Nothing was changed. Use a token from ` +
-      `"conclave token --role ${d.needed}".`,
+      `The token "${d.name}" has ${d.role === null ? 'no role' : `the role ${d.role}`}, and this request needs ${d.needed}` +
+      `${d.right ? ` or the right ${d.right}` : ''}. Nothing was changed. Use a token from "conclave token ` +
+      `${d.right === 'register' ? '--register <name>' : d.right ? `--right ${d.right}` : `--role ${d.needed}`}".`,
   ),
   originForbidden: define<{ origin: string }>(
     403,
@@ -65,7 +66,7 @@ const definitions = {
     403,
     'the token is for another agent or type',
     (d) =>
-      `The token "${d.name}" is valid only for ${d.scope}. Nothing was changed. Name that in the path, or use another token.`,
+      `The token "${d.name}" is valid only for ${d.scope}. Nothing was changed. Name that in the request, or use another token.`,
   ),
   secretUnknown: define<{ name: string; type: string | null }>(
     404,
@@ -93,9 +94,7 @@ const definitions = {
   tokenUnknown: define<{ token: string }>(
     404,
     'no listed token has this name or id',
-    (d) =>
-      `No listed token has the name or id "${d.token}". Nothing was changed. "conclave tokens" shows the list; a token ` +
-      'without a name is not on it, and stays valid until its end.',
+    (d) => `No listed token has the name or id "${d.token}". Nothing was changed. "conclave tokens" shows the list.`,
   ),
   // Requests.
   routeUnknown: define<{ method: string; path: string }>(
@@ -574,9 +573,9 @@ const definitions = {
   ),
   ownerForbids: define<{ registrant: string; name: string }>(
     403,
-    'the container was registered with a token of another name',
+    'the container was registered with another token',
     (d) =>
-      `The container "${d.registrant}" was not registered with the token "${d.name}". Nothing was changed. Use the ` +
+      `The container "${d.registrant}" was not registered with this token ("${d.name}"). Nothing was changed. Use the ` +
       'token with which it was, or one with the role admin.',
   ),
   addressRefused: define<{ url: string; reason: string }>(

@@ -165,7 +165,7 @@ export const eventCodes = {
   secretDeleted: cluster('info', 'a secret was deleted'),
   providerSet: cluster('info', 'a provider of models was added or changed'),
   providerDeleted: cluster('info', 'a provider of models was deleted'),
-  tokenListed: cluster('info', 'a token with a name was made'),
+  tokenListed: cluster('info', 'a token was made'),
   tokenRevoked: cluster('info', 'a token was revoked'),
   networkKeyOrdered: cluster('info', 'an operator asked for a new network key'),
   keyRotated: cluster('info', 'the network key or the signing key has a new generation'),

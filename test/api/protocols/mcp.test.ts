@@ -28,6 +28,7 @@ test.each([
   ['task', {}],
   ['operate', {}],
   ['admin', {}],
+  ['read', { rights: ['approve'] }],
   ['operate', { agent: 'a' }],
   ['operate', { agent_type: 'a' }],
 ])('the role %s with the scope %j is offered exactly the tools that the guard lets it call', async (role, scope) => {
@@ -57,7 +58,7 @@ test.each([modern, 'legacy' as const])(
   async (mode) => {
     const { node, cluster, listen } = flowsBehindServers();
     cluster.deploy('twice', [twice]);
-    const { call } = await connect((await listen()).url, await tokenWith('operate'), mode);
+    const { call } = await connect((await listen()).url, await tokenWith('task', { rights: ['approve'] }), mode);
     expect(await call('start_run', { flow: 'twice', id: 'r' })).toMatchObject({ id: 'r', started_by: 'operator' });
     for (const question of ['First?', 'Second?']) {
       await expect.poll(() => call('list_approvals'), { timeout: 60_000 }).toMatchObject({ approvals: [{ question }] });
@@ -69,6 +70,15 @@ test.each([modern, 'legacy' as const])(
     for (const part of ['operator', '127.0.0.1', 'of-the-client']) expect(requester).toContain(part);
   },
 );
+
+test('no role lets a model answer an approval', async () => {
+  const { node, listen } = flowsBehindServers();
+  const { call, tools } = await connect((await listen()).url, await tokenWith('admin'));
+  expect((await tools()).map(({ name }) => name)).not.toContain('answer_approval');
+  const { error } = await call('answer_approval', { approval: 'a', approved: true });
+  expect(error).toMatchObject({ code: 'roleForbids', message: expect.stringContaining('the right approve') });
+  expect(node.asked).toEqual([]);
+});
 
 test('wrong arguments are refused in the words of the route, and no name leads to another route', async () => {
   const { node, listen } = flowsBehindServers();

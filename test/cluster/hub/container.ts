@@ -63,7 +63,7 @@ export class Container {
 
   async register(testbed: Testbed, name: string): Promise<this> {
     await once(this.#server.listen(0, '127.0.0.1'), 'listening');
-    this.token = await signToken(testbed.home, { name, role: 'task' });
+    this.token = await signToken(testbed.home, { name, role: 'task', rights: ['register'], container: name });
     const url = `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
     this.url = url;
     await testbed.until(`${name} is registered`, async () => {

@@ -27,7 +27,7 @@ test('a program registers, is reached, keeps its address against others, expires
     const { nodes, leader } = await testbed.up(2);
     const follower = nodes.find(({ id }) => id !== leader?.id)?.admin ?? '';
     const as = async (name: string, path: string, body?: object, method?: string) => {
-      testbed.token = await signToken(testbed.home, { name, role: 'task' });
+      testbed.token = await signToken(testbed.home, { name, role: 'read', rights: ['register'], container: name });
       return (await testbed.call(follower, `/registrants${path}`, body, 20_000, method)).body as RegistrantAnswer;
     };
     const untilShown = (what: string, holds: (shown: RegistrantAnswer) => boolean) =>

@@ -45,4 +45,14 @@ describe('the list of tokens', () => {
     expect(refusalOf(state, list('late'), 7 * dayMs)).toContain('lists 1000 tokens');
     expect(refusalOf(state, list('late'), 9 * dayMs)).toBeUndefined();
   });
+
+  test('a full list drops expired tokens for one with rights, and keeps those that were revoked', () => {
+    const state = new ClusterState();
+    for (let n = 0; n < limits.tokensMax; n++) refusalOf(state, list(`t${n}`));
+    refusalOf(state, revoke('t0'));
+    const token = { id: 'new', name: 'new', rights: ['metrics'] as const, expiresMs: 3 * dayMs, listedBy: 'operator' };
+    expect(refusalOf(state, { kind: 'tokenList', token }, dayMs - 1)).toContain('lists 1000 tokens');
+    expect(refusalOf(state, { kind: 'tokenList', token }, 2 * dayMs)).toBeUndefined();
+    expect([...state.tokens.keys()]).toEqual(['t0', 'new']);
+  });
 });

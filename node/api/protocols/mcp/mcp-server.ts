@@ -12,7 +12,7 @@ import project from '../../../../package.json' with { type: 'json' };
 import { isTraceContext } from '../../../core/model/trace-context.ts';
 import { parseExactly } from '../../../core/primitives/exact-json.ts';
 import type { McpExchange } from '../../routes/protocols/exchange.ts';
-import { isOffered, type RouteTool, requestOf, toolsOf } from './tools.ts';
+import { isOffered, lacksRight, type RouteTool, requestOf, toolsOf } from './tools.ts';
 
 /** More would fill a model's context. */
 const resultLengthMax = 256 * 1024;
@@ -82,6 +82,8 @@ function serverFor(exchange: McpExchange): Server {
 }
 
 const result = (text: string, isError: boolean): CallToolResult => ({ content: [{ type: 'text', text }], isError });
+const refusal = (code: string, message: string): CallToolResult =>
+  result(JSON.stringify({ error: { code, message } }), true);
 
 /** A refusal is a result with `isError`, so that the model reads what to do next. */
 async function call(
@@ -90,11 +92,13 @@ async function call(
   given: Record<string, unknown>,
   parent: unknown,
 ): Promise<CallToolResult> {
-  const request = requestOf(tool, given);
-  if (typeof request === 'string') {
-    const error = { code: 'bodyMalformed', message: `The call is malformed: ${request}. Nothing was changed.` };
-    return result(JSON.stringify({ error }), true);
+  if (lacksRight(tool, exchange.caller)) {
+    const message = `This tool needs a token with the right ${tool.choice.right}. Nothing was changed. Leave this to a person.`;
+    return refusal('roleForbids', message);
   }
+  const request = requestOf(tool, given);
+  if (typeof request === 'string')
+    return refusal('bodyMalformed', `The call is malformed: ${request}. Nothing was changed.`);
   const { authorization, 'x-request-id': requestId } = exchange.headers;
   const traceparent =
     typeof parent === 'string' && isTraceContext({ traceparent: parent }) ? parent : exchange.traceparent;

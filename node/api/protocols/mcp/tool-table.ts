@@ -1,3 +1,5 @@
+import type { Right } from '../../../core/model/access/listed-token.ts';
+
 /** `reads` changes nothing; `changes` can be undone or loses nothing; `destroys` loses something for good, or may. */
 export type Effect = 'reads' | 'changes' | 'destroys';
 
@@ -5,6 +7,8 @@ export interface ToolChoice {
   /** Method and path, as the route has them. */
   route: string;
   effect: Effect;
+  /** The token needs this right itself: the role that allows the route to a person does not allow the tool to a model. */
+  right?: Right;
   /** A repeated call has no second effect. */
   isIdempotent?: true;
   /** The call makes users' code run, which may do anything outside the cluster. */
@@ -83,6 +87,7 @@ export const toolTable: Readonly<Record<string, ToolChoice>> = {
   list_approvals: reads('/api/v1/approvals'),
   answer_approval: {
     route: 'POST /api/v1/approvals/:approval',
+    right: 'approve',
     effect: 'destroys',
     isIdempotent: true,
     runsCode: true,

@@ -1,7 +1,6 @@
 import type { Tool } from '@modelcontextprotocol/server';
-import { roles } from '../../../core/model/access/listed-token.ts';
 import { plainNumber } from '../../../core/primitives/exact-json.ts';
-import { type Caller, hasScope, roleOf } from '../../routes/access.ts';
+import { type Caller, hasScope, isAllowed } from '../../routes/access.ts';
 import type { ToolRoute } from '../../routes/protocols/exchange.ts';
 import { type ToolChoice, toolTable } from './tool-table.ts';
 
@@ -55,9 +54,13 @@ function toolOf(name: string, choice: ToolChoice, route: ToolRoute): RouteTool {
   return { listed: listed as Tool, route, choice, places };
 }
 
+export const lacksRight = ({ choice: { right } }: RouteTool, { rights = [] }: Caller): boolean =>
+  right !== undefined && !rights.includes(right);
+
 /** Whether the guard lets the token pass for some arguments. It only shortens the list: each call meets the guard itself. */
-export function isOffered({ route }: RouteTool, caller: Caller): boolean {
-  if (roles.indexOf(caller.role) < roles.indexOf(roleOf(route))) return false;
+export function isOffered(tool: RouteTool, caller: Caller): boolean {
+  const { route } = tool;
+  if (lacksRight(tool, caller) || !isAllowed(caller, route)) return false;
   if (!hasScope(caller) || route.isForAnyScope || route.url.includes('/:agent')) return true;
   return caller.type !== undefined && (route.isForFlowScope === true || route.url.includes('/:type'));
 }

@@ -29,6 +29,7 @@ export const approvalRoutes: readonly Route[] = [
   {
     method: 'GET',
     url,
+    rights: ['approve'],
     summary: 'Lists the approvals that runs wait for, from the oldest',
     answer: ApprovalsAnswer,
     errors: listErrors,
@@ -57,6 +58,7 @@ export const approvalRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${url}/:approval`,
+    rights: ['approve'],
     summary: 'Approves or rejects what a run asks',
     description:
       "The run gets the answer with the token's name, and the audit trail and the events record it. Only the first answer " +

@@ -65,7 +65,7 @@ async function callContainer(api: Api, container: RegistrantView, caller: Caller
     ...headersIn(call.headers, forContainers),
     [proxiedHeader]: '1',
     'conclave-caller': encodeURIComponent(caller.name.toWellFormed()),
-    'conclave-role': caller.role,
+    'conclave-role': caller.role ?? '',
   };
   // With a redirect, a container could have the node read any server in the allowed networks for it.
   const limits = { timeoutMs: containerCallMs, bytesMax: callLimits.answerBytesMax, followsRedirects: false } as const;

@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { tokenNameLengthMax } from '../../../core/model/access/listed-token.ts';
+import { hasRole, tokenNameLengthMax } from '../../../core/model/access/listed-token.ts';
+import { errors } from '../../../core/model/errors.ts';
 import {
   registrantLimits as most,
   type Ownership,
@@ -144,7 +145,7 @@ export const registrantRoutes: readonly Route[] = [
   {
     method: 'POST',
     url: `${base}/registrants`,
-    role: 'task',
+    rights: ['register'],
     summary: 'Registers a container, and grants it a lease',
     description:
       'The container is `registering` until a node gets status 200 from `GET {url}/health`, with a JSON object whose ' +
@@ -154,8 +155,11 @@ export const registrantRoutes: readonly Route[] = [
     errors: ['addressRefused', 'addressTaken', 'registrantsTooMany'],
     async handle(api, request) {
       const { lease_ms: leaseMs = most.leaseMsDefault, url, ...said } = request.body as Static<typeof RegisterBody>;
+      const caller = request.caller as Caller;
+      if (!hasRole(caller, 'operate') && said.name !== caller.container)
+        throw errors.scopeForbids({ name: caller.name, scope: `the container "${caller.container}"` });
       // An agent container of the earlier system cannot confirm who registered it, so anybody could claim a neighbour.
-      if (said.protocol === 'earlier') checkRole(request.caller as Caller, { method: 'POST', role: 'operate' });
+      if (said.protocol === 'earlier') checkRole(caller, { method: 'POST', role: 'operate' });
       const defaults = { protocol: 'conclave', capabilities: [], resources: {}, metadata: {} } as const;
       const registration = {
         ...defaults,
@@ -171,6 +175,7 @@ export const registrantRoutes: readonly Route[] = [
     method: 'POST',
     url: `${base}/registrants/:registrant/heartbeat`,
     role: 'task',
+    rights: ['register'],
     summary: "Renews a container's lease, and reports its load",
     description:
       'The path has the id. An inactive container is `registering` again. After `registrantUnknown` the container has to register anew.',
@@ -188,6 +193,7 @@ export const registrantRoutes: readonly Route[] = [
     method: 'DELETE',
     url: `${base}/registrants/:registrant`,
     role: 'task',
+    rights: ['register'],
     summary: 'Deregisters the container with an id; its agents are recovered elsewhere',
     description: 'Only a token with the name of the one that registered it, or with the role `admin`, may do that.',
     params,

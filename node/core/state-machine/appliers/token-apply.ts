@@ -1,4 +1,4 @@
-import type { ListedToken, TokenCommand } from '../../model/access/listed-token.ts';
+import { grantText, type ListedToken, type TokenCommand } from '../../model/access/listed-token.ts';
 import { errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
@@ -17,19 +17,19 @@ export const tokensIn = ({ tokens }: ClusterState, wanted?: string): ListedToken
 export const tokenAppliers = {
   tokenList(state: ClusterState, { token, atMs }: Of<'tokenList'>): Applied {
     const { tokens } = state;
-    const { id, name, role, listedBy } = token;
+    const { id, name, role = null, rights, listedBy } = token;
     if (tokens.has(id)) return refuse(`a token with the id ${id} is listed already`);
-    const expired = [...tokens.values()].filter(({ expiresMs }) => expiresMs + keptMs < atMs);
+    // Only a revocation has to outlast its token. Entries without `rights` are from older logs, and replay as they did.
+    const isShortOfRoom = rights !== undefined && tokens.size >= limits.tokensMax;
+    const expired = [...tokens.values()].filter(
+      ({ expiresMs, revokedMs }) => expiresMs + (isShortOfRoom && revokedMs === undefined ? 0 : keptMs) < atMs,
+    );
     if (tokens.size - expired.length >= limits.tokensMax)
-      return refuse(`the cluster lists ${limits.tokensMax} tokens, each until a week after its end`);
+      return refuse(`the cluster lists ${limits.tokensMax} tokens; use one token for many requests`);
     for (const old of expired) tokens.delete(old.id);
     tokens.set(id, token);
-    return accepted('tokenListed', `${listedBy} made the token "${name}" with the role ${role}`, {
-      id,
-      name,
-      role,
-      listedBy,
-    });
+    const text = `${listedBy} made the token "${name}" with ${grantText(token)}`;
+    return accepted('tokenListed', text, { id, name, role, ...(rights && { rights }), listedBy });
   },
 
   tokenRevoke(state: ClusterState, { token: wanted, revokedBy, atMs }: Of<'tokenRevoke'>): Applied {

@@ -1,0 +1,72 @@
+import { join } from 'node:path';
+import { decodeJwt } from 'jose';
+import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { openHome } from '../../../node/cli/local-cluster/home.ts';
+import { runCommandLine } from '../../../node/cli/program.ts';
+import { atNode, Printed, type Served, serve } from '../run.ts';
+
+const here = atNode();
+let tokenPublicKeyPem: string;
+/** A node that accepts the tokens of the state directory. */
+let own: Served;
+
+beforeAll(async () => {
+  const { tokenPublicKey } = await openHome(join(here.directory, 'one')).makeSecrets();
+  tokenPublicKeyPem = Buffer.from(tokenPublicKey).toString();
+});
+beforeEach(async () => {
+  own = await serve({ tokenPublicKeyPem });
+  vi.stubEnv('CONCLAVE_HOME', here.directory);
+  vi.stubEnv('CONCLAVE_ADMIN', own.url);
+});
+afterEach(async () => {
+  vi.unstubAllEnvs();
+  await own.server.close();
+});
+
+async function conclave(line: string) {
+  const console = { out: new Printed(), err: new Printed() };
+  const code = await runCommandLine([...line.split(' '), '--name', 'one'], console);
+  return { code, token: console.out.text.trim().replace(/.*#token=/, ''), err: console.err.text };
+}
+
+const listed = () => own.node.asked.flatMap((asked) => (asked.type === 'listToken' ? asked.token : []));
+
+it.each([
+  ['token', { name: 'operator', role: 'admin', rights: [] }],
+  ['token --right metrics --token-name prometheus', { name: 'prometheus', role: null, rights: ['metrics'] }],
+  ['token --register worker-1', { name: 'worker-1', role: null, rights: ['register'], container: 'worker-1' }],
+  ['token --role task --right approve --right metrics', { role: 'task', rights: ['approve', 'metrics'] }],
+  ['open --print', { name: 'operator', role: 'operate' }],
+  ['open --print --token-name anna --right approve', { name: 'anna', role: 'read', rights: ['approve'] }],
+])('"%s" lists the token that it prints, as the nodes see it', async (line, expected) => {
+  const { token, err } = await conclave(line);
+  const headers = { authorization: `Bearer ${token}` };
+  const seen = (await own.server.inject({ url: '/api/v1/cluster/token', headers })).json();
+  expect(seen, err).toMatchObject(expected);
+  expect(listed()).toMatchObject([{ id: decodeJwt(token).jti, name: seen.name, rights: seen.rights }]);
+  expect(listed()[0]?.role ?? null).toBe(seen.role);
+});
+
+it('an outdated CONCLAVE_TOKEN does not keep "token" from making the next one', async () => {
+  vi.stubEnv('CONCLAVE_TOKEN', 'out.dat.ed');
+  expect(await conclave('token --token-name next')).toMatchObject({ code: 0 });
+  expect(listed()).toHaveLength(1);
+});
+
+it('a token that cannot be listed is printed only with --irrevocable, and lasts an hour', async () => {
+  await own.server.close();
+  const refused = await conclave('token --timeout 1');
+  expect(refused).toMatchObject({ token: '', err: expect.stringContaining('--irrevocable') });
+  expect(refused.code).not.toBe(0);
+  const { exp = 0, iat = 0 } = decodeJwt((await conclave('token --irrevocable')).token);
+  expect(Math.round((exp - iat) / 60)).toBe(60);
+});
+
+it.each(['token --irrevocable --expires 2h', 'token --right metrics --type a', 'token --register a --agent a'])(
+  '"%s" is refused',
+  async (line) => {
+    expect(await conclave(line)).toMatchObject({ code: 2, token: '' });
+    expect(listed()).toEqual([]);
+  },
+);
