@@ -4,6 +4,7 @@ import type { Operation } from '../core/interface/operation.ts';
 import { encodeOperation } from '../core/interface/operation-codec.ts';
 import { encodeRequester, type RequesterLine, withRetryId } from '../core/model/access/requester.ts';
 import { isAudited } from '../core/requests/operation-table.ts';
+import { keySpaceOf } from './routes/access.ts';
 import type { Api } from './routes/route.ts';
 
 const requestIdHeader = 'x-request-id';
@@ -41,7 +42,7 @@ function retryIdFor(
   // Each attempt seals a secret with another nonce.
   const content = operation.type === 'putSecret' ? JSON.stringify([url, body]) : encodeOperation(operation);
   return createHash('sha256')
-    .update(JSON.stringify([key, caller?.name, number]))
+    .update(JSON.stringify([key, caller && keySpaceOf(caller), number]))
     .update(content)
     .digest('base64url')
     .slice(0, 22);

@@ -1,4 +1,5 @@
 import { isIPv6 } from 'node:net';
+import { ownerOf } from '../../core/model/access/owner.ts';
 import { type Registration, registrantLimits } from '../../core/model/registrants/registrant.ts';
 import type { Fields } from '../../core/primitives/plain-json.ts';
 import { base, perform } from '../routes/route.ts';
@@ -66,7 +67,7 @@ async function register({ api, caller, body }: Call) {
   const registration = registrationIn(body);
   // A container that registers again may have restarted. Under a new id it gets its agents again, or others do.
   const idNumber = Number(timeDigits());
-  const { id } = await perform(api, { type: 'register', registration, owner: caller.name, idNumber });
+  const { id } = await perform(api, { type: 'register', registration, owner: ownerOf(caller), idNumber });
   return { success: true, container_id: id, message: `Container ${registration.name} registered` };
 }
 
@@ -74,10 +75,12 @@ async function heartbeat({ api, caller, id, body }: Call) {
   const { health_score: score, resources } = readBody(body, heartbeatBody);
   const { amounts: load } = divided(resources);
   // Not even an admin speaks for another account's container.
-  await perform(api, { type: 'heartbeat', registrant: id, score, load, owner: caller.name }).catch((error: Error) => {
-    if (!hasCode(error, 'registrantUnknown')) throw error;
-    throw new Refusal(403, `Container ${id} not found. Nothing was changed. Log in and register again.`);
-  });
+  await perform(api, { type: 'heartbeat', registrant: id, score, load, owner: ownerOf(caller) }).catch(
+    (error: Error) => {
+      if (!hasCode(error, 'registrantUnknown')) throw error;
+      throw new Refusal(403, `Container ${id} not found. Nothing was changed. Log in and register again.`);
+    },
+  );
   return { status: 'acknowledged' };
 }
 
@@ -113,7 +116,12 @@ export const containerRoutes: readonly EarlierRoute[] = [
     url: `${base}/containers/:id`,
     role: 'task',
     async handle({ api, caller, id }) {
-      await perform(api, { type: 'deregister', registrant: id, owner: caller.name, asAdmin: caller.role === 'admin' });
+      await perform(api, {
+        type: 'deregister',
+        registrant: id,
+        owner: ownerOf(caller),
+        asAdmin: caller.role === 'admin',
+      });
       return { success: true, message: `Container ${id} deregistered` };
     },
   },

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import { type Grant, hasRole, type Right, type Role } from '../../core/model/access/listed-token.ts';
+import { ownerOf } from '../../core/model/access/owner.ts';
 import { errors } from '../../core/model/errors.ts';
 import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 
@@ -60,6 +61,12 @@ export function checkInboxAccess(caller: Caller, route: AccessRules & { url: str
   if (!(isInbox(name) || isOfBlobs(name)) || (route.method === 'GET' && /:(agent|type)$/.test(route.url))) return;
   checkRole(caller, { method: route.method, role: 'admin' });
 }
+
+/**
+ * What keeps the idempotency keys and message ids of two tokens apart. A token from a release without rights keeps its
+ * name there, so that a request which it repeats across the upgrade still takes effect once.
+ */
+export const keySpaceOf = (caller: Caller): string => (caller.rights === undefined ? caller.name : ownerOf(caller));
 
 export const hasScope = ({ agent, type }: Caller): boolean => agent !== undefined || type !== undefined;
 

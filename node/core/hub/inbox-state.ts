@@ -1,3 +1,4 @@
+import { belongsTo, type Owner } from '../model/access/owner.ts';
 import type { Content, Message } from './message.ts';
 
 /** The names of what an inbox counts. Each copy of a message for several receivers counts, except in `sent`. */
@@ -26,8 +27,8 @@ export type Answer = { ok: true; content: Content } | { ok: false; error: { code
 /** A message that the container has sent. */
 export interface Sent {
   id: string;
-  /** Name of the token that sent the message. */
-  by: string;
+  /** The token that sent the message. */
+  by: Owner;
   /** Tells a repetition from another message with the same id. */
   digest: string;
   /** The same, whatever the order of keys. Missing if an earlier version took or stored the message. */
@@ -44,7 +45,7 @@ export type Fingerprint = Pick<Sent, 'by' | 'digest' | 'contentHash'>;
 /** The status of a message whose id the inbox knows already. */
 export function statusOfKnown(known: Fingerprint, { by, digest, contentHash }: Fingerprint): InboxStatus {
   const isSame = known.digest === digest || (contentHash !== undefined && known.contentHash === contentHash);
-  return isSame && known.by === by ? 'repeated' : 'idReused';
+  return isSame && belongsTo(known.by, by) ? 'repeated' : 'idReused';
 }
 
 /**

@@ -1,4 +1,4 @@
-import { tokenNameLengthMax } from '../model/access/listed-token.ts';
+import { ownerLengthMax } from '../model/access/owner.ts';
 import {
   type AllowedNetworks,
   registrantLimits as most,
@@ -73,7 +73,7 @@ function whatIsWrongWithRegistration(f: Fields): string | undefined {
 }
 
 const checkOwner = ({ owner, asAdmin = false }: Fields): string | undefined =>
-  isText(owner, tokenNameLengthMax) && typeof asAdmin === 'boolean' ? undefined : 'owner';
+  isText(owner, ownerLengthMax) && typeof asAdmin === 'boolean' ? undefined : 'owner';
 const checkRegistrant = (f: Fields): string | undefined => (isName(f.registrant) ? undefined : 'registrant');
 
 /** The checks of these operations' fields, as in `operation-check.ts`. */

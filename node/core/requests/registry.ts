@@ -3,6 +3,7 @@ import type { LeaseController } from '../controllers/lease-controller.ts';
 import type { Manager } from '../controllers/manager.ts';
 import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { nameOfOwner } from '../model/access/owner.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { mayActFor, type Registrant, type RegistrantView } from '../model/registrants/registrant.ts';
 import { logVersionFor } from '../model/settings.ts';
@@ -108,7 +109,8 @@ export class Registry {
       if (!leads) return done(refusal(errors.notLeader({ leader: '' })));
       const known = registrants.get(id);
       if (known === undefined) return answer();
-      if (!mayActFor(known, operation)) return done(refusal(errors.ownerForbids({ registrant: id, name: owner })));
+      if (!mayActFor(known, operation))
+        return done(refusal(errors.ownerForbids({ registrant: id, name: nameOfOwner(owner) })));
       this.#leases.renew(id, { score, load });
       if (known.state !== 'inactive' && !this.#leases.isExpiring(id)) return answer();
       decisions.propose({ kind: 'registrantReturn', registrant: id }, (result) =>

@@ -1,3 +1,4 @@
+import { belongsTo } from '../model/access/owner.ts';
 import type { AllowedNetworks, Registrant, RegistrantState, Registration } from '../model/registrants/registrant.ts';
 import type { NodeId } from '../wire/message.ts';
 
@@ -43,7 +44,10 @@ export class RegistrantTable extends Map<string, Registrant> {
   holderAgainst(claim: Registration & { owner: string }): Registrant | undefined {
     const same = this.sameAs(claim);
     const isShared = ({ protocol, owner }: Registrant): boolean =>
-      claim.source === 'registered' && claim.protocol === 'earlier' && protocol === 'earlier' && owner === claim.owner;
+      claim.source === 'registered' &&
+      claim.protocol === 'earlier' &&
+      protocol === 'earlier' &&
+      belongsTo(owner, claim.owner);
     return this.at(claim.url).find((other) => {
       if (other === same || other.state !== 'active') return false;
       return other.source === 'registered' ? !isShared(other) : claim.source !== 'registered';

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { decodeRequester, retryIdOf } from '../../../node/core/model/access/requester.ts';
+import { makeToken } from '../fake-node.ts';
 import { Served } from '../served.ts';
 
 const served = new Served('/api/v1');
@@ -35,6 +36,16 @@ describe('the requester of a change', () => {
     const first = await idOf(body, 'a');
     expect([await idOf(body, 'a'), await idOf(body)]).toEqual([first, undefined]);
     expect(new Set([first, await idOf(other, 'a'), await idOf(body, 'b'), undefined]).size).toBe(4);
+  });
+
+  it('tokens of one name have retry ids of their own, but those of a release without rights keep theirs', async () => {
+    const idOf = async (claims: object): Promise<string | undefined> => {
+      served.token = await makeToken({ audience: 'conclave', claims: { role: 'operate', ...claims } });
+      await served.send('PUT', '/kv/k', 'one', { 'idempotency-key': 'a' });
+      return retryIdOf(served.node.requesters.at(-1));
+    };
+    expect(await idOf({ jti: '1', rights: [] })).not.toBe(await idOf({ jti: '2', rights: [] }));
+    expect(await idOf({ jti: '1' })).toBe(await idOf({}));
   });
 
   it('tasks and reads carry no requester', async () => {

@@ -26,8 +26,8 @@ test('a program registers, is reached, keeps its address against others, expires
   const story = async (testbed: Testbed): Promise<void> => {
     const { nodes, leader } = await testbed.up(2);
     const follower = nodes.find(({ id }) => id !== leader?.id)?.admin ?? '';
-    const as = async (name: string, path: string, body?: object, method?: string) => {
-      testbed.token = await signToken(testbed.home, { name, role: 'read', rights: ['register'], container: name });
+    const as = async (name: string, path: string, body?: object, method?: string, id = name) => {
+      testbed.token = await signToken(testbed.home, { id, name, role: 'read', rights: ['register'], container: name });
       return (await testbed.call(follower, `/registrants${path}`, body, 20_000, method)).body as RegistrantAnswer;
     };
     const untilShown = (what: string, holds: (shown: RegistrantAnswer) => boolean) =>
@@ -41,7 +41,9 @@ test('a program registers, is reached, keeps its address against others, expires
     expect(await as('worker', '', { ...said, url: leader?.admin })).toMatchObject(
       refusal('addressRefused', 'is a port of a node'),
     );
-    expect(await as('other', '', { ...said, protocol: 'earlier' })).toMatchObject(refusal('roleForbids', 'operate'));
+    expect(await as('other', '', { ...said, name: 'other', protocol: 'earlier' })).toMatchObject(
+      refusal('roleForbids', 'operate'),
+    );
     const { id, state } = await as('worker', '', said);
     expect(state).toBe('registering');
     await untilShown(
@@ -55,9 +57,11 @@ test('a program registers, is reached, keeps its address against others, expires
     expect(await as('worker', `/${id}/heartbeat`, beat)).toMatchObject({
       ...beat,
       state: 'active',
+      owner: 'worker',
       resources: said.resources,
     });
     expect(await as('other', `/${id}/heartbeat`, beat)).toMatchObject(refusal('ownerForbids', id));
+    expect(await as('worker', `/${id}/heartbeat`, beat, 'POST', 'namesake')).toMatchObject(refusal('ownerForbids', id));
     expect(await as('other', `/${id}`, undefined, 'DELETE')).toMatchObject(refusal('ownerForbids', id));
     expect(await as('other', '', { name: 'other', url: url.replace('127.0.0.1', '127.1') })).toMatchObject(
       refusal('addressTaken', id),

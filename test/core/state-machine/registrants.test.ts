@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { ownerOf } from '../../../node/core/model/access/owner.ts';
 import { type Registration, registrantLimits } from '../../../node/core/model/registrants/registrant.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -53,6 +54,19 @@ describe('registrants in the log', () => {
     expect([add('b'), add('b', {}, 'a'), add('a', {}, 'b')]).toEqual(Array(3).fill('addressTaken'));
     decide({ kind: 'registrantExpire', registrant: idOf('a') });
     expect(add('b')).toBe('registrantAdded');
+  });
+
+  it('a container that is stored under a name belongs to the first token of that name that registers it again', () => {
+    add('a');
+    reach('a');
+    const [first, second] = [ownerOf({ name: 'a', id: '1' }), ownerOf({ name: 'a', id: '2' })];
+    expect([add('a', {}, first), add('a', {}, second)]).toEqual(['registrantAdded', 'addressTaken']);
+    const remove = (owner: string): string => decide({ kind: 'registrantRemove', registrant: idOf('a'), owner });
+    expect([second, ownerOf({ name: 'a' }), first].map(remove)).toEqual([
+      'ownerForbids',
+      'ownerForbids',
+      'registrantRemoved',
+    ]);
   });
 
   it('a false claim does not keep the real program from its address, and cannot become active beside it', () => {

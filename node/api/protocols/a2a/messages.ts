@@ -36,10 +36,10 @@ export function checked(message: Message | undefined): Message {
   return message;
 }
 
-/** The same for a repeated message. Clients choose their ids, so those of tokens with different names never meet. */
-export const idOf = ({ messageId }: Message, flow: string, by: string): string =>
+/** The same for a repeated message. Clients choose their ids, so those of different tokens never meet. */
+export const idOf = ({ messageId }: Message, flow: string, keySpace: string): string =>
   `a2a-${createHash('sha256')
-    .update(JSON.stringify([flow, by, messageId]))
+    .update(JSON.stringify([flow, keySpace, messageId]))
     .digest('hex')
     .slice(0, 32)}`;
 

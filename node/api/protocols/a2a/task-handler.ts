@@ -138,12 +138,12 @@ export class TaskHandler implements A2ARequestHandler {
 
   /** Starts a run, or answers an approval. The reader of a new run has read nothing, so its client gets every update. */
   async #take({ tenant, message: given, configuration }: SendMessageRequest): Promise<TaskReader> {
-    const { check, flows, by, traceparent } = this.#exchange;
+    const { check, flows, by, keySpace, traceparent } = this.#exchange;
     check(given?.taskId ? 'answer' : 'start');
     if (configuration?.taskPushNotificationConfig !== undefined) await refusePush();
     const message = checked(given);
     const found = await this.#flow(tenant);
-    const id = idOf(message, found.flow.name, by);
+    const id = idOf(message, found.flow.name, keySpace);
     if (message.taskId !== '')
       return this.#answer(await this.#read(await this.#locate(found, message.taskId)), message, id);
     const options = {

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { commandTaskId } from '../../../core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState, InboxStatus } from '../../../core/hub/inbox-state.ts';
 import { type Priority, taskPriorities } from '../../../core/hub/message.ts';
+import { ownerOf } from '../../../core/model/access/owner.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import { mayActFor, type RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
@@ -21,8 +22,8 @@ export async function findContainer(api: Api, registrant: string): Promise<Regis
   return found as RegistrantView;
 }
 
-export const isOwner = ({ name, role }: Caller, container: RegistrantView): boolean =>
-  mayActFor(container, { owner: name, asAdmin: role === 'admin' });
+export const isOwner = (caller: Caller, container: RegistrantView): boolean =>
+  mayActFor(container, { owner: ownerOf(caller), asAdmin: caller.role === 'admin' });
 
 export const notOwner = ({ name }: Caller, { id }: RegistrantView) => errors.ownerForbids({ registrant: id, name });
 

@@ -3,6 +3,7 @@ import { type Static, Type } from 'typebox';
 import { containerOf, inboxOf } from '../../../core/hub/inbox-name.ts';
 import type { Answer, PublicKey, Sent, Waiting } from '../../../core/hub/inbox-state.ts';
 import { type Content, taskPriorities } from '../../../core/hub/message.ts';
+import { belongsTo, ownerOf } from '../../../core/model/access/owner.ts';
 import { errors } from '../../../core/model/errors.ts';
 import { list, number, text } from '../../json/fields.ts';
 import { TopicsBody } from '../../json/schemas.ts';
@@ -54,7 +55,7 @@ function sentJson({ id, expiresMs, receivers }: Pick<Sent, 'id' | 'expiresMs' | 
 function answersTo(api: Api, caller: Caller, { inbox, container }: Sender, id: string, waitMs: number) {
   const readsAll = container === undefined ? caller.role === 'admin' : isOwner(caller, container);
   return watchInbox(api, inbox, waitMs, (state) => {
-    const sent = state.sent.find((each) => each.id === id && (readsAll || each.by === caller.name));
+    const sent = state.sent.find((each) => each.id === id && (readsAll || belongsTo(each.by, ownerOf(caller))));
     if (sent === undefined) throw errors.messageUnknown({ what: `message "${id}" of this sender` });
     const view = sentJson(sent);
     const isWaiting = view.receivers.some((receiver) => receiver.state === 'waiting');

@@ -2,6 +2,7 @@ import { createHash, randomUUID } from 'node:crypto';
 import { inboxOf, isInbox, operatorsInbox } from '../../../core/hub/inbox-name.ts';
 import { type Fingerprint, type InboxStatus, statusOfKnown } from '../../../core/hub/inbox-state.ts';
 import { hubLimits, type Party, type Priority } from '../../../core/hub/message.ts';
+import { ownerOf } from '../../../core/model/access/owner.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { taskLimits } from '../../../core/model/task-limits.ts';
@@ -89,11 +90,11 @@ async function receiversOf(api: Api, to: Address, { inbox }: Sender): Promise<st
 }
 
 /** A payload that is to be encrypted is left out: from its hash on a disk, a short one could be guessed. */
-function fingerprintOf({ to, type, payload, jwe, encrypt }: Draft, from: Party, { name }: Caller): Fingerprint {
+function fingerprintOf({ to, type, payload, jwe, encrypt }: Draft, from: Party, caller: Caller): Fingerprint {
   const content = encrypt === true || jwe !== undefined ? 'encrypted' : { payload };
   const json = JSON.stringify([from, to, type, content]);
   const digest = createHash('sha256').update(json).digest('base64url').slice(0, 22);
-  return { by: name, digest, contentHash: contentHash(json) };
+  return { by: ownerOf(caller), digest, contentHash: contentHash(json) };
 }
 
 /** One copy for each receiver. Throws if the message cannot be sent to those that its address means now. */

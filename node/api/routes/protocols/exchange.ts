@@ -30,6 +30,8 @@ export interface A2aExchange extends Exchange {
   find(name: string | undefined): Promise<FoundFlow>;
   /** The name of the token, as runs record it. */
   by: string;
+  /** Keeps the token's message ids apart from those of other tokens. */
+  keySpace: string;
   /** Throws unless the token's role allows the route of the HTTP API that does the same. */
   check(action: 'start' | 'answer' | 'cancel'): void;
   /** Why the token is no longer valid; undefined while it is. */

@@ -4,7 +4,7 @@ import { Type } from 'typebox';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { FoundFlow } from '../../../flows/model/directory.ts';
 import { problemOf } from '../../json/problem.ts';
-import { type Caller, checkRole } from '../access.ts';
+import { type Caller, checkRole, keySpaceOf } from '../access.ts';
 import { FlowParams, flowsBase, valueBodyBytesMax } from '../flows/run-requests.ts';
 import { traceparentOf } from '../flows/run-routes.ts';
 import { type Api, endOfToken, nameOfCaller, type Route, rawHeaders } from '../route.ts';
@@ -79,6 +79,7 @@ async function answerA2a(api: Api, request: FastifyRequest, reply: FastifyReply)
     named: flowInPath(request),
     find: (name) => findAnywhere(api, name),
     by: nameOfCaller(request),
+    keySpace: keySpaceOf(request.caller as Caller),
     check(action) {
       const route = api.routes.find(({ method, url }) => method === 'POST' && url === actionUrls[action]);
       checkRole(request.caller as Caller, route as Route);

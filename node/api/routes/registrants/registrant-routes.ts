@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { hasRole, tokenNameLengthMax } from '../../../core/model/access/listed-token.ts';
+import { hasRole } from '../../../core/model/access/listed-token.ts';
+import { nameOfOwner, ownerOf } from '../../../core/model/access/owner.ts';
 import { errors } from '../../../core/model/errors.ts';
 import {
   registrantLimits as most,
@@ -81,8 +82,8 @@ const HeartbeatBody = Type.Object(
 const params = Type.Object({ registrant: Name });
 const registrantOf = (request: FastifyRequest): string => (request.params as Static<typeof params>).registrant;
 
-export const ownershipOf = ({ caller }: FastifyRequest): Ownership => ({
-  owner: (caller?.name ?? '').slice(0, tokenNameLengthMax),
+const ownershipOf = ({ caller }: FastifyRequest): Ownership => ({
+  owner: ownerOf(caller as Caller),
   asAdmin: caller?.role === 'admin',
 });
 
@@ -97,7 +98,7 @@ const registrantJson = (view: RegistrantView): RegistrantAnswer => ({
   capabilities: view.capabilities,
   resources: view.resources,
   metadata: view.metadata,
-  owner: view.owner,
+  owner: nameOfOwner(view.owner),
   via: view.viaNames,
   agents: view.agents,
   lease_ms: view.leaseMs,
@@ -195,7 +196,7 @@ export const registrantRoutes: readonly Route[] = [
     role: 'task',
     rights: ['register'],
     summary: 'Deregisters the container with an id; its agents are recovered elsewhere',
-    description: 'Only a token with the name of the one that registered it, or with the role `admin`, may do that.',
+    description: 'Only the token that registered it, or one with the role `admin`, may do that.',
     params,
     answer: Type.Object({ registrant: text() }),
     errors: ['registrantUnknown', 'ownerForbids'],

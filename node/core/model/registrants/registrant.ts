@@ -1,4 +1,5 @@
 import type { NodeId } from '../../wire/message.ts';
+import { belongsTo, type Owner } from '../access/owner.ts';
 
 /** What a registrant speaks: the contract of `remote` agents, or the routes of the earlier system's agent container. */
 export const registrantProtocols = ['conclave', 'earlier'] as const;
@@ -30,8 +31,8 @@ export interface Registration {
 /** A program that is no node and works for the cluster. Records are replaced, never changed. */
 export interface Registrant extends Registration {
   id: string;
-  /** Name of the token with which it registered. */
-  owner: string;
+  /** The token with which it registered. */
+  owner: Owner;
   /** Nodes that reach it; empty unless it is active. */
   via: readonly NodeId[];
   state: RegistrantState;
@@ -59,9 +60,9 @@ export interface RegistrantView extends Omit<Registrant, 'secret'>, Partial<Regi
   agents: string[];
 }
 
-/** The sender of a request about a registrant: the name of its token, and whether it may act for any owner. */
+/** The sender of a request about a registrant: its token, and whether it may act for any owner. */
 export interface Ownership {
-  owner: string;
+  owner: Owner;
   asAdmin?: boolean | undefined;
 }
 
@@ -111,4 +112,4 @@ export const registrantLimits = {
 } as const;
 
 export const mayActFor = (registrant: Registrant, { owner, asAdmin }: Ownership): boolean =>
-  asAdmin === true || (registrant.source === 'registered' && registrant.owner === owner);
+  asAdmin === true || (registrant.source === 'registered' && belongsTo(registrant.owner, owner));

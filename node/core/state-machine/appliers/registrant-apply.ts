@@ -1,3 +1,4 @@
+import { belongsTo, nameOfOwner } from '../../model/access/owner.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import type { EventCode } from '../../model/event-codes.ts';
 import {
@@ -97,7 +98,9 @@ export const registrantAppliers = {
     const when = { since: index, sinceMs: atMs };
     if (isOwn && idNumber === undefined) {
       const { secret: _, ...next } = inState(known, known.state === 'active' ? 'active' : 'registering', when);
-      return store(state, 'registrantAdded', { ...next, ...registration }, `registered again at ${url}`);
+      // A record that has only its owner's name gets the id. An admin who is not the owner takes nothing over.
+      const own = belongsTo(known.owner, owner) ? { owner } : {};
+      return store(state, 'registrantAdded', { ...next, ...registration, ...own }, `registered again at ${url}`);
     }
     const id = freeId(state, name, idNumber ?? index);
     if (known !== undefined) state.registrants.delete(known.id);
@@ -111,7 +114,7 @@ export const registrantAppliers = {
     const { registrant, owner } = command;
     const known = registrants.get(registrant);
     if (known === undefined) return unknown(registrant);
-    if (!mayActFor(known, command)) return refused(errors.ownerForbids({ registrant, name: owner }));
+    if (!mayActFor(known, command)) return refused(errors.ownerForbids({ registrant, name: nameOfOwner(owner) }));
     registrants.delete(registrant);
     return announce('registrantRemoved', known, 'was deregistered');
   },
