@@ -3,6 +3,7 @@ import { emptyInbox, handleInboxTask } from '../../../node/core/inbox/inbox.ts';
 import { errors } from '../../../node/core/model/errors.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
+import { makeToken } from '../fake-node.ts';
 import { registrantView } from '../registrants/registrant-view.ts';
 import { Served } from '../served.ts';
 
@@ -87,6 +88,19 @@ describe('a message that is repeated under its id', () => {
     const digest = 'n--nancwEGuYobCE0ihCos';
     runInbox().sent.push({ id, by: 'operator', digest, expiresMs: Date.now(), receivers: [], bytes: 0 });
     expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
+    // The log may still have the inbox code of that version, which knows the sender only by the name.
+    served.node.answers.task = ({ agent, task }) => ({ agent, task, value: toBytes('"idReused"') });
+    expect(await send({ b: 1, a: 2 })).toMatchObject({ repeated: true });
+  });
+
+  test('a message belongs to the token that sent it, and not to another of the same name', async () => {
+    runInbox();
+    const answersFor = async (jti: string): Promise<number> => {
+      served.token = await makeToken({ audience: 'conclave', claims: { role: 'operate', jti } });
+      if (jti === 'sender') await send({ a: 1 });
+      return (await served.send('GET', `/hub/messages/${id}`)).statusCode;
+    };
+    expect([await answersFor('sender'), await answersFor('namesake')]).toEqual([200, 404]);
   });
 });
 

@@ -106,11 +106,14 @@ async function copiesOf(api: Api, draft: Draft, sender: Sender) {
   return copies;
 }
 
+const sentWithId = async (api: Api, { inbox }: Sender, id: string) =>
+  (await readInbox(api, inbox)).state.sent.find((sent) => sent.id === id);
+
 /** The accepted message with this id, whose receivers may have changed since. Throws `error` if there is none. */
-async function sentBefore(api: Api, { inbox }: Sender, id: string | undefined, error: unknown) {
+async function sentBefore(api: Api, sender: Sender, id: string | undefined, error: unknown) {
   // After a temporary error the sender repeats the message anyway.
   if (id === undefined || !(error instanceof ConclaveError) || error.status >= 500) throw error;
-  const known = (await readInbox(api, inbox)).state.sent.find((sent) => sent.id === id);
+  const known = await sentWithId(api, sender, id);
   if (known === undefined) throw error;
   return known;
 }
@@ -142,7 +145,12 @@ export async function sendMessage(api: Api, caller: Caller, draft: Draft) {
     return { id, receivers: known.receivers.map((one) => one.to), expiresMs: known.expiresMs, sender, repeated: true };
   }
   const message = { id, from: sender.party, type, ...('topic' in to && { topic: to.topic }), priority, expiresMs };
-  const status = await command(api, sender.inbox, { kind: 'send', message, ...fingerprint, copies }, priority);
+  let status = await command(api, sender.inbox, { kind: 'send', message, ...fingerprint, copies }, priority);
+  if (status === 'idReused') {
+    // The inbox code that an earlier release put into the log does not match a stored name with an `Owner`.
+    const known = await sentWithId(api, sender, id);
+    if (known !== undefined) status = statusOfKnown(known, fingerprint);
+  }
   refuseUnless(status, id);
   return { id, receivers: copies.map((one) => one.to), expiresMs, sender, repeated: status === 'repeated' };
 }
