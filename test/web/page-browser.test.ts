@@ -528,7 +528,8 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     const ask = flow('ask', async (run) => [await run.approval('Ship?', {}), await run.approval('Refund?', {})]);
     cluster.deploy('ask', [ask]);
     await cluster.service.start('ask', 'null', { id: 'q', by: 'test' });
-    const [first, second] = [await open(await tokenFor('operate')), await open(await tokenFor('operate'))];
+    const approver = await makeToken({ audience: 'conclave', claims: { role: 'read', rights: ['approve'] } });
+    const [first, second] = [await open(await tokenFor('operate')), await open(approver)];
     for (const page of [first, second]) {
       await page.goto(`${here.url}/#/runs/q?type=ask`);
       await button(page, 'Approve…').click();
