@@ -14,7 +14,7 @@ import { print, tableOf } from '../output/output.ts';
 const roleMeanings: Record<Role, string> = {
   read: 'read everything: status, states, events, metrics, plans',
   task: 'also send, retry and cancel tasks, and start runs',
-  operate: 'also deploy code, move, delete, drain, approve, register, and write keys',
+  operate: 'also deploy code, move, delete, drain, approve, register, write keys',
   admin: 'also accept the loss of data, manage access, and read the audit trail',
 };
 
@@ -60,7 +60,7 @@ export async function issueToken(globals: Globals, claims: TokenClaims, irrevoca
   const { validMs = irrevocable ? irrevocableMsMax : validMsDefault, name = nameDefault, ...limits } = claims;
   if (irrevocable && validMs > irrevocableMsMax)
     throw new UsageError('An irrevocable token lasts an hour at most. No token was made. Give a shorter "--expires".');
-  const id = randomUUID();
+  const id = irrevocable ? undefined : randomUUID();
   const token = await signToken(home, { ...limits, id, name, validMs });
   if (irrevocable) return token;
   try {
