@@ -1,6 +1,5 @@
 import type { Command } from 'commander';
 import type { CallerAnswer } from '../../api/routes/token-routes.ts';
-import { grantText } from '../../core/model/access/listed-token.ts';
 import { readToken } from '../client/access.ts';
 import { Client } from '../client/client.ts';
 import type { Globals, Session } from '../client/session.ts';
@@ -64,7 +63,8 @@ export function registerOpen(program: Command, session: Session): void {
         const page = `${await client.address()}/`;
         const url = `${page}#token=${token}`;
         const isShown = !options.print && !globals.json && (await showInBrowser(url));
-        const terms = `${grantText({ role: role ?? undefined, rights })} until ${new Date(expiresMs).toLocaleString('sv').slice(0, 16)}`;
+        const grant = [`the role ${role ?? 'none'}`, ...rights].join(' + ');
+        const terms = `${grant} until ${new Date(expiresMs).toLocaleString('sv').slice(0, 16)}`;
         if (!isShown && !globals.json)
           session.console.err.write(`Open this address in a browser. It gives ${terms}.\n`);
         if (page.startsWith('https:') && !globals.json) session.console.err.write(`${await certificateText(page)}\n`);
