@@ -255,6 +255,7 @@ async function loadTracing(environment: Environment, id: string, log: Logger): P
     variables,
     environment: process.env,
     node: { id, name, site },
+    mask: (text) => gateway.mask(text),
     log: (level, text) => log[level](text),
   });
 }
@@ -282,7 +283,8 @@ function createRunner(
 ): Runner {
   const { dataDirectory, interpreters, containers } = environment;
   const { transport, admission, agentVariables: variables } = parts;
-  const log = (agent: string | undefined, line: string): void => {
+  const log = (agent: string | undefined, text: string): void => {
+    const line = gateway.mask(text);
     logger.info({ agent }, line);
     if (agent !== undefined) printed(agent, line);
   };
@@ -304,7 +306,7 @@ function createRunner(
       log,
       table: new ProcessTable(join(dataDirectory, 'processes', 'threads'), isFirstToGo),
       scratch: new Scratch({ directory: join(dataDirectory, 'processes', 'files'), trouble: left }),
-      trouble: (reason, lines) => logger.warn({ lines }, reason),
+      trouble: (reason, lines) => logger.warn({ lines: lines.map(gateway.mask) }, gateway.mask(reason)),
       used: (use) => {
         agentsUse = use;
       },
@@ -539,6 +541,7 @@ function createFlows(
     tracer: tracing?.runs,
     gatewayVariables: gateway.variablesOfFlows,
     variablesVersion: gateway.variablesVersion,
+    mask: gateway.mask,
     blobs,
     host,
     report,

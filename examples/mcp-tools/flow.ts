@@ -9,7 +9,9 @@ const turnsMax = 20;
 async function withServer<T>(work: (client: Client) => Promise<T>): Promise<T> {
   const { MCP_URL: url, MCP_TOKEN: token } = process.env;
   if (url === undefined)
-    throw Object.assign(new Error('Run "conclave secret put MCP_URL", and retry the run.'), { retry: false });
+    throw Object.assign(new Error('Run "conclave secret put MCP_URL --type mcp-tools", and retry the run.'), {
+      retry: false,
+    });
   const client = new Client({ name: 'mcp-tools', version: '1' }, { versionNegotiation: { mode: 'auto' } });
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   await client.connect(new StreamableHTTPClientTransport(new URL(url), { requestInit: { headers } }));

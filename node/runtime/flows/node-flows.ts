@@ -27,6 +27,8 @@ export interface NodeFlowsInit extends ExecutorProcessesInit {
   /** The address of the model gateway, and the agent's key for it. */
   gatewayVariables(agent: string, type: string): Promise<Record<string, string>>;
   variablesVersion?(type: string): string;
+  /** Hides the values of secrets in the text of an error. */
+  mask?: (text: string) => string;
   tracer?: FlowPorts['tracer'];
   /** Events that repeat reach the log counted, and ever more rarely. */
   report(kind: 'approvalAsked', text: string, details: Record<string, unknown>): void;
@@ -136,6 +138,7 @@ export class NodeFlows {
           blobs,
           events,
           print,
+          mask: this.#init.mask,
         }),
       print,
       tracer,

@@ -15,6 +15,8 @@ export interface ProcessExecutorInit {
   blobs: Blobs;
   events: ExecutorEvents;
   print(line: string): void;
+  /** Hides the values of secrets in the text of an error. */
+  mask?: ((text: string) => string) | undefined;
 }
 
 const retryPause = { msMin: 100, msMax: 10_000 };
@@ -153,7 +155,7 @@ export class ProcessExecutor implements Executor {
   #onLine(line: string): void {
     let report: FromExecutor<string> | undefined;
     try {
-      report = readReport(line);
+      report = readReport(line, this.#init.mask);
     } catch (error) {
       return this.#break(`it sent a message, and ${(error as Error).message}`);
     }
@@ -192,7 +194,7 @@ export class ProcessExecutor implements Executor {
   #break(reason: string): void {
     if (this.#isOver) return;
     // The agent drops its executions first, so that their steps get the reason by their signal.
-    this.#init.events.broken(reason);
+    this.#init.events.broken(this.#init.mask?.(reason) ?? reason);
     this.close();
   }
 }

@@ -4,6 +4,8 @@ import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/exe
 import { flowLimits } from '../../flows/model/limits.ts';
 import { settingsOf, whatIsWrongWithSettings } from '../../flows/model/manifest.ts';
 
+type Mask = (text: string) => string;
+
 const keyPattern = /^[0-9][0-9.]{0,99}$/;
 const { nameLengthMax, textLengthMax, pieceLengthMax } = flowLimits;
 
@@ -31,14 +33,14 @@ function keysOf(value: unknown): string[] {
   return value.map(keyOf);
 }
 
-function failureOf(value: unknown): Failure {
+function failureOf(value: unknown, mask: Mask): Failure {
   need(isObject(value), 'error');
   const { code } = value;
   // The journal keeps the failure, and a slice would keep the whole text in memory.
   return structuredClone({
-    name: cutText(text(value.name, 'error'), nameLengthMax),
-    message: cutText(text(value.message, 'error'), textLengthMax),
-    ...(typeof code === 'string' && { code: cutText(code, nameLengthMax) }),
+    name: cutText(mask(text(value.name, 'error')), nameLengthMax),
+    message: cutText(mask(text(value.message, 'error')), textLengthMax),
+    ...(typeof code === 'string' && { code: cutText(mask(code), nameLengthMax) }),
     ...(Number.isSafeInteger(code) && { code: code as number }),
   });
 }
@@ -61,9 +63,9 @@ function operationOf(value: unknown): OperationSpec<string> {
 
 /**
  * Reads a line of an executor, which users' code can write to. Undefined: the line is no message, but something that a
- * program of a step has printed. Throws a `TypeError` for an invalid message.
+ * program of a step has printed. Throws a `TypeError` for an invalid message. `mask` hides secrets in errors.
  */
-export function readReport(line: string): FromExecutor<string> | undefined {
+export function readReport(line: string, mask: Mask = String): FromExecutor<string> | undefined {
   let given: unknown;
   try {
     given = JSON.parse(line);
@@ -87,7 +89,7 @@ export function readReport(line: string): FromExecutor<string> | undefined {
       ...(given.isUnhandled === true && { isUnhandled: true as const }),
       ...(given.handled !== undefined && { handled: keysOf(given.handled) }),
     };
-    return { type, execution, error: failureOf(given.error), ...why };
+    return { type, execution, error: failureOf(given.error, mask), ...why };
   }
   const key = keyOf(given.key);
   if (type === 'open') return { type, execution, key, operation: operationOf(given.operation) };
@@ -99,5 +101,5 @@ export function readReport(line: string): FromExecutor<string> | undefined {
   }
   need(type === 'threw' && (again === undefined || isObject(again)), 'type');
   const next = again && { again: { afterMs: count(again.afterMs, 'pause'), counts: again.counts !== false } };
-  return { type, execution, key, error: failureOf(given.error), ...next };
+  return { type, execution, key, error: failureOf(given.error, mask), ...next };
 }

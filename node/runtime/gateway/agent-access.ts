@@ -1,4 +1,5 @@
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
+import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
 import { instanceKey } from '../runner/runner-instances.ts';
 import type { Caller } from './agent-keys.ts';
@@ -18,15 +19,17 @@ interface Instance {
 const nameOf = ({ agent, type }: Caller): string => `${type} ${agent}`;
 const callerOf = ({ agent, identity, agentType: type }: Order): Caller => ({ agent: identity?.agent ?? agent, type });
 
-/** Knows which agents run on this node, and starts those in threads and processes with their variables. */
+/** Knows which agents run on this node, starts those in threads and processes with their variables, and masks their errors. */
 export class AgentAccess {
   readonly #variablesOf: VariablesOf;
+  readonly #mask: (text: string) => string;
   readonly #instances = new Map<string, Instance>();
   readonly #counts = new Map<string, number>();
   /** The migrations whose preparation waits for variables, by agent. */
   readonly #preparing = new Map<string, number>();
 
-  constructor(variablesOf: VariablesOf) {
+  constructor(variablesOf: VariablesOf, mask: (text: string) => string) {
+    this.#mask = mask;
     this.#variablesOf = variablesOf;
   }
 
@@ -38,10 +41,13 @@ export class AgentAccess {
   around(events: RunnerEvents, create: (events: RunnerEvents) => Runner): Runner {
     const runner = create({
       ...events,
-      failed: (agent, epoch, ...rest) => {
+      failed: (agent, epoch, reason, ...rest) => {
         this.#forget(agent, epoch);
-        events.failed(agent, epoch, ...rest);
+        events.failed(agent, epoch, this.#mask(reason), ...rest);
       },
+      ran: (agent, epoch, task, ok, value, ...rest) =>
+        events.ran(agent, epoch, task, ok, ok ? value : toBytes(this.#mask(fromBytes(value))), ...rest),
+      prepared: (agent, migration, reason) => events.prepared(agent, migration, this.#mask(reason)),
     });
     return {
       ...runner,

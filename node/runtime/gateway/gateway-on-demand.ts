@@ -1,4 +1,4 @@
-import type { SealedSecret, SecretName } from '../../core/model/gateway/secret.ts';
+import { isVariable, type SealedSecret, type SecretName } from '../../core/model/gateway/secret.ts';
 import { AgentAccess } from './agent-access.ts';
 import type { Caller } from './agent-keys.ts';
 import type { NodeGateway, NodeGatewayInit } from './node-gateway.ts';
@@ -10,9 +10,12 @@ export interface GatewayOnDemandInit extends Omit<NodeGatewayInit, 'runsHere'> {
 
 /** Loads the bundle of the gateway when the cluster has flows, providers or secrets, so that others do not pay for it. */
 export class GatewayOnDemand {
-  readonly agents = new AgentAccess((caller) => (this.#isInUse() ? this.#forAgent(caller) : undefined));
+  /** Hides the values of secrets in a text. Before the gateway is loaded, no agent of this node has got one. */
+  readonly mask = (text: string): string => this.#loaded?.vault.mask(text) ?? text;
+  readonly agents = new AgentAccess((caller) => (this.#isInUse() ? this.#forAgent(caller) : undefined), this.mask);
   readonly #init: GatewayOnDemandInit;
   #loading: Promise<NodeGateway> | undefined;
+  #loaded: NodeGateway | undefined;
 
   constructor(init: GatewayOnDemandInit) {
     this.#init = init;
@@ -29,7 +32,7 @@ export class GatewayOnDemand {
   readonly variablesVersion = (type: string): string =>
     this.#init
       .state()
-      .gateway.secrets.filter(({ agentType = type, isForProvider }) => agentType === type && !isForProvider)
+      .gateway.secrets.filter((secret) => (secret.agentType ?? type) === type && isVariable(secret))
       .map(({ sealed }) => sealed.slice(0, 8))
       .join();
 
@@ -60,7 +63,9 @@ export class GatewayOnDemand {
 
   #load(): Promise<NodeGateway> {
     const runsHere = (caller: Caller): boolean => this.agents.runsHere(caller);
-    this.#loading ??= this.#init.load().then((bundle) => new bundle.NodeGateway({ ...this.#init, runsHere }));
+    this.#loading ??= this.#init
+      .load()
+      .then((bundle) => (this.#loaded = new bundle.NodeGateway({ ...this.#init, runsHere })));
     return this.#loading;
   }
 }

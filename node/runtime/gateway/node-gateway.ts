@@ -8,8 +8,9 @@ import {
   providerOf,
   withDefault,
 } from '../../core/model/gateway/provider.ts';
-import { putCommand, type Secret } from '../../core/model/gateway/secret.ts';
+import { isVariable, putCommand, type Secret } from '../../core/model/gateway/secret.ts';
 import { isLost } from '../../core/state-machine/appliers/gateway-apply.ts';
+import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
 import type { BeginModelCall } from '../../flows/model/model-call.ts';
 import type { Blobs } from '../../flows/model/value.ts';
 import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
@@ -43,6 +44,10 @@ const keyPolls = { count: 50, everyMs: 100 };
 const lostRetryAfterMs = 30_000;
 /** A model may think for a long time before its first word. */
 const silentMsMax = 30 * 60_000;
+
+/** At a site: whether home has deployed the agent or its code. The agents of a shared thread have no name, and may be home's. */
+const servesHome = ({ home }: ClusterState, { agent, type }: Caller): boolean =>
+  home.types.has(type) || (agent === '' ? home.record?.allow.types.includes(type) === true : home.agents.has(agent));
 
 /** The model gateway of a live node, and its access to the secrets. */
 export class NodeGateway {
@@ -94,7 +99,10 @@ export class NodeGateway {
     const { fileVariables, state } = this.#init;
     const secrets = (): Secret[] =>
       [...this.vault.secretsOf(caller.type).values()].filter(
-        ({ name, isForProvider }) => !isForProvider && !Object.hasOwn(fileVariables, name),
+        (secret) =>
+          isVariable(secret) &&
+          !Object.hasOwn(fileVariables, secret.name) &&
+          (secret.agentType !== undefined || !servesHome(state(), caller)),
       );
     const unread = (): Secret[] => secrets().filter((secret) => this.vault.valueOf(secret) === undefined);
     for (let polls = 0; polls < keyPolls.count && unread().some((secret) => !isLost(state(), secret)); polls++)

@@ -10,6 +10,7 @@ import { keepsSecrets } from '../../core/state-machine/appliers/gateway-apply.ts
 import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
 import type { NodeId } from '../../core/wire/message.ts';
 import { keyBytes, seal, sealFor, unseal, unsealAs } from './sealing.ts';
+import { SecretMask } from './secret-mask.ts';
 
 export interface VaultInit {
   self: NodeId;
@@ -28,6 +29,7 @@ export class Vault {
   readonly #sharedAt = new WeakMap<SecretKey, number>();
   readonly #keys = new WeakMap<SecretKey, Buffer>();
   readonly #values = new WeakMap<Secret, string>();
+  readonly #mask = new SecretMask();
 
   constructor(init: VaultInit) {
     this.#init = init;
@@ -46,8 +48,16 @@ export class Vault {
     if (known !== undefined) return known;
     const key = this.#open(this.#init.state().gateway.keys.find(({ id }) => id === secret.key));
     const value = key && attempt(() => unseal(key, Buffer.from(secret.sealed, 'base64'), purposeOf(secret)).toString());
-    if (value !== undefined) this.#values.set(secret, value);
+    if (value === undefined) return undefined;
+    this.#values.set(secret, value);
+    this.#mask.add(secret.name, value);
     return value;
+  }
+
+  /** Replaces the present values of secrets in a text, and the former ones that this node has read. */
+  mask(text: string): string {
+    for (const secret of this.#init.state().gateway.secrets) this.valueOf(secret);
+    return this.#mask.apply(text);
   }
 
   /** The result has copies of its key even if the log has them, since the key's last secret may be deleted meanwhile. */

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { DiagLogLevel, diag } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
 import { defaultResource, detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources';
-import { BatchSpanProcessor, type SpanExporter, TracerProvider } from '@opentelemetry/sdk-trace';
+import { BatchSpanProcessor, type SpanExporter, type SpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { type HttpRequest, type NodeIdentity, productName, resourceOf } from './conventions.ts';
 import { modelSpansOf, type StartModelSpan } from './model-span.ts';
 import { NodeSpans } from './node-spans.ts';
@@ -16,6 +16,8 @@ export interface TracingInit {
   /** The environment of the process itself, which the exporter reads. It is left as it was. */
   environment: NodeJS.ProcessEnv;
   node: NodeIdentity;
+  /** Hides the values of secrets in a text. */
+  mask(text: string): string;
   log(level: 'info' | 'warn', text: string): void;
 }
 
@@ -35,7 +37,7 @@ const warningIntervalMs = 60_000;
  * Sets up the SDK; undefined if the variables leave tracing off. Spans wait in a bounded queue and leave in the
  * background, so a collector that is slow or down costs spans and never holds up the node.
  */
-export function startTracing({ variables, environment, node, log }: TracingInit): Tracing | undefined {
+export function startTracing({ variables, environment, node, mask, log }: TracingInit): Tracing | undefined {
   const settings = readSettings(variables, (text) => log('warn', text));
   if (settings === undefined) return undefined;
   const { url, sampler, batch } = settings;
@@ -53,7 +55,7 @@ export function startTracing({ variables, environment, node, log }: TracingInit)
     resource: defaultResource()
       .merge(resourceFromAttributes(resourceOf(node)))
       .merge(detectResources({ detectors: [envDetector] })),
-    spanProcessors: [new BatchSpanProcessor({ exporter, ...batch })],
+    spanProcessors: [masking(mask), new BatchSpanProcessor({ exporter, ...batch })],
   });
   const tracer = provider.getTracer(productName);
   const spans = new NodeSpans(tracer);
@@ -69,6 +71,19 @@ export function startTracing({ variables, environment, node, log }: TracingInit)
     },
   };
 }
+
+/** Users' code chooses the names of steps, models and errors, and may build one from a secret. */
+const masking = (mask: TracingInit['mask']): SpanProcessor => ({
+  onStart() {},
+  onEnding(span) {
+    span.updateName(mask(span.name));
+    for (const [name, value] of Object.entries(span.attributes))
+      if (typeof value === 'string') span.setAttribute(name, mask(value));
+  },
+  onEnd() {},
+  async forceFlush() {},
+  async shutdown() {},
+});
 
 /** The exporter would add the headers of the environment to the given ones, also invalid ones that fail each export. */
 function createExporter({ url, headers }: TracingSettings, environment: NodeJS.ProcessEnv): SpanExporter {

@@ -182,7 +182,8 @@ beforeAll(async () => {
   await testbed.tolerateStalls();
   await put('providers/mock', { url: world.provider.url });
   const addresses = { SEARCH_URL: 'search', PUBLISH_URL: 'publish', PRICES_URL: 'prices', BROKER_URL: 'buy' };
-  for (const [name, path] of Object.entries(addresses)) await put(`secrets/${name}`, { value: `${world.url}/${path}` });
+  for (const [name, path] of Object.entries(addresses))
+    await put(`secrets/${name}`, { value: `${world.url}/${path}`, all_types: true });
   await Promise.all(Object.keys(inputs).map(deployWithoutSchedule));
   undisturbed = await runBoth(testbed.nodes[0] as FleetNode);
 });

@@ -7,7 +7,7 @@ const caller = { agent: 'a-1', type: 'a' };
 
 function stage() {
   const calls: unknown[][] = [];
-  const access = new AgentAccess(async ({ agent }) => ({ KEY: `of ${agent || 'the type'}` }));
+  const access = new AgentAccess(async ({ agent }) => ({ KEY: `of ${agent || 'the type'}` }), String);
   let events = {} as RunnerEvents;
   const runner = access.around({ failed() {} } as unknown as RunnerEvents, (given) => {
     events = given;

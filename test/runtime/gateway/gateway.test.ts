@@ -75,6 +75,34 @@ describe('keys', () => {
     expect(Object.values(variables)).not.toContain('hidden');
   });
 
+  test("a site's secrets for all types do not reach the agents or the code of its home", async () => {
+    const { state, gateway, putSecret } = await openStage();
+    putSecret('SHARED', 'value');
+    putSecret('NAMED', 'value', 'writer');
+    state.home.agents.add('of-home');
+    state.home.types.add('code-of-home');
+    const namesOf = async (agent: string, type: string) =>
+      Object.keys((await gateway.variablesOf({ agent, type })).variables).filter((name) => !name.startsWith('OPENAI'));
+    expect(await namesOf('own', 'writer')).toEqual(['SHARED', 'NAMED']);
+    expect(await namesOf('of-home', 'writer')).toEqual(['NAMED']);
+    expect(await namesOf('own', 'code-of-home')).toEqual([]);
+    state.home.record = { allow: { types: ['writer'] } } as never;
+    expect(await namesOf('', 'writer'), 'a thread that agents of home may share').toEqual(['NAMED']);
+  });
+
+  test('known values are masked: former ones, lines of them, and as JSON and addresses write them', async () => {
+    const { gateway, putSecret } = await openStage();
+    putSecret('KEY', 'former-value');
+    await gateway.variablesOf({ agent: 'writer-1', type: 'writer' });
+    const value = 'former-value "$&"/+';
+    putSecret('KEY', value);
+    putSecret('PEM', 'first line\r\nsecond line\n');
+    putSecret('SHORT', 'on');
+    const forms = ['former-value', value, JSON.stringify(value).slice(1, -1), encodeURIComponent(value)];
+    for (const form of forms) expect(gateway.vault.mask(`<${form}>`)).toBe('<[secret KEY]>');
+    expect(gateway.vault.mask('on the second line')).toBe('on the [secret PEM]');
+  });
+
   test('a secret does not replace the address of the gateway', async () => {
     const { gateway, plain, putSecret } = await openStage();
     putSecret('OPENAI_BASE_URL', 'http://127.0.0.1:1/v1');

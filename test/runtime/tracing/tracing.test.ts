@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { diag } from '@opentelemetry/api';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { startTracing } from '../../../node/runtime/tracing/tracing.ts';
@@ -8,9 +9,13 @@ import { startTracing } from '../../../node/runtime/tracing/tracing.ts';
 /** Starts tracing with a collector. The variables go into the environment, where the exporter reads them as well. */
 async function start(variables: Record<string, string>) {
   const received: IncomingHttpHeaders[] = [];
+  const bodies: string[] = [];
   const collector = createServer((request, response) => {
     received.push(request.headers);
-    request.resume().on('end', () => response.end('{}'));
+    void text(request).then(
+      (body) => bodies.push(body) && response.end('{}'),
+      () => {},
+    );
   }).listen(0, '127.0.0.1');
   await once(collector, 'listening');
   vi.stubEnv('OTEL_EXPORTER_OTLP_ENDPOINT', `http://127.0.0.1:${(collector.address() as AddressInfo).port}`);
@@ -21,6 +26,7 @@ async function start(variables: Record<string, string>) {
     variables: { ...process.env },
     environment: process.env,
     node: { id: 'n1', name: 'node-1', site: 'default' },
+    mask: (text) => text.replaceAll('hidden', '[masked]'),
     log: (level, text) => void (level === 'warn' && warnings.push(text)),
   });
   onTestFinished(async () => {
@@ -29,7 +35,7 @@ async function start(variables: Record<string, string>) {
     vi.unstubAllEnvs();
     collector.close().closeAllConnections();
   });
-  return { tracing, received, warnings };
+  return { tracing, received, bodies, warnings };
 }
 
 test('spans are sent without an invalid header, and no warning has its value', async () => {
@@ -50,4 +56,12 @@ test('each invalid variable of the exporter gets a warning', async () => {
     OTEL_EXPORTER_OTLP_CERTIFICATE: 'missing.pem',
   });
   expect(warnings).toEqual(['TIMEOUT', 'COMPRESSION', 'certificate'].map((word) => expect.stringContaining(word)));
+});
+
+test('the names and attributes of spans are masked', async () => {
+  const { tracing, bodies } = await start({});
+  tracing?.startRequest({ method: 'GET', route: '/api/hidden', path: '/api/hidden' }, {}).end(200);
+  await vi.waitUntil(() => bodies.length > 0, { timeout: 20_000 });
+  expect(bodies.join()).toContain('/api/[masked]');
+  expect(bodies.join()).not.toContain('hidden');
 });

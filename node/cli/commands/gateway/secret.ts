@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { SecretsAnswer } from '../../../api/routes/gateway/secret-routes.ts';
 import type { Session } from '../../client/session.ts';
 import { defaultCommand } from '../../options/default-command.ts';
@@ -8,10 +8,14 @@ import { print, tableOf } from '../../output/output.ts';
 
 function secretsText({ secrets }: SecretsAnswer): string {
   if (secrets.length === 0) return 'There is no secret. "conclave secret put <name>" stores one.';
-  const rows = secrets.map(({ name, type, provider_key: isKey, changed_at: changedAt, lost }) => [
+  const rows = secrets.map(({ name, type, provider_key: isKey, variable, changed_at: changedAt, lost }) => [
     name,
     type ?? 'all',
-    isKey ? "a provider's key" : 'a variable of agents',
+    isKey
+      ? "a provider's key"
+      : variable
+        ? 'a variable of agents'
+        : 'none yet: set a provider, or put it with --type or --all-types',
     lost ? 'lost: put it again' : `${changedAt.slice(0, 16)}Z`,
   ]);
   return tableOf(['NAME', 'TYPE', 'USE', 'PUT'], rows);
@@ -19,15 +23,15 @@ function secretsText({ secrets }: SecretsAnswer): string {
 
 const putHelp = `
 The value comes from standard input, or from a prompt that does not show it.
-A secret that no provider uses is a variable of the agents that start from now
-on, so set a provider before you put its key. The first secret raises the
-cluster's log to version 5. Nodes with an older program cannot join after that.
+With --type or --all-types, the secret is a variable of those agents that start
+from now on. Without them, a new secret reaches no agent and can be the key of a
+provider. No agent gets a secret that a provider uses.
 
 Examples:
   conclave secret put OPENAI_API_KEY
   conclave secret put SEARCH_URL --type research < search-url.txt`;
 
-const typeOption = ['--type <type>', 'only for the agents of this type (default: all)'] as const;
+const typeOption = ['--type <type>', 'only for the agents of this type'] as const;
 
 /** The message does not repeat the words: they may be the value. */
 function pathOf(name: string, more: readonly string[] = []): string {
@@ -54,9 +58,13 @@ export function registerSecret(program: Command, session: Session): void {
     .allowExcessArguments()
     .description('store a secret, or replace its value')
     .option(...typeOption)
+    .addOption(new Option('--all-types', 'a variable of the agents of all types').conflicts('type'))
     .addHelpText('after', putHelp)
-    .action((name: string, { type }: { type?: string }, { args }: Command) =>
-      show('PUT', async () => [pathOf(name, args.slice(1)), { value: await readSecret(name, session.console), type }]),
+    .action((name: string, { type, allTypes }: { type?: string; allTypes?: boolean }, { args }: Command) =>
+      show('PUT', async () => [
+        pathOf(name, args.slice(1)),
+        { value: await readSecret(name, session.console), type, all_types: allTypes },
+      ]),
     );
   secret
     .command('delete')

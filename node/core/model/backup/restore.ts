@@ -97,7 +97,7 @@ export type RestoredRecord =
   | { kind: 'rebalance'; suspended: boolean }
   | { kind: 'provider'; provider: Provider }
   /** Only nodes of the old cluster can read the value. */
-  | ({ kind: 'secret'; changedMs: number; isForProvider: boolean } & SecretName)
+  | ({ kind: 'secret'; changedMs: number; isForProvider: boolean; isHeldBack?: boolean | undefined } & SecretName)
   | { kind: 'usage'; row: UsageRow }
   | { kind: 'timeouts'; profile: TimeoutProfile };
 

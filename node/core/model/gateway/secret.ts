@@ -21,6 +21,8 @@ export interface Secret extends SecretName {
   changedMs: number;
   /** A provider has or had it as its key, so no agent gets it. */
   isForProvider: boolean;
+  /** It was put without naming agents, as a key before its provider is, so no agent gets it. */
+  isHeldBack?: boolean | undefined;
 }
 
 /** A key that encrypts secrets (ADR 77). */
@@ -36,18 +38,27 @@ export interface SecretKey {
 export interface SealedSecret extends SecretName {
   sealed: string;
   key: SecretKey;
+  /** The request named no agents. A secret that agents get already stays theirs. */
+  isHeldBack?: boolean | undefined;
 }
 
 export interface SecretView extends SecretName {
   changedMs: number;
   isForProvider: boolean;
+  isHeldBack?: boolean | undefined;
   /** No member has its key. */
   isLost: boolean;
 }
+
+type Use = Partial<Pick<Secret, 'isForProvider' | 'isHeldBack'>>;
+
+/** Whether agents get a secret as an environment variable. */
+export const isVariable = ({ isForProvider, isHeldBack }: Use): boolean => isForProvider === false && !isHeldBack;
 
 const argumentsOf = ({ name, agentType }: SecretName): string =>
   agentType === undefined ? name : `${name} --type ${agentType}`;
 
 /** The commands that put and delete a secret, for messages. */
-export const putCommand = (secret: SecretName): string => `conclave secret put ${argumentsOf(secret)}`;
+export const putCommand = (secret: SecretName & Use): string =>
+  `conclave secret put ${argumentsOf(secret)}${secret.agentType === undefined && isVariable(secret) ? ' --all-types' : ''}`;
 export const deleteCommand = (secret: SecretName): string => `conclave secret delete ${argumentsOf(secret)}`;

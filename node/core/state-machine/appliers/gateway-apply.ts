@@ -25,8 +25,15 @@ export const isLost = (state: ClusterState, { key }: Secret): boolean =>
 
 export const secretViews = (state: ClusterState): SecretView[] =>
   state.gateway.secrets.map((secret) => {
-    const { name, agentType, changedMs, isForProvider } = secret;
-    return { name, agentType, changedMs, isForProvider, isLost: isLost(state, secret) };
+    const { name, agentType, changedMs, isForProvider, isHeldBack } = secret;
+    return {
+      name,
+      agentType,
+      changedMs,
+      isForProvider,
+      ...(isHeldBack && { isHeldBack }),
+      isLost: isLost(state, secret),
+    };
   });
 
 export const isSameSecret = (a: SecretName, b: SecretName): boolean => a.name === b.name && a.agentType === b.agentType;
@@ -60,7 +67,9 @@ export function storeSecret({ gateway }: ClusterState, secret: Secret): boolean 
     secret.isForProvider ||
     [defaultProvider, ...gateway.providers].some((provider) => provider.secret === name) ||
     gateway.secrets.some((other) => other.name === name && other.isForProvider);
-  const stored: Secret = { name, agentType, key, sealed, changedMs, isForProvider };
+  const isHeldBack =
+    secret.isHeldBack === true && !gateway.secrets.some((other) => isSameSecret(other, secret) && !other.isHeldBack);
+  const stored: Secret = { name, agentType, key, sealed, changedMs, isForProvider, ...(isHeldBack && { isHeldBack }) };
   const secrets = withItem(gateway.secrets, stored, (other) => isSameSecret(other, secret));
   if (secrets.length <= secretsMax) setSecrets(gateway, secrets);
   return secrets.length <= secretsMax;
@@ -83,8 +92,8 @@ export function markForProvider(gateway: GatewayTable, name: string | undefined)
 /** Applies the commands about secrets, providers and their use. Deterministic, like `apply`. No event has a value. */
 export const gatewayAppliers = {
   secretPut(state: ClusterState, { secret, atMs: changedMs }: Of<'secretPut'>): Applied {
-    const { name, agentType, key, sealed } = secret;
-    if (!storeSecret(state, { name, agentType, key: key.id, sealed, changedMs, isForProvider: false }))
+    const { name, agentType, key, sealed, isHeldBack } = secret;
+    if (!storeSecret(state, { name, agentType, key: key.id, sealed, changedMs, isForProvider: false, isHeldBack }))
       return refuse(`the cluster has ${secretsMax} secrets`);
     addCopies(state, key);
     return accepted('secretPut', `${secretText(secret)} was put`, { name, forType: agentType ?? null });

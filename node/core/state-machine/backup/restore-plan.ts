@@ -77,8 +77,8 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
   if (state.rebalance !== undefined) yield { kind: 'rebalance', suspended: state.rebalance.suspended };
   if (state.timeouts !== undefined) yield { kind: 'timeouts', profile: state.timeouts.profile };
   for (const provider of state.gateway.providers) yield { kind: 'provider', provider };
-  for (const { name, agentType, changedMs, isForProvider } of state.gateway.secrets)
-    yield { kind: 'secret', name, agentType, changedMs, isForProvider };
+  for (const { name, agentType, changedMs, isForProvider, isHeldBack } of state.gateway.secrets)
+    yield { kind: 'secret', name, agentType, changedMs, isForProvider, ...(isHeldBack && { isHeldBack }) };
   for (const row of state.gateway.usage.rows()) yield { kind: 'usage', row };
 }
 
