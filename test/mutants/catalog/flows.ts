@@ -46,7 +46,7 @@ export const flows: readonly Mutant[] = [
     area,
     what: 'A run that has failed drops what its calls still stream, and its readers miss that after a retry.',
     file: `${journal}/lifecycle.ts`,
-    edits: [{ from: "run.end?.status === 'succeeded' || run.bytes", to: 'run.end !== undefined || run.bytes' }],
+    edits: [{ from: "run.end?.status !== 'succeeded' && run.bytes", to: 'run.end === undefined && run.bytes' }],
     foundAfter: 39,
   },
   {
