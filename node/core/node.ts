@@ -668,6 +668,7 @@ export class Node {
     foundRelease: (from, body) => this.#cluster === '' && this.#founding.onRelease(from, body),
     join: (from, body) =>
       !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#keys.vouch(from, body)),
+    joinDenied: () => {},
     keysHeld: (from, body) => this.#keys.onHeld(from, body),
     leave: (from, body) => this.#membership.onLeave(from, body),
     ended: (from, body) => this.#exits.onEnded(from, body),

@@ -60,8 +60,9 @@ export const eventCodes = {
   invitationWithdrawn: cluster('info', 'an operator withdrew an invitation'),
   joinRefused: reported(
     'error',
-    'a node is not admitted: its disk is an older copy, or the cluster is full. The text says what to do',
+    'a node is not admitted: it lacks the join key, its disk is an older copy, or the cluster is full. The text says what to do',
   ),
+  joinDenied: node('error', 'the leader does not admit this node, which goes on asking. The text says what to do'),
   strangerIgnored: reported('warn', 'a node of another cluster connects to this one: correct its `CONCLAVE_JOIN`'),
   dialFailed: node(
     'info',
@@ -168,7 +169,7 @@ export const eventCodes = {
   tokenListed: cluster('info', 'a token was made'),
   tokenRevoked: cluster('info', 'a token was revoked'),
   networkKeyOrdered: cluster('info', 'an operator asked for a new network key'),
-  keyRotated: cluster('info', 'the network key or the signing key has a new generation'),
+  keyRotated: cluster('info', 'the network, signing or join key has a new generation'),
   keysConfirmed: cluster('info', 'more members have the newest keys on their disks'),
   keysRetired: cluster('info', 'the older generations of a key are no longer accepted'),
   networkKeyMissing: cluster(

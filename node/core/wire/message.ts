@@ -29,6 +29,7 @@ export type {
   Known,
   Load,
   Profile,
+  Proof,
   Rumor,
   TaskAside,
   TaskResult,
