@@ -27,10 +27,11 @@ VOLUME /data
 STOPSIGNAL SIGTERM
 # Node is the only program that every base has, and each check starts it anew, so checks are rare. They ask whether the
 # node lives: tools that replace unhealthy containers must leave alone a node that only waits for a majority.
+# The node chooses the scheme by several settings, so the check asks in both.
 HEALTHCHECK --interval=60s --timeout=20s --retries=2 CMD ["/usr/local/bin/node", "-e", "const { env } = process; \
-require(env.CONCLAVE_HTTPS === 'on' || env.CONCLAVE_TLS_CERT_FILE ? 'https' : 'http').get( \
+const ask = (scheme) => require(scheme).get( \
 { host: env.CONCLAVE_ADMIN_HOST, port: env.CONCLAVE_ADMIN_PORT, path: '/health/live', rejectUnauthorized: false }, \
-({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1))"]
+({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1)); ask('http').on('error', () => ask('https'))"]
 # The young generation of the heap is small and collected by one thread: pauses are half as long as with 16 MB, it does
 # not grow while a node is idle, and on few cores the collector does not wait for helper threads. The memory of
 # the start goes back to the system after 2 s of calm, not after 30.

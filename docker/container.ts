@@ -66,6 +66,8 @@ export interface NodePlan {
   growsTo?: number | undefined;
   portFirst: number;
   address: AdminAddress;
+  /** Whether a node without a certificate may be reached from other machines. */
+  allowsPlainHttp?: boolean;
   hostSettings?: HostSettings;
   /** Address on the engine's machine on which the peer port is published, if there is a join address. */
   peerBind?: string | undefined;
@@ -170,6 +172,7 @@ export function containerOptions(plan: NodePlan): ContainerCreateOptions & { nam
     CONCLAVE_ON_FAILURE: 'hold',
     CONCLAVE_ADMIN_URL: `${plan.secrets.apiCertificate ? 'https' : 'http'}://${address.host}:${hostPort}`,
     CONCLAVE_ADMIN_PUBLISHED_ON: address.bind,
+    ...(plan.allowsPlainHttp && !plan.secrets.apiCertificate && { CONCLAVE_UNSAFE_PLAIN_HTTP: 'on' }),
     ...secretVariables(plan.secrets),
     ...programVariables(programs),
     ...siteVariables(sitePort, 'container'),

@@ -427,6 +427,7 @@ class ContainerFleet implements DockerFleet {
       ...(programs.expose && { address: { ...made.address, bind: allAddresses } }),
       ...own,
       ...founds,
+      allowsPlainHttp: await this.#options.home.allowsPlainHttp(),
       secrets,
     });
     const { container, warnings } = await this.#makeContainer(options);

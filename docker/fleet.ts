@@ -190,6 +190,8 @@ export interface FleetHome {
   hostSettings(): Promise<HostSettings>;
   secrets(): Promise<NodeSecrets | undefined>;
   makeSecrets(): Promise<NodeKeys>;
+  /** Whether the operator has chosen plain HTTP, also for an API that other machines reach. */
+  allowsPlainHttp(): Promise<boolean>;
   /** Removes the cluster's files from the directory, and the directory itself if it is empty then. */
   forget(): Promise<void>;
 }

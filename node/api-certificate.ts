@@ -30,6 +30,11 @@ const rereadMs = 1_000;
 /** A certificate of the node's own is replaced at a start when less than this is left of its time. */
 const renewBeforeMs = 365 * 86_400_000;
 
+function fingerprintOf({ publicKey }: X509Certificate): string {
+  const digest = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }));
+  return `sha256//${digest.digest('base64')}`;
+}
+
 /** The certificate of the API, which follows its files when they are replaced. */
 export class ApiCertificate {
   readonly #files: CertificateFiles;
@@ -44,6 +49,10 @@ export class ApiCertificate {
     this.#files = files;
     this.#log = log;
     this.#pair = this.#accept(readPair(files), 'the API uses HTTPS');
+  }
+
+  get fingerprint(): string {
+    return fingerprintOf(new X509Certificate(this.#pair.cert));
   }
 
   /** The newest usable pair. Files that are wrong, or only half replaced, leave the one before in use. */
@@ -65,9 +74,9 @@ export class ApiCertificate {
   }
 
   #accept(pair: Pair, news: string): Pair {
-    const { publicKey, validFromDate: from, validToDate: to } = checkPair(pair, this.#files);
-    const digest = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }));
-    const fingerprint = `sha256//${digest.digest('base64')}`;
+    const certificate = checkPair(pair, this.#files);
+    const { validFromDate: from, validToDate: to } = certificate;
+    const fingerprint = fingerprintOf(certificate);
     this.#log.info({ fingerprint, valid_until: to.toISOString() }, `${news}; its fingerprint is ${fingerprint}`);
     // The node starts all the same: its cluster needs it, and a renewal needs no restart.
     if (Date.now() > to.getTime() || Date.now() < from.getTime()) {

@@ -16,20 +16,40 @@ export const wrongCertificate = (problem: string): EnvironmentError =>
 export const wrongKey = (problem: string): EnvironmentError =>
   new EnvironmentError('CONCLAVE_TLS_KEY_FILE', problem, '/etc/conclave/privkey.pem');
 
-/** Undefined for plain HTTP. Throws `EnvironmentError`. */
-function readHttps(text: Text): HttpsSettings | undefined {
+const plainHttpName = 'CONCLAVE_UNSAFE_PLAIN_HTTP';
+
+const plainAdvice = `If nobody else can read the traffic, as behind a proxy on a private network, ${plainHttpName}=on allows plain HTTP.`;
+
+/** Undefined if the variable is not set. */
+function readSwitch(text: Text, name: string): boolean | undefined {
+  const value = text(name, '');
+  if (value === 'on' || value === 'off') return value === 'on';
+  if (value === '') return undefined;
+  throw new EnvironmentError(name, `is ${quoted(value)}, not one of off, on`, 'on');
+}
+
+function readFiles(text: Text): CertificateFiles | undefined {
   const [certificateFile, keyFile] = [text('CONCLAVE_TLS_CERT_FILE', ''), text('CONCLAVE_TLS_KEY_FILE', '')];
-  const hasFiles = certificateFile !== '' || keyFile !== '';
-  const wanted = text('CONCLAVE_HTTPS', hasFiles ? 'on' : 'off');
-  if (wanted !== 'on' && (wanted !== 'off' || hasFiles)) {
-    const problem =
-      wanted === 'off' ? 'is off, but a certificate or its key is set' : `is ${quoted(wanted)}, not one of off, on`;
-    throw new EnvironmentError('CONCLAVE_HTTPS', problem, 'on');
-  }
-  if (!hasFiles) return wanted === 'on' ? 'selfSigned' : undefined;
+  if (certificateFile === '' && keyFile === '') return undefined;
+  if (readSwitch(text, 'CONCLAVE_HTTPS') === false)
+    throw new EnvironmentError('CONCLAVE_HTTPS', 'is off, but a certificate or its key is set', 'on');
   if (certificateFile === '') throw wrongCertificate('is missing beside CONCLAVE_TLS_KEY_FILE');
   if (keyFile === '') throw wrongKey('is missing beside CONCLAVE_TLS_CERT_FILE');
   return { certificateFile, keyFile };
+}
+
+/** Undefined for plain HTTP. `isExposed`: whether other machines may reach the API. Throws `EnvironmentError`. */
+function readHttps(text: Text, isExposed: boolean): HttpsSettings | undefined {
+  const wanted = readSwitch(text, 'CONCLAVE_HTTPS');
+  const asked = readFiles(text) ?? (wanted ? 'selfSigned' : undefined);
+  if (readSwitch(text, plainHttpName)) {
+    if (asked === undefined) return undefined;
+    throw new EnvironmentError(plainHttpName, 'is on, but so is HTTPS', { advice: 'Remove one of the settings.' });
+  }
+  if (!isExposed) return asked;
+  if (wanted !== false) return asked ?? 'selfSigned';
+  const advice = `Remove it. ${plainAdvice}`;
+  throw new EnvironmentError('CONCLAVE_HTTPS', 'is off, but other machines may reach the API', { advice });
 }
 
 const isLoopback = (host: string): boolean =>
@@ -46,18 +66,18 @@ export interface AdminSettings {
 
 /** Reads where and how the API is served. Throws `EnvironmentError`. */
 export function readAdmin(text: Text, adminPort: number): AdminSettings {
-  const https = readHttps(text);
   const adminHost = text('CONCLAVE_ADMIN_HOST', '127.0.0.1');
+  // In a container the API is bound to all addresses, and the engine decides who reaches it.
+  const isExposed = !isLoopback(text('CONCLAVE_ADMIN_PUBLISHED_ON', adminHost));
+  const https = readHttps(text, isExposed);
   const adminUrl = text('CONCLAVE_ADMIN_URL', `${https === undefined ? 'http' : 'https'}://127.0.0.1:${adminPort}`);
   if (https !== undefined && URL.parse(adminUrl)?.protocol !== 'https:') {
     const problem = `is ${quoted(adminUrl)}, not an https URL, but this node serves HTTPS`;
-    throw new EnvironmentError('CONCLAVE_ADMIN_URL', problem, 'https://node-1.example.org:8000');
+    const advice = `Give one such as https://node-1.example.org:8000.${isExposed ? ` ${plainAdvice}` : ''}`;
+    throw new EnvironmentError('CONCLAVE_ADMIN_URL', problem, { advice });
   }
-  // In a container the API is bound to all addresses, and the engine decides who reaches it.
-  const isPlainExposed = https === undefined && !isLoopback(text('CONCLAVE_ADMIN_PUBLISHED_ON', adminHost));
-  return { adminHost, adminPort, adminUrl, https, isPlainExposed };
+  return { adminHost, adminPort, adminUrl, https, isPlainExposed: isExposed && https === undefined };
 }
 
 export const plainApiWarning = ({ adminHost }: AdminSettings): string =>
-  `the API is bound to ${adminHost} without HTTPS, so tokens and data cross the network in clear text. Set ` +
-  'CONCLAVE_HTTPS=on, or CONCLAVE_TLS_CERT_FILE and CONCLAVE_TLS_KEY_FILE';
+  `the API is bound to ${adminHost} without HTTPS, so tokens and data cross the network in clear text. Remove ${plainHttpName}`;

@@ -91,18 +91,20 @@ test('a node makes its own certificate once, and keeps the fingerprint when its 
 });
 
 test.each([
-  [{}, false],
-  [{ CONCLAVE_ADMIN_HOST: '::1' }, false],
-  [{ CONCLAVE_ADMIN_HOST: 'localhost' }, false],
-  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0' }, true],
-  [{ CONCLAVE_ADMIN_HOST: '::' }, true],
-  [{ CONCLAVE_ADMIN_HOST: '127.example.org' }, true],
-  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_ADMIN_PUBLISHED_ON: '127.0.0.1' }, false],
-  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_ADMIN_PUBLISHED_ON: '10.0.0.7' }, true],
-  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_HTTPS: 'on' }, false],
-])('with the settings %j, a warning about plain HTTP is %s', async (variables, warns) => {
-  await open(variables);
-  expect(lines.some((line) => line.includes('without HTTPS'))).toBe(warns);
+  [{}, 'plain'],
+  [{ CONCLAVE_ADMIN_HOST: '::1' }, 'plain'],
+  [{ CONCLAVE_ADMIN_HOST: 'localhost', CONCLAVE_HTTPS: 'off' }, 'plain'],
+  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_ADMIN_PUBLISHED_ON: '127.0.0.1' }, 'plain'],
+  [{ CONCLAVE_UNSAFE_PLAIN_HTTP: 'on' }, 'plain'],
+  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0' }, 'HTTPS'],
+  [{ CONCLAVE_ADMIN_HOST: '::' }, 'HTTPS'],
+  [{ CONCLAVE_ADMIN_HOST: '127.example.org' }, 'HTTPS'],
+  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_ADMIN_PUBLISHED_ON: '10.0.0.7' }, 'HTTPS'],
+  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_UNSAFE_PLAIN_HTTP: 'off' }, 'HTTPS'],
+  [{ CONCLAVE_ADMIN_HOST: '0.0.0.0', CONCLAVE_UNSAFE_PLAIN_HTTP: 'on' }, 'plain, with a warning'],
+])('with the settings %j, the API is %s', async (variables, expected) => {
+  const scheme = (await open(variables)) === undefined ? 'plain' : 'HTTPS';
+  expect(lines.some((line) => line.includes('without HTTPS')) ? `${scheme}, with a warning` : scheme).toBe(expected);
 });
 
 test.each([
@@ -110,6 +112,10 @@ test.each([
   [{ CONCLAVE_HTTPS: 'off', CONCLAVE_TLS_KEY_FILE: 'k' }, /^CONCLAVE_HTTPS is off, but/],
   [{ CONCLAVE_TLS_CERT_FILE: 'c' }, /^CONCLAVE_TLS_KEY_FILE is missing/],
   [{ CONCLAVE_HTTPS: 'on', CONCLAVE_ADMIN_URL: 'http://a.test' }, /^CONCLAVE_ADMIN_URL .*not an https URL/],
+  [{ CONCLAVE_ADMIN_HOST: '::', CONCLAVE_HTTPS: 'off' }, /^CONCLAVE_HTTPS is off, but other.*UNSAFE_PLAIN_HTTP/],
+  [{ CONCLAVE_ADMIN_HOST: '::', CONCLAVE_ADMIN_URL: 'http://a.test' }, /^CONCLAVE_ADMIN_URL .*UNSAFE_PLAIN_HTTP/],
+  [{ CONCLAVE_HTTPS: 'on', CONCLAVE_UNSAFE_PLAIN_HTTP: 'on' }, /^CONCLAVE_UNSAFE_PLAIN_HTTP is on, but/],
+  [{ CONCLAVE_UNSAFE_PLAIN_HTTP: 'true' }, /^CONCLAVE_UNSAFE_PLAIN_HTTP is "true"/],
 ])('the settings %j are refused', (variables, problem) => {
   expect(() => open(variables)).toThrow(problem);
 });

@@ -1,3 +1,4 @@
+import type { AdminAddress } from '../admin-address.ts';
 import { checkWatchedNetworks } from '../agent-programs.ts';
 import { nodeNameOf } from '../container.ts';
 import { createDockerFleet, type DockerFleet, type DockerFleetOptions, portFirstDefault } from '../docker-fleet.ts';
@@ -83,9 +84,9 @@ export class SpreadFleet implements Fleet {
     this.#connections = connections;
   }
 
-  /** The hosts under which the nodes' APIs are reached. */
-  get adminHosts(): string[] {
-    return this.#layout.engines.map(({ admin }) => admin.host);
+  /** Where each engine publishes the APIs of its nodes. */
+  get adminAddresses(): AdminAddress[] {
+    return this.#layout.engines.map(({ admin }) => admin);
   }
 
   /** Names the engines that are away, one line each; undefined when all were reached. */
@@ -292,6 +293,7 @@ const homeOn = (home: FleetHome, { peers }: EngineRecord): FleetHome => ({
   hostSettings: async () => ({ joinAddress: peers }),
   secrets: () => home.secrets(),
   makeSecrets: () => home.makeSecrets(),
+  allowsPlainHttp: () => home.allowsPlainHttp(),
   forget: async () => {},
 });
 

@@ -85,7 +85,7 @@ its log to version 6: nodes with an older program cannot join after that.
 Examples:
   conclave up 5
   conclave up 3 --join-address host-1.example:7000
-  conclave up 5 --host ssh://ops@host-1 --host tcp://host-2:2376 --https
+  conclave up 5 --host ssh://ops@host-1 --host tcp://host-2:2376
   CONCLAVE_LOG_LEVEL=debug conclave up 5 --rolling
   conclave up 5 --docker --interpreters node=/usr/local/bin/node
   conclave up 5 --docker --interpreters python3=/usr/bin/python3 --base my-node-python:1

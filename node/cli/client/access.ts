@@ -1,3 +1,4 @@
+import { isLoopback } from '../../../docker/join-address.ts';
 import { isTrustGiven } from '../local-cluster/trust.ts';
 import { UsageError } from '../output/command-error.ts';
 
@@ -5,8 +6,8 @@ import { UsageError } from '../output/command-error.ts';
 const bareAddress = /^[^/]+:\d+(\/|$)/;
 
 /**
- * Reads the addresses of nodes, separated by commas, in the forms in which people copy them: also without `http://` and
- * with a slash at the end. Throws `UsageError`.
+ * Reads the addresses of nodes, separated by commas, in the forms in which people copy them: also without a scheme and
+ * with a slash at the end. Without a scheme, only an address on loopback is plain HTTP. Throws `UsageError`.
  */
 export function readAddresses(text: string, needsTls = isTrustGiven()): string[] {
   const given = text.split(',').map((part) => part.trim());
@@ -15,7 +16,9 @@ export function readAddresses(text: string, needsTls = isTrustGiven()): string[]
 }
 
 function readAddress(given: string, needsTls: boolean): string {
-  const whole = bareAddress.test(given) ? `${needsTls ? 'https' : 'http'}://${given}` : given;
+  const host = URL.parse(`http://${given}`)?.hostname.replace(/^\[(.*)\]$/, '$1') ?? '';
+  const isPlain = !needsTls && isLoopback({ host, port: 0 });
+  const whole = bareAddress.test(given) ? `${isPlain ? 'http' : 'https'}://${given}` : given;
   if (needsTls && /^http:/i.test(whole)) {
     throw new UsageError(
       `${given} has no certificate to check with --tls-fingerprint or --tls-ca. No request was sent. Use https://.`,

@@ -18,6 +18,7 @@ import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
 import { readAddresses, readToken } from './access.ts';
 import { localAddresses } from './local-addresses.ts';
+import { trustMembers } from './member-trust.ts';
 
 export interface ClientOptions {
   /** The cluster's name. */
@@ -131,11 +132,17 @@ export class Client {
   static async open({ name, admin, token, timeout }: ClientOptions): Promise<Client> {
     const addresses = givenAddresses({ admin });
     const givenToken = token ?? (process.env['CONCLAVE_TOKEN'] || undefined);
-    const bearer = givenToken === undefined ? await signer(openHome(homeDirectory(name))) : readToken(givenToken);
+    const home = openHome(homeDirectory(name));
+    const bearer = givenToken === undefined ? await signer(home) : readToken(givenToken);
     const times = timeout === undefined ? {} : { giveUpAfterMs: timeout * 1_000 };
-    const isHttps = (await trustHome(homeDirectory(name))) !== undefined;
-    if (addresses !== undefined) return new Client(addresses, bearer, times, checkAddresses);
-    return new Client(await localAddresses(name, isHttps), bearer, times);
+    const isHttps = (await trustHome(home.directory)) !== undefined;
+    if (addresses !== undefined) {
+      await trustMembers(home, () => localAddresses(name, isHttps));
+      return new Client(addresses, bearer, times, checkAddresses);
+    }
+    const own = await localAddresses(name, isHttps);
+    await trustMembers(home, async () => own);
+    return new Client(own, bearer, times);
   }
 
   /** The addresses that this client asks. */

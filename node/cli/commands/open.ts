@@ -3,10 +3,12 @@ import type { CallerAnswer } from '../../api/routes/token-routes.ts';
 import { readToken } from '../client/access.ts';
 import { Client } from '../client/client.ts';
 import type { Globals, Session } from '../client/session.ts';
-import { presentedCertificate } from '../local-cluster/http-request.ts';
+import { connectTrusted, openTunnel } from '../client/tunnel.ts';
+import { isTrustGiven } from '../local-cluster/trust.ts';
 import { duration } from '../options/duration.ts';
 import { showInBrowser } from '../output/browser.ts';
 import { UsageError } from '../output/command-error.ts';
+import { onInterrupt } from '../output/interrupt.ts';
 import { print } from '../output/output.ts';
 import { addGrantOptions, type GrantOptions, issueToken } from './token.ts';
 
@@ -19,6 +21,9 @@ interface OpenOptions extends GrantOptions {
 const help = `
 The token is in the part of the address after "#", which a browser sends to no
 server. With --token or CONCLAVE_TOKEN the page gets that token as it is.
+
+A browser does not know the cluster's own certificate. So the command checks it,
+and passes the page on through a port on loopback until Ctrl-C.
 
 Examples:
   conclave open
@@ -40,10 +45,28 @@ async function tokenFor(globals: Globals, options: OpenOptions, hasRole: boolean
   );
 }
 
-/** A browser knows neither `--tls-fingerprint` nor `--tls-ca`, so its user compares what this command has checked. */
-async function certificateText(page: string): Promise<string> {
-  const { fingerprint256 } = await presentedCertificate(`${page}health/live`);
-  return `If the browser warns of the certificate, go on only if its SHA-256 fingerprint is\n${fingerprint256}`;
+/** The fingerprint, as a browser shows it, of a certificate that this command accepts and a browser does not. */
+async function unknownCertificateAt(address: string): Promise<string | undefined> {
+  if (!address.startsWith('https:')) return undefined;
+  const socket = await connectTrusted(address);
+  const isKnown = socket.authorized && !isTrustGiven();
+  const { fingerprint256 } = socket.getPeerCertificate();
+  socket.destroy();
+  return isKnown ? undefined : fingerprint256;
+}
+
+/** Shows the page through a tunnel until Ctrl-C. Resolves with whether there is a browser. */
+async function showThroughTunnel(client: Client, token: string, onShown: (page: string) => void): Promise<boolean> {
+  const address = await client.address();
+  const others = client.addresses.filter((other) => other !== address && other.startsWith('https:'));
+  using tunnel = await openTunnel([address, ...others]);
+  const page = `${tunnel.origin}${URL.parse(`${address}/`)?.pathname}`;
+  if (!(await showInBrowser(`${page}#token=${token}`))) return false;
+  const interrupted = Promise.withResolvers<void>();
+  const stopListening = onInterrupt(interrupted.resolve);
+  onShown(page);
+  await interrupted.promise.finally(stopListening);
+  return true;
 }
 
 /** Registers `conclave open`, which shows the page of a node that answers. */
@@ -60,14 +83,21 @@ export function registerOpen(program: Command, session: Session): void {
         const token = await tokenFor(globals, options, command.getOptionValueSource('role') !== 'default');
         const client = await Client.open({ ...globals, token });
         const { role, rights, expires_ms: expiresMs } = await client.get<CallerAnswer>('/token');
-        const page = `${await client.address()}/`;
+        const address = await client.address();
+        const page = `${address}/`;
         const url = `${page}#token=${token}`;
-        const isShown = !options.print && !globals.json && (await showInBrowser(url));
         const grant = [`the role ${role ?? 'none'}`, ...rights].join(' + ');
         const terms = `${grant} until ${new Date(expiresMs).toLocaleString('sv').slice(0, 16)}`;
-        if (!isShown && !globals.json)
-          session.console.err.write(`Open this address in a browser. It gives ${terms}.\n`);
-        if (page.startsWith('https:') && !globals.json) session.console.err.write(`${await certificateText(page)}\n`);
+        const { out, err } = session.console;
+        const mayShow = !options.print && !globals.json;
+        const unknown = globals.json ? undefined : await unknownCertificateAt(address);
+        const onShown = (local: string) =>
+          out.write(`Opened ${local} with ${terms}. It leads to ${address} until you press Ctrl-C.\n`);
+        if (mayShow && unknown !== undefined && (await showThroughTunnel(client, token, onShown))) return;
+        const isShown = mayShow && unknown === undefined && (await showInBrowser(url));
+        if (!isShown && !globals.json) err.write(`Open this address in a browser. It gives ${terms}.\n`);
+        if (unknown !== undefined)
+          err.write(`If the browser warns of the certificate, go on only if its SHA-256 fingerprint is\n${unknown}\n`);
         print(session.console, globals.json, { url, role, rights, expires_ms: expiresMs }, () =>
           isShown ? `Opened ${page} with ${terms}. If no page appears, add --print.` : url,
         );

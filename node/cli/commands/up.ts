@@ -1,9 +1,10 @@
 import { checkWatchedNetworks } from '../../../docker/agent-programs.ts';
 import type { PullPolicy } from '../../../docker/base-image.ts';
 import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
-import { FleetError, type FleetNode, type JoinAddress, type OnProgress } from '../../../docker/fleet.ts';
+import { FleetError, type FleetNode, type OnProgress } from '../../../docker/fleet.ts';
 import { joinAddressText } from '../../../docker/join-address.ts';
 import type { InvitationContent } from '../../core/primitives/invitation-text.ts';
+import { trustMembers } from '../client/member-trust.ts';
 import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
 import { type ChosenFleet, type FleetOptions, openFleet } from '../local-cluster/fleet.ts';
 import { joinCluster } from '../local-cluster/join-cluster.ts';
@@ -14,7 +15,7 @@ import { printableLines } from '../output/printable.ts';
 import { progressOn } from '../output/progress-view.ts';
 import { RollStopped } from '../rolling/roll.ts';
 import { rollSettings } from '../rolling/settings-change.ts';
-import { httpsOf, httpsText, withHttps } from './access/https.ts';
+import { type HttpsOptions, httpsOf, httpsText, withHttps } from './access/https.ts';
 
 /** Options that `up`, `down` and `kill` share. */
 export interface ClusterOptions {
@@ -34,15 +35,11 @@ export interface ClusterOptions {
   distDirectory?: string | undefined;
 }
 
-export interface UpOptions extends ClusterOptions {
+export interface UpOptions extends ClusterOptions, HttpsOptions {
   /** Docker engines over which the nodes are spread. */
   host?: GivenEngine[] | undefined;
   /** Admin port of the first node. */
   port?: number | undefined;
-  /** Where other hosts reach the first node; the other nodes get the ports that follow. */
-  joinAddress?: JoinAddress | undefined;
-  /** Whether the nodes of a new cluster serve HTTPS. */
-  https?: boolean | undefined;
   /** Docker only: base image of the nodes' own image. */
   base?: string | undefined;
   /** Docker only: whether images that the engine lacks may be pulled. */
@@ -53,14 +50,8 @@ export interface UpOptions extends ClusterOptions {
   containers?: string[] | undefined;
   /** Networks in which the nodes may call containers that register. */
   registrantNetworks?: string[] | undefined;
-  /** Docker networks on which the nodes look for containers. */
-  discover?: string[] | undefined;
   /** Also serve the API of the earlier system. */
   earlierApi?: boolean | undefined;
-  /** Serve the API on all addresses of the machine. */
-  expose?: boolean | undefined;
-  /** Give the settings to running nodes as well, one after the other. */
-  rolling?: boolean | undefined;
   allowPause?: boolean | undefined;
   /** For `rolling` on a host without the key that signs tokens. */
   token?: string | undefined;
@@ -99,7 +90,7 @@ export async function up(
           `${nodeName} if it is down; "conclave join" with another "--name" adds a node.`,
       );
     }
-    const result = await showing(chosen, options, console, '"conclave up" with the same number', async (shared) => {
+    const result = await showing(chosen, { ...options, joins: false }, console, async (shared) => {
       if (!options.rolling) return bringUp({ ...shared, count });
       const first = await bringUp({ ...shared, count, onProgress: whileRolling(shared) });
       await rollSettings({ ...options, ...shared });
@@ -146,9 +137,11 @@ const whileRolling =
 
 async function joinAndPrint(chosen: ChosenFleet, options: JoinOptions, console: Console, startedMs: number) {
   const { invitation, nodeName, json } = options;
-  const { node, notices } = await showing(chosen, options, console, 'The same command', async (shared) => {
+  const { node, notices } = await showing(chosen, { ...options, joins: true }, console, async (shared) => {
     if (options.rolling) await rollSettings({ ...options, ...shared });
-    return joinCluster({ ...shared, invitation, nodeName });
+    const joined = await joinCluster({ ...shared, invitation, nodeName });
+    await trustMembers(chosen.home, async () => [joined.node.admin]);
+    return joined;
   });
   for (const notice of notices) console.err.write(`${printableLines(notice)}\n`);
   const { name, kind } = chosen.fleet;
@@ -182,7 +175,7 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
       siteAddress: options.siteAddress,
     },
   });
-  if (!('adminHosts' in chosen.fleet)) await checkWatchedNetworks(options.discover ?? []);
+  if (!('adminAddresses' in chosen.fleet)) await checkWatchedNetworks(options.discover ?? []);
   else if (options.joinAddress !== undefined) {
     throw new FleetError(
       'Each engine of "--host" has a join address of its own. Nothing was changed. Leave "--join-address" out, or give it ' +
@@ -193,24 +186,25 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
   return chosen;
 }
 
-/** Shows the progress of `work`. `again`: the command that continues after an interruption. */
+/** Shows the progress of `work`. `joins`: whether the nodes join a cluster elsewhere. */
 async function showing<T>(
   chosen: ChosenFleet,
-  { json, timeoutMs, joinAddress, https, rolling }: UpOptions,
+  options: UpOptions & { joins: boolean },
   console: Console,
-  again: string,
-  work: (shared: Omit<BringUpOptions, 'count'>) => Promise<T>,
+  work: (shared: Omit<BringUpOptions, 'count'> & { https: boolean }) => Promise<T>,
 ): Promise<T> {
+  const { json, timeoutMs, joinAddress, joins } = options;
   const { fleet, home } = chosen;
   const view = progressOn(console, json);
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());
   try {
     const { signal } = abort;
-    const result = await withHttps(chosen, { https, joinAddress, rolling }, () =>
+    const result = await withHttps(chosen, options, (https) =>
       work({
         fleet,
         home,
+        https,
         joinAddress,
         onProgress: (progress) => view.report(progress),
         signal,
@@ -222,6 +216,7 @@ async function showing<T>(
   } catch (error) {
     await view.end(error);
     if (!abort.signal.aborted || error instanceof RollStopped) throw error;
+    const again = joins ? 'The same command' : '"conclave up" with the same number';
     throw interrupted(fleet.name, again, await fleet.list().catch(() => []));
   } finally {
     stopListening();

@@ -3,6 +3,7 @@ import { ConclaveError } from '../../../sdk/client/errors.ts';
 import type { ConnectOptions, connect as declared, NodeClient } from '../../../sdk/client/in-node.ts';
 import { type ConnectOptions as Given, Nodes } from '../../../sdk/client/nodes.ts';
 import { readAddresses, readToken } from '../client/access.ts';
+import { trustMembers } from '../client/member-trust.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
 import { signer } from '../local-cluster/token.ts';
@@ -26,10 +27,10 @@ async function find(options: ConnectOptions): Promise<Given> {
   const home = homeDirectory(name);
   const bearer = typeof token === 'string' ? readToken(token) : (token ?? (await signer(openHome(home))));
   const isHttps = (await trustHome(home)) !== undefined;
-  const addresses =
-    nodes === undefined
-      ? await (await loadCommandLine()).localAddresses(name, isHttps, { withStopped: true })
-      : readAddresses(String(nodes), isTrustGiven);
+  const ownNodes = async (): Promise<string[]> =>
+    (await loadCommandLine()).localAddresses(name, isHttps, { withStopped: true });
+  const addresses = nodes === undefined ? await ownNodes() : readAddresses(String(nodes), isTrustGiven);
+  if (nodes !== undefined && !isTrustGiven) await trustMembers(openHome(home), ownNodes);
   const fetch = options.fetch ?? checkedFetch(trust);
   return { ...options, nodes: addresses, token: bearer, fetch };
 }

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
+import { readFile, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FleetError, type NodeSecrets } from '../../../docker/fleet.ts';
 import { accessHome } from './home-access.ts';
@@ -14,21 +14,18 @@ export const certificateFiles = (home: string) => ({
   key: join(home, 'secrets', 'api-key.pem'),
 });
 
+/** While this file exists, new nodes without a certificate may serve plain HTTP to other machines. */
+export const plainHttpFile = (home: string): string => join(home, 'unsafe-plain-http');
+
+/** See `trustMembers`. */
+export const memberFingerprintsFile = (home: string): string => join(home, 'member-fingerprints');
+
 export const hasCertificate = (home: string): boolean => existsSync(certificateFiles(home).cert);
 
 export async function readCertificate(home: string): Promise<Pair | undefined> {
   if (!hasCertificate(home)) return undefined;
   const { cert, key } = certificateFiles(home);
   return accessHome(home, async () => ({ cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') }));
-}
-
-export function writeCertificate(home: string, { cert, key }: Pair): Promise<void> {
-  const files = certificateFiles(home);
-  return accessHome(home, async () => {
-    await mkdir(join(home, 'secrets'), { recursive: true, mode: 0o700 });
-    await writeFile(files.key, key, { mode: 0o600 });
-    await writeFile(files.cert, cert, { mode: 0o600 });
-  });
 }
 
 /** Lets this process accept the cluster's certificate, if there is one, and returns it. Throws `FleetError`. */
@@ -45,10 +42,13 @@ export async function trustHome(home: string): Promise<X509Certificate | undefin
   }
 }
 
+/** Whether a command made the certificate, and not the operator. */
+export const isMadeHere = ({ issuer }: X509Certificate): boolean => issuer.startsWith('O=Conclave\nCN=API ');
+
 /** Removes the certificate and its key, unless they are the operator's own. */
 export async function forgetCertificate(home: string): Promise<void> {
   const certificate = await trustHome(home).catch(() => undefined);
-  if (certificate?.issuer.startsWith('O=Conclave\nCN=API ') !== true) return;
+  if (certificate === undefined || !isMadeHere(certificate)) return;
   for (const file of Object.values(certificateFiles(home))) await rm(file, { force: true });
   // Fails while the directory has other secrets.
   await rmdir(join(home, 'secrets')).catch(() => {});

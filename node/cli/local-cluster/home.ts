@@ -14,7 +14,13 @@ import {
 } from '../../../docker/fleet.ts';
 import { KeptPrograms, keptProgramsDirectory } from '../../../docker/upgrade/kept-programs.ts';
 import { accessHome } from './home-access.ts';
-import { forgetCertificate, readCertificate } from './home-certificate.ts';
+import {
+  certificateFiles,
+  forgetCertificate,
+  memberFingerprintsFile,
+  plainHttpFile,
+  readCertificate,
+} from './home-certificate.ts';
 import { ignoreStateFolder, removeEmptyStateFolder, stateFolderName } from './ignore-files.ts';
 
 /** Length of a libp2p pre-shared key file: two header lines and 32 bytes in base 16. */
@@ -64,6 +70,8 @@ export interface Home extends FleetHome {
   writeHostSettings(settings: HostSettings): Promise<void>;
   /** Stores the invitation with which the node of this host joins. */
   writeInvitation(text: string): Promise<void>;
+  writeCertificate(pair: NonNullable<NodeSecrets['apiCertificate']>): Promise<void>;
+  allowPlainHttp(isAllowed: boolean): Promise<void>;
   /** Removes the directory if it is empty. */
   tidy(): Promise<void>;
   /** Throws `FleetError` when some keys of a cluster exist, but not all. */
@@ -141,6 +149,21 @@ class DirectoryHome implements Home {
 
   writeInvitation(text: string): Promise<void> {
     return this.#write(invitationFileOf(this), `${text}\n`);
+  }
+
+  async writeCertificate({ cert, key }: NonNullable<NodeSecrets['apiCertificate']>): Promise<void> {
+    const paths = certificateFiles(this.directory);
+    await this.#write(paths.key, key);
+    await this.#write(paths.cert, cert);
+  }
+
+  async allowsPlainHttp(): Promise<boolean> {
+    return (await this.#read(plainHttpFile(this.directory))) !== undefined;
+  }
+
+  allowPlainHttp(isAllowed: boolean): Promise<void> {
+    const file = plainHttpFile(this.directory);
+    return isAllowed ? this.#write(file, '') : accessHome(this.directory, () => rm(file, { force: true }));
   }
 
   get #hostPath(): string {
@@ -261,12 +284,15 @@ class DirectoryHome implements Home {
       ...ofNodes.map((name) => join(nodes, name)),
       invitationFileOf(this),
       journalFileOf(this),
+      plainHttpFile(this.directory),
+      memberFingerprintsFile(this.directory),
       this.#hostPath,
       this.#notePath,
     ];
     // A command that was killed may have left the temporary file of a write.
     for (const path of own.flatMap((one) => [one, `${one}.new`])) await rm(path, { recursive: true, force: true });
-    await forgetCertificate(this.directory);
+    // Nodes that were started by hand keep their certificate, like their keys.
+    if ((await this.tokenPrivateKey()) === undefined) await forgetCertificate(this.directory);
     await new KeptPrograms(this.directory).keepOnly([]);
     // CONCLAVE_HOME may name a directory that contains other files as well.
     for (const directory of [this.#secret(''), nodes, keptProgramsDirectory(this.directory)])

@@ -1,9 +1,8 @@
-import type { X509Certificate } from 'node:crypto';
 import { type Agent, type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { certificateOf, connectionOptions, type GivenTrust, whyUntrusted } from './trust.ts';
+import { connectionOptions, type GivenTrust, whyUntrusted } from './trust.ts';
 
 /** Time limit for a connection. A running node on this machine or network accepts one in milliseconds. */
 const connectTimeoutMs = 1_000;
@@ -87,14 +86,6 @@ export async function readServerEvents(
   const parser = createParser({ onEvent });
   const decoder = new TextDecoder();
   for await (const chunk of answer as AsyncIterable<Buffer>) parser.feed(decoder.decode(chunk, { stream: true }));
-}
-
-/** Returns the accepted certificate of the server at an https URL. */
-export async function presentedCertificate(url: string): Promise<X509Certificate> {
-  const answer = await openRequest(url);
-  const certificate = certificateOf(answer.socket as TLSSocket) as X509Certificate;
-  answer.resume();
-  return certificate;
 }
 
 /** Returns the status of `GET url`; throws when there is no answer within `timeoutMs`. */

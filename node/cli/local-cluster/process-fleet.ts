@@ -357,6 +357,7 @@ class ProcessFleet implements Fleet {
       before !== undefined && (await wasRefused(join(directory, 'node.log'))) ? before : { programs, settings };
     record.before = kept;
     record.programs = { ...kept.programs, ...definedIn(this.#options.programs) };
+    if (record.programs.expose && hasCertificate(this.#options.home.directory)) record.https = true;
     record.settings = kept.settings;
     record.settings = { ...(await engineSettings(record)), ...record.settings, ...settingsNow() };
     if (!record.isPinned) record.build = await this.#keep(this.#options.distDirectory);
@@ -381,6 +382,7 @@ class ProcessFleet implements Fleet {
     const variables = {
       ...this.#environment(record, directory),
       ...addresses,
+      ...(!record.https && (await home.allowsPlainHttp()) && { CONCLAVE_UNSAFE_PLAIN_HTTP: 'on' }),
       ...(await this.#meeting(record)),
       ...more,
     };

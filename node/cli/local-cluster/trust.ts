@@ -20,6 +20,8 @@ export class CertificateRefused extends Error {
 let given: GivenTrust = { fingerprints: [] };
 /** The keys of the clusters that `up` made here. */
 const ownKeys = new Set<string>();
+/** The keys of the other members of those clusters, by state directory. */
+const memberKeys = new Map<string, readonly string[]>();
 
 const keyHashOf = ({ publicKey }: X509Certificate): Buffer =>
   createHash('sha256')
@@ -68,6 +70,11 @@ export function trustOwn(certificate: X509Certificate): void {
   ownKeys.add(fingerprintOf(certificate));
 }
 
+/** Replaces what is known of one cluster, so that a removed node is no longer accepted. */
+export function trustMembersOf(home: string, fingerprints: readonly string[]): void {
+  memberKeys.set(home, fingerprints);
+}
+
 /** Options for a connection, which `whyUntrusted` has to judge before anything is sent on it. */
 export const connectionOptions = (trust = given): ConnectionOptions => ({
   rejectUnauthorized: false,
@@ -101,7 +108,8 @@ export function whyUntrusted(socket: TLSSocket, origin: string, trust = given): 
     return hashes.some((hash) => trust.fingerprints.includes(hash)) ? undefined : refusal('is not the expected one');
   }
   if (socket.authorized) return undefined;
-  const isExempt = ownKeys.has(fingerprint) || process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0';
+  const isKnown = ownKeys.has(fingerprint) || memberKeys.values().some((keys) => keys.includes(fingerprint));
+  const isExempt = isKnown || process.env['NODE_TLS_REJECT_UNAUTHORIZED'] === '0';
   if (isExempt && trust.ca === undefined) return undefined;
   const code = String(socket.authorizationError);
   return refusal(problems[code] ?? `is not signed by a trusted authority (${code})`);

@@ -61,7 +61,8 @@ export const forgetHostOption = (): Option =>
 /** Adds the options that say what nodes run in, which `up` and `join` share. */
 export function withFleetOptions(command: Command): Command {
   return command
-    .option('--https', 'serve the API of new nodes over HTTPS, with a certificate that is made for them')
+    .option('--https', 'serve the API over HTTPS even if only this machine reaches it')
+    .option('--unsafe-plain-http', 'serve the API without HTTPS even if other machines reach it')
     .option('--processes', 'run the nodes as local processes, not in containers')
     .option('--docker', 'run the nodes in containers, or fail')
     .option('--base <image>', 'in Docker: base image of the nodes, with Node and the programs that agents need')
@@ -91,5 +92,8 @@ export function withFleetOptions(command: Command): Command {
     )
     .option('--earlier-api', "also serve the earlier system's API, for its clients")
     .option('--no-earlier-api', 'no longer serve it')
-    .option('--expose', 'serve the API on all addresses of this machine, so that containers and other hosts reach it');
+    .option(
+      '--expose',
+      'serve the API over HTTPS on all addresses of this machine, so that containers and other hosts reach it',
+    );
 }

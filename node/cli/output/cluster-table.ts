@@ -40,7 +40,7 @@ export function plainApiLines(nodes: readonly Pick<StatusNode, 'name' | 'members
   if (names.length === 0) return [];
   return [
     `Warning: the API of ${namesText(names)} is open to the network without HTTPS, so tokens ` +
-      'travel in clear text. Use "conclave up --https --rolling", or CONCLAVE_HTTPS=on for a node.',
+      'travel in clear text. Use "conclave up --https --rolling", or remove CONCLAVE_UNSAFE_PLAIN_HTTP from a node.',
   ];
 }
 

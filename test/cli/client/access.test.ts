@@ -50,3 +50,14 @@ it('an address that does not answer is to be checked, also whether it has TLS', 
   const silent = await run([here.url], 'types', '--timeout', '1');
   expect([silent.code, silent.err]).toEqual([3, expect.stringMatching(/ECONNREFUSED.*Check the address/)]);
 });
+
+it.each([
+  ['127.0.0.1:8000', 'http://127.0.0.1:8000'],
+  ['localhost:8000', 'http://localhost:8000'],
+  ['[::1]:8000', 'http://[::1]:8000'],
+  ['host-1:8000', 'https://host-1:8000'],
+  ['10.0.0.5:8000/', 'https://10.0.0.5:8000'],
+  ['http://host-1:8000', 'http://host-1:8000'],
+])('the address %s is read as %s', (given, address) => {
+  expect(readAddresses(given)).toEqual([address]);
+});

@@ -1,9 +1,10 @@
 import { X509Certificate } from 'node:crypto';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeEach, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { makeSelfSigned } from '../../../node/api/self-signed.ts';
+import { probe } from '../../../node/cli/local-cluster/http-request.ts';
 import { fingerprintOf, trustGiven } from '../../../node/cli/local-cluster/trust.ts';
 import { nodeView } from '../../api/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
@@ -27,6 +28,7 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   trustGiven({ fingerprints: [] });
+  vi.unstubAllEnvs();
   await served.server.close();
 });
 
@@ -59,6 +61,28 @@ test('open shows the fingerprint that the browser will show', async () => {
   const { out, err } = await run([address], 'open', '--print', '--tls-ca', oneFile);
   expect(out).toContain(`https://${address}/#token=`);
   expect(err).toContain(new X509Certificate(one.cert).fingerprint256);
+});
+
+test('open leads a browser through loopback to the node with the right certificate, until Ctrl-C', async () => {
+  const [browser, shown] = [join(directory, 'browser'), join(directory, 'shown')];
+  await writeFile(browser, `#!/bin/sh\necho "$1" > ${shown}\n`, { mode: 0o700 });
+  vi.stubEnv('BROWSER', browser);
+  const listeners = process.listeners('SIGINT');
+  const opened = run([address], 'open', '--tls-fingerprint', pinOf(one));
+  await expect.poll(() => process.listenerCount('SIGINT')).toBeGreaterThan(listeners.length);
+  const { origin, hash } = new URL(await readFile(shown, 'utf8'));
+  expect([origin, hash]).toEqual([
+    expect.stringMatching(/^http:\/\/127\.0\.0\.1:/),
+    expect.stringMatching(/^#token=./),
+  ]);
+  expect(await probe(`${origin}/health/live`, 60_000)).toBe(200);
+
+  [pair, requests] = [other, 0];
+  await expect(probe(`${origin}/health/live`, 60_000)).rejects.toMatchObject({ code: 'ECONNRESET' });
+  expect(requests).toBe(0);
+  process.listeners('SIGINT').at(-1)?.('SIGINT');
+  expect(await opened).toMatchObject({ code: 0, out: expect.stringContaining('Ctrl-C'), err: '' });
+  await expect(probe(`${origin}/health/live`, 60_000)).rejects.toMatchObject({ code: 'ECONNREFUSED' });
 });
 
 test('plain HTTP gets a hint at a node with HTTPS, and is refused beside a fingerprint', async () => {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { canListen } from '../../../docker/host-port.ts';
 import { openFleet } from '../../../node/cli/local-cluster/fleet.ts';
+import { trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { nodeNameOfHost } from '../../../node/core/primitives/name-text.ts';
 import { freePorts } from '../../ports.ts';
 import { start, untilReady } from '../harness/node-process.ts';
@@ -26,7 +27,7 @@ function newHost() {
   const peerPort = portFirst + 3 * hostsMax;
   const options = ['--processes', '--port', String(port), '--join-address', `${ip}:${peerPort}`];
   const run = (args: string[], input?: string) => startConclave(home, args, input).ended;
-  return { home, ip, port, peerPort, options, run, admin: `http://127.0.0.1:${port}` };
+  return { home, ip, port, peerPort, options, run, admin: `https://127.0.0.1:${port}` };
 }
 
 const fleetIn = async (home: string) =>
@@ -58,6 +59,7 @@ describe.skipIf(!hasAddresses)('hosts as processes on 127.0.0.x', () => {
         const { home, options, admin } = newHost();
         homes.set(name, home);
         await succeed(home, [...wordsOf(line), '--node-name', name, ...options]);
+        await trustHome(join(home, 'conclave'));
         return admin;
       },
       kill: async (name) => (await fleetIn(homes.get(name) ?? '')).kill(name),

@@ -98,10 +98,16 @@ describeWithDocker('hosts as containers on two networks with a router between th
       const nodes = new Map<string, Container>();
       let started = 0;
       // As under compose: a node has the name of its host, and announces the addresses that it finds there.
-      const startNode = async (lan: Lan, Hostname: string, Env: string[], secrets: NodeSecrets): Promise<string> => {
+      const startNode = async (
+        lan: Lan,
+        Hostname: string,
+        settings: string[],
+        secrets: NodeSecrets,
+      ): Promise<string> => {
         const number = started++;
         const HostPort = String(portFirst + number);
         const HostConfig = { PortBindings: { '8000/tcp': [{ HostIp: '127.0.0.1', HostPort }] } };
+        const Env = [...settings, 'CONCLAVE_ADMIN_PUBLISHED_ON=127.0.0.1'];
         const container = await create(engine, lan, 10 + number, { Image, Hostname, Env, HostConfig });
         nodes.set(Hostname, container);
         await container.putArchive(secretsArchive(secrets), { path: '/data' });

@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { openRequest, readText } from '../../../node/cli/local-cluster/http-request.ts';
 
 const cli = fileURLToPath(new URL('../../../dist/cli.mjs', import.meta.url));
 const agentsCount = 4;
@@ -50,11 +51,11 @@ export interface Hosts {
 
 async function call(admin: string, token: string, path: string, body?: object) {
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
-  const answer = await fetch(`${admin}/api/v1/cluster${path}`, {
+  const answer = await openRequest(`${admin}/api/v1/cluster${path}`, {
     headers,
     ...(body && { method: 'POST', body: JSON.stringify(body) }),
   });
-  return { status: answer.status, body: await answer.json() };
+  return { status: answer.statusCode, body: JSON.parse(await readText(answer)) };
 }
 
 /** One client for each agent. It never repeats a request: any answer but the right count is a problem. */

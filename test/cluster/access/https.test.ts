@@ -1,30 +1,89 @@
-import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { execFile } from 'node:child_process';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { runCommandLine } from '../../../node/cli/program.ts';
-import { Printed } from '../../cli/run.ts';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
 import { freePorts } from '../../ports.ts';
+import { startConclave, succeed } from './hosts.ts';
 
-async function conclave(...argv: string[]) {
-  const console = { out: new Printed(), err: new Printed() };
-  expect(await runCommandLine([...argv, '--json'], console), console.err.text).toBe(0);
-  return JSON.parse(console.out.text);
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+
+/** A folder for state directories. `down` has to leave nothing in it. */
+async function newHost() {
+  const home = await mkdtemp(join(tmpdir(), 'conclave-https-'));
+  const port = await freePorts(2);
+  const json = async (...words: string[]) => JSON.parse(await succeed(home, [...words, '--json']));
+  onTestFinished(async () => {
+    await json('down', '--volumes', '--yes');
+    expect(await readdir(home)).toEqual([]);
+    await rm(home, { recursive: true });
+  });
+  const ports = ['--processes', '--port', String(port)];
+  return {
+    home,
+    json,
+    ports,
+    reachable: [...ports, '--join-address', `127.0.0.1:${port + 1}`],
+    run: (...words: string[]) => startConclave(home, words).ended,
+  };
 }
 
-test('a cluster of "up --https" is used by its fingerprint, records who asked, and leaves no key behind', async () => {
-  const directory = await mkdtemp(join(tmpdir(), 'conclave-https-'));
-  vi.stubEnv('CONCLAVE_HOME', directory);
-  onTestFinished(async () => {
-    await conclave('down', '--volumes', '--yes').finally(() => vi.unstubAllEnvs());
-    expect(existsSync(join(directory, 'conclave'))).toBe(false);
-    await rm(directory, { recursive: true });
-  });
-  const { admin, https } = await conclave('up', '1', '--processes', '--https', '--port', String(await freePorts()));
+/** Lists the flows with both SDKs, which get nothing but an address and a token. Returns what each one prints. */
+function askSdks(home: string, admin: string, token: string): Promise<string[]> {
+  const env = { PATH: process.env['PATH'], CONCLAVE_HOME: home, CONCLAVE_ADMIN: admin, CONCLAVE_TOKEN: token };
+  const script = `import { connect } from 'conclave/client';
+    console.log(await (await connect()).flows().catch(({ code }) => code));`;
+  const python = `import conclave
+try: print(conclave.connect().flows())
+except conclave.ClusterUnreachable as error: print(error.code)`;
+  const outputOf = async (program: string, words: string[], cwd: string): Promise<string> =>
+    (await promisify(execFile)(program, words, { env, cwd })).stdout.trim();
+  return Promise.all([
+    outputOf(process.execPath, ['--input-type=module', '-e', script], root),
+    outputOf('python3', ['-B', '-c', python], join(root, 'sdk', 'python')),
+  ]);
+}
+
+test('exposed and joined hosts serve HTTPS, and the clients of each host trust the members until they are removed', async () => {
+  const [first, second] = [await newHost(), await newHost()];
+  const { admin, https } = await first.json('up', '1', '--expose', ...first.reachable);
   expect(admin).toMatch(/^https:/);
-  const { token } = await conclave('token', '--role', 'operate', '--token-name', 'bot');
-  await conclave('kv', 'put', 'k', 'v', '--admin', admin, '--token', token, '--tls-fingerprint', https.fingerprint);
-  const { entries } = await conclave('audit', '--by', 'bot', '--tls-ca', https.certificate);
+  const { token } = await first.json('token', '--role', 'operate', '--token-name', 'bot');
+  await first.json('kv', 'put', 'k', 'v', '--admin', admin, '--token', token, '--tls-fingerprint', https.fingerprint);
+  const { entries } = await first.json('audit', '--by', 'bot', '--tls-ca', https.certificate);
   expect(entries).toMatchObject([{ text: 'k set', requester: { name: 'bot', address: '127.0.0.1', node: 'node-1' } }]);
+
+  const { text } = await first.json('invite', '--no-vote');
+  const joined = await second.json('join', text, '--node-name', 'host-2', ...second.reachable);
+  expect(joined.admin).toMatch(/^https:/);
+  expect(joined.https.fingerprint).not.toBe(https.fingerprint);
+  expect(await askSdks(first.home, admin, token)).toEqual(['[]', '[]']);
+});
+
+test('an exposed cluster stays plain only with --unsafe-plain-http, and gets HTTPS with --rolling', async () => {
+  const { home, json, run, ports } = await newHost();
+  expect(await run('up', '1', '--https', '--unsafe-plain-http', ...ports)).toMatchObject({ code: 2 });
+  const plain = await json('up', '1', '--expose', '--unsafe-plain-http', ...ports);
+  expect(plain).toMatchObject({
+    admin: expect.stringMatching(/^http:/),
+    notices: [expect.stringMatching(/clear text/)],
+  });
+  await json('kv', 'put', 'k', 'v');
+  await json('down');
+  expect((await json('up')).admin).toBe(plain.admin);
+
+  // An earlier release exposed clusters without a record of that choice.
+  const choice = join(home, 'conclave', 'unsafe-plain-http');
+  await rm(choice);
+  for (const command of ['up', 'upgrade-nodes'])
+    expect(await run(command)).toMatchObject({ code: 1, err: expect.stringMatching(/--rolling.*--unsafe-plain-http/) });
+  expect((await json('up', '--rolling', '--allow-pause')).admin).toMatch(/^https:/);
+  expect(await succeed(home, ['kv', 'get', 'k'])).toMatch(/^v/);
+  expect(await run('up', '--unsafe-plain-http')).toMatchObject({ code: 1, err: expect.stringContaining('has HTTPS') });
+
+  await writeFile(choice, '');
+  await json('up', '--https');
+  expect(await readdir(join(home, 'conclave'))).not.toContain('unsafe-plain-http');
 });

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { isAnswered } from '../../../docker/host-port.ts';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { freePorts } from '../../ports.ts';
-import { firstRelease } from '../first-release/program.ts';
 import { canHaveLab, type Machine, openLab, outcomeOf, outputOf, patience, root, run, terminate } from './lab.ts';
 import { startLoad } from './steady-load.ts';
 
@@ -76,12 +76,12 @@ test.skipIf(!canHaveLab('sshd', 'ssh'))(
     const spread = async () => (await status()).agents.map(({ holders }) => holders.map(machineOf).sort());
     await expect.poll(spread, patience).toEqual(Array(5).fill(machines.map(({ address }) => address)));
 
-    const endLoad = startLoad(`http://${third.address}:8004`, (await conclave('token')).trim(), [
+    await trustHome(join(home, 'conclave'));
+    const endLoad = startLoad(`https://${third.address}:8004`, (await conclave('token')).trim(), [
       'trading-1',
       'trading-2',
     ]);
-    await conclave(`upgrade-nodes --pull never --to ${await firstRelease()}`);
-    await conclave('upgrade-nodes --pull never --back');
+    await conclave('up --pull never --rolling', { CONCLAVE_LOG_LEVEL: 'debug' });
     expect(await endLoad()).toBeGreaterThan(0);
     expect((await status()).nodes).toMatchObject(
       nodes.map(({ id, machine, addresses }) => ({ id, machine, addresses })),

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
+import { trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { type Kubernetes, kubernetesPrograms, startKubernetes } from './kubernetes-lab.ts';
 import { canHaveLab, outputOf, patience } from './lab.ts';
 import { startLoad } from './steady-load.ts';
@@ -15,10 +16,13 @@ interface Pod {
 async function prepare({ shell, machine }: Kubernetes, namespace: string): Promise<void> {
   const keys = `${machine.directory}/home/${namespace}/secrets`;
   await outputOf(machine.conclave(`keys make --name ${namespace}`));
+  await outputOf(machine.conclave(`keys certificate conclave --name ${namespace}`));
+  await trustHome(`${keys}/..`);
   await outputOf(
     shell(`kubectl create namespace ${namespace}
       kubectl label namespace ${namespace} pod-security.kubernetes.io/enforce=restricted
       kubectl config set-context --current --namespace ${namespace}
+      kubectl create secret tls conclave-tls --cert ${keys}/api-certificate.pem --key ${keys}/api-key.pem
       kubectl create secret generic conclave-keys --from-file ${keys}/network.key --from-file ${keys}/token-public.pem`),
   );
 }
@@ -66,10 +70,11 @@ test.skipIf(!canHaveLab(...kubernetesPrograms))(
 
     await prepare(kubernetes, 'chart');
     const chart = 'conclave deploy/kubernetes/chart';
-    const values = 'image=conclave:local,keysSecret=conclave-keys,serviceType=NodePort,settings.CONCLAVE_AGENTS_MAX=6';
+    const values =
+      'image=conclave:local,keysSecret=conclave-keys,tlsSecret=conclave-tls,serviceType=NodePort,settings.CONCLAVE_AGENTS_MAX=6';
     await sh(`helm install ${chart} --set ${values}`);
     await rolledOut();
-    const admin = `http://${machine.address}:${await sh('kubectl get service conclave -o jsonpath={.spec.ports[0].nodePort}')}`;
+    const admin = `https://${machine.address}:${await sh('kubectl get service conclave -o jsonpath={.spec.ports[0].nodePort}')}`;
     const conclave = (words: string): Promise<string> =>
       outputOf(machine.conclave(`${words} --name chart --admin ${admin} --timeout 120`));
     const status = async (): Promise<StatusJson> => JSON.parse(await conclave('status --json'));

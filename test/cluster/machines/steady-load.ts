@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
+import { openRequest, readText } from '../../../node/cli/local-cluster/http-request.ts';
 
 const pauseMs = 100;
 
@@ -15,12 +16,12 @@ export function startLoad(admin: string, token: string, agents: readonly string[
   const client = async (agent: string): Promise<number> => {
     let [count, id] = [0, randomUUID()];
     while (!isOver) {
-      const answer = await fetch(`${admin}/api/v1/cluster/agents/${agent}/tasks`, {
+      const answer = await openRequest(`${admin}/api/v1/cluster/agents/${agent}/tasks`, {
         method: 'POST',
         headers: { authorization: `Bearer ${token}`, 'content-type': 'application/json', 'idempotency-key': id },
         body: JSON.stringify({ payload: { symbol: 'LOAD', price: 1 }, ttl_ms: 60_000 }),
       })
-        .then((response) => response.json() as Promise<{ result?: { count: number } }>)
+        .then(async (response) => JSON.parse(await readText(response)) as { result?: { count: number } })
         .catch(() => undefined);
       if (answer?.result?.count === count + 1) [count, id] = [count + 1, randomUUID()];
       else if (answer !== undefined) problems.push(`${agent} after ${count}: ${JSON.stringify(answer)}`);

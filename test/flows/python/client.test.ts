@@ -12,7 +12,6 @@ import { importSPKI, jwtVerify } from 'jose';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { makeSelfSigned } from '../../../node/api/self-signed.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
-import { writeCertificate } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { fingerprintOf } from '../../../node/cli/local-cluster/trust.ts';
 import { packPythonFlows } from '../../../node/cli/packaging/python-flows.ts';
 import { python, withPackage } from './python-cluster.ts';
@@ -298,7 +297,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     const home = join(directory, '.conclave', 'conclave');
     const { tokenPublicKey } = await openHome(home).makeSecrets();
     const certificate = await makeSelfSigned(['127.0.0.1']);
-    await writeCertificate(home, certificate);
+    await openHome(home).writeCertificate(certificate);
     const adminPort = await startNode(certificate);
     await mkdir(join(home, 'nodes', 'node-1'), { recursive: true });
     await writeFile(

@@ -1,15 +1,18 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
 import { join, resolve } from 'node:path';
-import { Argument, type Command } from 'commander';
+import { Argument, type Command, InvalidArgumentError } from 'commander';
 import { FleetError } from '../../../../docker/fleet.ts';
 import type { KeyFilesAnswer, KeysAnswer } from '../../../api/routes/access/key-routes.ts';
 import type { KeyKind } from '../../../core/model/access/keys.ts';
 import type { Globals, Session } from '../../client/session.ts';
 import { type Home, homeDirectory, keyFiles, openHome, writePrivately } from '../../local-cluster/home.ts';
+import { certificateFiles, isMadeHere, trustHome } from '../../local-cluster/home-certificate.ts';
 import { claimHome } from '../../local-cluster/home-claim.ts';
 import { defaultCommand } from '../../options/default-command.ts';
 import { print, tableOf } from '../../output/output.ts';
+import { makeCertificate } from './https.ts';
 import { KeyChanges } from './key-changes.ts';
 
 const kinds: readonly KeyKind[] = ['network', 'signing'];
@@ -40,10 +43,13 @@ function keysText(keys: KeysAnswer): string {
 const homeOf = ({ name }: Globals): Home => openHome(homeDirectory(name));
 
 function printFiles(session: Session, directory: string, hasNetworkKey = true): void {
-  const variables = {
+  printVariables(session, {
     ...(hasNetworkKey && { CONCLAVE_NETWORK_KEY_FILE: join(directory, keyFiles.networkKey) }),
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(directory, keyFiles.tokenPublicKey),
-  };
+  });
+}
+
+function printVariables(session: Session, variables: Record<string, string>): void {
   const lines = Object.entries(variables).map(([name, file]) => `${name}=${file}`);
   print(session.console, session.globals.json, variables, () => lines.join('\n'));
 }
@@ -147,6 +153,7 @@ export function registerKeys(program: Command, session: Session): void {
       }),
     );
   registerKeyFiles(keys, session);
+  registerCertificate(keys, session);
 }
 
 function registerKeyFiles(keys: Command, session: Session): void {
@@ -175,6 +182,38 @@ function registerKeyFiles(keys: Command, session: Session): void {
           await changes.keepFiles();
         }
         printFiles(session, resolve(directory ?? join(home.directory, 'secrets')), files.network_key !== null);
+      }),
+    );
+}
+
+const certificateHelp = `
+Commands and SDKs that use this state directory trust the certificate at any
+address. The hosts are for other clients, such as curl and Prometheus. A further
+call replaces them, and keeps the key and its fingerprint.
+
+Example:
+  conclave keys certificate host-1.example 10.0.0.11 --name production`;
+
+function withHost(text: string, before: readonly string[] = []): string[] {
+  if (isIP(text) !== 0 || /^(\*\.)?[a-z\d][\w.-]{0,252}$/i.test(text)) return [...before, text];
+  throw new InvalidArgumentError('Give a host name or an IP address, without a port.');
+}
+
+function registerCertificate(keys: Command, session: Session): void {
+  keys
+    .command('certificate')
+    .argument('[host...]', 'names and IP addresses of the nodes, beside loopback', withHost)
+    .description('make a certificate for the API of nodes that you start yourself')
+    .addHelpText('after', certificateHelp)
+    .action((hosts: string[] = []) =>
+      session.run(async (globals) => {
+        const home = homeOf(globals);
+        const { cert, key } = certificateFiles(home.directory);
+        const present = await trustHome(home.directory);
+        if (present !== undefined && !isMadeHere(present))
+          throw new FleetError(`${cert} is your own certificate. Nothing was changed. Renew it where you got it.`);
+        await makeCertificate(home, hosts);
+        printVariables(session, { CONCLAVE_TLS_CERT_FILE: cert, CONCLAVE_TLS_KEY_FILE: key });
       }),
     );
 }

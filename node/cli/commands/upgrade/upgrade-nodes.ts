@@ -12,6 +12,7 @@ import { type Console, exitCodes, print } from '../../output/output.ts';
 import { progressOn } from '../../output/progress-view.ts';
 import { type Upgraded, upgradeNodes } from '../../rolling/program-change.ts';
 import { RollStopped } from '../../rolling/roll.ts';
+import { checkNotExposedInPlain } from '../access/https.ts';
 
 interface Options {
   to?: string;
@@ -62,6 +63,7 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   }
   const startedMs = performance.now();
   const { fleet, home } = await openFleet({ name, base, pull });
+  await checkNotExposedInPlain({ fleet, home });
   const view = progressOn(console, json || dryRun);
   const abort = new AbortController();
   const stopListening = onInterrupt(() => abort.abort());

@@ -111,7 +111,7 @@ def connect(
     tls_fingerprint: str | None = None,
     tls_ca: str | None = None,
 ) -> Client:
-    """Finds a cluster as the command line does. No request is sent yet.
+    """Finds a cluster as the command line does. No token is sent yet.
 
     The arguments come first, then CONCLAVE_ADMIN, CONCLAVE_TOKEN, CONCLAVE_TLS_FINGERPRINT and CONCLAVE_TLS_CA, then
     the cluster `name` that `conclave up` has started in this directory. `timeout` limits the retries of one call.
@@ -120,7 +120,11 @@ def connect(
     fingerprints, ca = tls_fingerprint or variable("CONCLAVE_TLS_FINGERPRINT"), tls_ca or variable("CONCLAVE_TLS_CA")
     trust = Trust(fingerprints, ca or None, home.certificate)
     if nodes is None:
-        nodes = variable("CONCLAVE_ADMIN") or home.addresses()
+        nodes = variable("CONCLAVE_ADMIN") or None
+    if nodes is None:
+        nodes = home.addresses()
+    elif not trust.is_given:
+        trust.add_members(home.member_fingerprints(trust))
     parts = [part.strip() for part in (nodes.split(",") if isinstance(nodes, str) else nodes) if part.strip()]
     addresses = [read_address(part, trust.is_given) for part in parts[:_ADDRESSES_MAX] or [""]]
     given = (variable("CONCLAVE_TOKEN") or None) if token is None else token

@@ -7,20 +7,26 @@ import os
 import re
 import subprocess
 import time
+from contextlib import closing, suppress
+from http.client import HTTPException
 from pathlib import Path
 from typing import Callable
 from urllib.parse import urlsplit
 
 from ..errors import ClusterUnreachable
 from .signing import sign_token
+from .trust import Trust
 
 _SIGN_AFTER_S = 3_600
+_ASKED_MAX = 3
+_ANSWER_WITHIN_S = 1
 _DOCKER_LABELS = ("node", "port-first", "admin-scheme", "admin-host")
 
 
 def read_address(given: str, needs_tls: bool) -> str:
-    """Takes an address also without `http://`, and with a slash at its end."""
-    whole = f"{'https' if needs_tls else 'http'}://{given}" if re.match(r"[^/]+:\d+(/|$)", given) else given
+    """Takes an address also without a scheme, which is HTTPS beyond loopback, and with a slash at its end."""
+    is_plain = not needs_tls and re.match(r"(?i)(localhost|127(\.\d+){3}|\[::1\]):", given)
+    whole = f"{'http' if is_plain else 'https'}://{given}" if re.match(r"[^/]+:\d+(/|$)", given) else given
     url = urlsplit(whole)
     if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or re.search(r"[\s@]", whole):
         raise ValueError(f'"{given}" is not the address of a node. Give one such as http://127.0.0.1:8000.')
@@ -53,6 +59,20 @@ class Home:
         if not found:
             raise self._unknown(f'There is no cluster "{self._name}" in {self._directory.parent}')
         return found
+
+    def member_fingerprints(self, trust: Trust) -> list[str]:
+        """Those of the members on other hosts, as in node/cli/client/member-trust.ts. `trust` accepts the own nodes."""
+        if not any((self._directory / file).exists() for file in ("host.json", "engines.json")):
+            return []
+        with suppress(ClusterUnreachable):
+            for address in self.addresses()[:_ASKED_MAX]:
+                with suppress(OSError, HTTPException, ValueError, LookupError):
+                    with closing(trust.connect(address, _ANSWER_WITHIN_S)) as connection:
+                        connection.request("GET", "/health/fingerprints")
+                        if (answer := connection.getresponse()).status == 200:
+                            return list(json.load(answer)["fingerprints"])
+        stored = self._directory / "member-fingerprints"
+        return stored.read_text().split() if stored.exists() else []
 
     def signer(self) -> Callable[[], str]:
         """Returns a function that returns a valid token, and signs a new one each hour."""

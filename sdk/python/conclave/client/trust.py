@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import re
 import ssl
+from contextlib import suppress
 from functools import cached_property
 from hashlib import sha256
 from http.client import HTTPConnection, HTTPSConnection
@@ -50,6 +51,12 @@ class Trust:
             if first is None:
                 raise ValueError(f"{own} has no certificate in PEM. Restore that file, or remove it.")
             self._own = [_key_hash(base64.b64decode(first[1]))]
+
+    def add_members(self, fingerprints: list[str]) -> None:
+        """Accepts these like the cluster's own certificate. A member that announces nonsense only fails itself."""
+        for text in fingerprints:
+            with suppress(ValueError):
+                self._own.append(_read_fingerprint(text))
 
     def connect(self, address: str, timeout_s: float) -> HTTPConnection:
         """Nothing has been sent on the connection. Raises `OSError`; for a certificate, `SSLCertVerificationError`."""
