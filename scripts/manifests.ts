@@ -17,7 +17,7 @@ export interface Rendering {
 
 export const plainManifests: Rendering = {
   file: join(root, 'deploy', 'kubernetes', 'conclave.yaml'),
-  options: ['--set', 'image=conclave:local,keysSecret=conclave-keys'],
+  options: ['--set', 'image=conclave:local,keysSecret=conclave-keys,tlsSecret=conclave-tls'],
 };
 
 /** Takes the branches of the templates that the defaults leave out. */

@@ -6,6 +6,7 @@ x-settings: &settings
   CONCLAVE_JOIN: node-1,node-2,node-3
   CONCLAVE_NETWORK_KEY_FILE: /run/secrets/network-key
   CONCLAVE_TOKEN_PUBLIC_KEY_FILE: /run/secrets/token-public
+  # Keeps the API plain, and has to agree with the ports below. expose.yaml opens them to other machines.
   CONCLAVE_ADMIN_PUBLISHED_ON: 127.0.0.1
   # The restart policy would start a node with wrong settings again and again.
   CONCLAVE_ON_FAILURE: hold

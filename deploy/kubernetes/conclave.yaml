@@ -1,4 +1,30 @@
-# Rendered from the chart by scripts/manifests.ts (79625e8df1d89492).
+# Rendered from the chart by scripts/manifests.ts (7a7305928b36fd85).
+---
+# Source: conclave/templates/network-policy.yaml
+# Limits who connects to the pods. Their own connections are not limited, since agents call models and tools.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: conclave
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: "conclave"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: "conclave"
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{ port: 7000, protocol: TCP }]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: "conclave"
+    - ports: [{ port: 8000, protocol: TCP }]
+      from: [{ podSelector: {} }]
+
 ---
 # Source: conclave/templates/disruption-budget.yaml
 # The state of an agent has three replicas, and needs two of them.
@@ -118,26 +144,28 @@ spec:
             # The address works before DNS has it, and the name after the pod got another address.
             - name: CONCLAVE_ANNOUNCE
               value: /ip4/$(POD_IP)/tcp/7000,/dns4/$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.cluster.local/tcp/7000
-            - { name: CONCLAVE_ADMIN_URL, value: "http://$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.cluster.local:8000" }
+            - { name: CONCLAVE_ADMIN_URL, value: "https://$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.cluster.local:8000" }
             - { name: CONCLAVE_NETWORK_KEY_FILE, value: /keys/network.key }
             - { name: CONCLAVE_TOKEN_PUBLIC_KEY_FILE, value: /keys/token-public.pem }
             # SIGTERM starts the drain, so the pod needs no token for it.
             - { name: CONCLAVE_STOP_TIMEOUT, value: "300" }
+            - { name: CONCLAVE_TLS_CERT_FILE, value: /tls/tls.crt }
+            - { name: CONCLAVE_TLS_KEY_FILE, value: /tls/tls.key }
           # A node verifies its whole store before it listens.
           startupProbe:
-            httpGet: { path: /health/live, port: api, scheme: HTTP }
+            httpGet: { path: /health/live, port: api, scheme: HTTPS }
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 300
           # A restart does not help a node that lacks a majority, so this probe does not ask for one.
           livenessProbe:
-            httpGet: { path: /health/live, port: api, scheme: HTTP }
+            httpGet: { path: /health/live, port: api, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           # An update goes on to the next pod only when this one has its replicas back.
           readinessProbe:
-            httpGet: { path: /health/settled, port: api, scheme: HTTP }
+            httpGet: { path: /health/settled, port: api, scheme: HTTPS }
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 3
@@ -159,6 +187,7 @@ spec:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
             - { name: keys, mountPath: /keys, readOnly: true }
+            - { name: tls, mountPath: /tls, readOnly: true }
       volumes:
         - { name: tmp, emptyDir: { sizeLimit: 64Mi } }
         - name: keys
@@ -169,6 +198,7 @@ spec:
             items:
               - { key: network.key, path: network.key }
               - { key: token-public.pem, path: token-public.pem }
+        - { name: tls, secret: { secretName: "conclave-tls", defaultMode: 288 } }
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:

@@ -2,7 +2,9 @@ image: images.example/conclave:1
 imagePullPolicy: Always
 imagePullSecrets: [{ name: login }]
 keysSecret: keys
-tlsSecret: certificate
+unsafePlainHttp: true
+apiFrom: [{ namespaceSelector: { matchLabels: { team: trading } } }]
+extraIngress: [{ ports: [{ port: 7100 }] }]
 replicas: null
 founders: 5
 stopTimeoutSeconds: 600

@@ -21,7 +21,7 @@ function variablesOf(file: string, pod: string): Record<string, string> {
     'spec.nodeName': 'worker-7',
     'status.podIP': '10.1.2.3',
   };
-  const variables: Record<string, string> = { CONCLAVE_DATA: '/data' };
+  const variables: Record<string, string> = { CONCLAVE_DATA: '/data', CONCLAVE_ADMIN_HOST: '0.0.0.0' };
   for (const { name, value, valueFrom } of statefulSetIn(file).spec.template.spec.containers[0].env) {
     variables[name] =
       fields[valueFrom?.fieldRef.fieldPath] ??
@@ -39,7 +39,7 @@ describe('the files for Kubernetes', () => {
   it('every object fits the schema of the API', async () => {
     const files = [...renderings.map(({ file }) => file), join(chart, '..', 'autoscaler.yaml')];
     const objects = files.flatMap(objectsIn);
-    expect(objects).toHaveLength(9);
+    expect(objects).toHaveLength(11);
     for (const object of objects) await checkSchema(object);
   });
 
@@ -56,14 +56,32 @@ describe('the files for Kubernetes', () => {
     expect(readEnvironment(variablesOf(plainManifests.file, 'conclave-2'))).toMatchObject({
       expect: 3,
       machine: 'worker-7',
+      https: { certificateFile: '/tls/tls.crt' },
       announce: ['/ip4/10.1.2.3/tcp/7000', '/dns4/conclave-2.conclave-peers.shop.svc.cluster.local/tcp/7000'],
     });
     expect(readEnvironment(variablesOf(plainManifests.file, 'conclave-3')).expect).toBe(0);
     expect(readEnvironment(variablesOf(allOptions.file, 'conclave-4'))).toMatchObject({
       expect: 5,
       agentsMax: 200,
-      https: { certificateFile: '/tls/tls.crt' },
+      isPlainExposed: true,
     });
+  });
+
+  it('only the pods of the release reach the peer port, and only those of the namespace or of apiFrom the API', () => {
+    const policyIn = (file: string) => objectsIn(file).find(({ kind }) => kind === 'NetworkPolicy').spec;
+    const pods = statefulSetIn(plainManifests.file).spec.selector;
+    const rule = (port: number, from: object) => ({ ports: [{ port, protocol: 'TCP' }], from: [from] });
+    const peers = rule(7000, { podSelector: pods });
+    expect(policyIn(plainManifests.file)).toEqual({
+      podSelector: pods,
+      policyTypes: ['Ingress'],
+      ingress: [peers, rule(8000, { podSelector: {} })],
+    });
+    expect(policyIn(allOptions.file).ingress).toEqual([
+      peers,
+      rule(8000, { namespaceSelector: { matchLabels: { team: 'trading' } } }),
+      { ports: [{ port: 7100 }] },
+    ]);
   });
 
   it('a pod has the volume with the file that a setting names', () => {
@@ -91,9 +109,11 @@ describe.skipIf(!hasHelm)('the chart (needs helm)', () => {
   });
 
   it.each([
-    ['image=a:1', /keysSecret is missing/],
-    ['keysSecret=keys', /image is missing/],
-    ['image=a:1,keysSecret=keys,replicas=2', /replicas is less than founders/],
+    ['image=a:1,keysSecret=keys', /tlsSecret is missing/],
+    ['image=a:1,keysSecret=keys,tlsSecret=tls,unsafePlainHttp=true', /exclude each other/],
+    ['image=a:1,tlsSecret=tls', /keysSecret is missing/],
+    ['keysSecret=keys,tlsSecret=tls', /image is missing/],
+    ['image=a:1,keysSecret=keys,tlsSecret=tls,replicas=2', /replicas is less than founders/],
     ['image=a:1,keysSecret=keys,replica=2', /replica.* not allowed/],
   ])('refuses %s', (values, message) => {
     expect(spawnSync('helm', ['template', chart, '--set', values], { encoding: 'utf8' }).stderr).toMatch(message);

@@ -5,8 +5,10 @@ imagePullSecrets: []
 
 # A Secret with the files network.key and token-public.pem of "conclave keys make". Required.
 keysSecret: ""
-# A Secret of type kubernetes.io/tls. With it, the API uses HTTPS.
+# A Secret of type kubernetes.io/tls with the certificate of the API, such as that of "conclave keys certificate". Required.
 tlsSecret: ""
+# In place of tlsSecret: tokens and data cross the network in clear text, unless a service mesh encrypts them.
+unsafePlainHttp: false
 
 # Every upgrade sets this number, also after "kubectl scale". null keeps the present one, for an autoscaler.
 replicas: 3
@@ -35,6 +37,12 @@ storage:
 
 serviceType: ClusterIP
 clusterDomain: cluster.local
+
+# Who may connect to the API, as "from" of a NetworkPolicy. Empty: the pods of this namespace, or everybody if serviceType
+# is NodePort or LoadBalancer.
+apiFrom: []
+# Further rules of that policy, such as for the port of sites, or for nodes outside this release.
+extraIngress: []
 
 # Further settings of the nodes, such as CONCLAVE_AGENTS_MAX: 200.
 settings: {}

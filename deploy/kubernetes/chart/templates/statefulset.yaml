@@ -1,6 +1,11 @@
 {{- $name := .Release.Name }}
 {{- $peers := printf "%s-peers.$(POD_NAMESPACE).svc.%s" $name .Values.clusterDomain }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
+{{- if and .Values.tlsSecret .Values.unsafePlainHttp }}
+{{- fail "tlsSecret and unsafePlainHttp exclude each other. Set one of them." }}
+{{- else if not (or .Values.tlsSecret .Values.unsafePlainHttp) }}
+{{- fail "tlsSecret is missing: name a Secret of type kubernetes.io/tls, such as one with the files of \"conclave keys certificate\"" }}
+{{- end }}
 {{- $founders := list }}
 {{- range until (int .Values.founders) }}{{ $founders = append $founders (printf "%s-%d" $name .) }}{{ end }}
 {{- if and .Values.replicas (lt (int .Values.replicas) (int .Values.founders)) }}
@@ -87,6 +92,8 @@ spec:
             {{- if .Values.tlsSecret }}
             - { name: CONCLAVE_TLS_CERT_FILE, value: /tls/tls.crt }
             - { name: CONCLAVE_TLS_KEY_FILE, value: /tls/tls.key }
+            {{- else }}
+            - { name: CONCLAVE_UNSAFE_PLAIN_HTTP, value: "on" }
             {{- end }}
             {{- range $variable, $value := .Values.settings }}
             - { name: {{ $variable | quote }}, value: {{ $value | quote }} }
