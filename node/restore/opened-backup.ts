@@ -11,6 +11,7 @@ import type { Fields } from '../core/primitives/plain-json.ts';
 import { toJson } from '../core/primitives/text.ts';
 import { hasKeys } from '../core/state-machine/backup/backup-head.ts';
 import {
+  accessBatches,
   type BackupIndex,
   type Declaration,
   declarationOf,
@@ -127,8 +128,8 @@ export class OpenedBackup {
     return this.#index.state.gateway.secrets.map(putCommand);
   }
 
-  /** The steps of a whole restore. The checkpoints of the agents are due before `end`. */
-  wholeCluster(): { agents: string[]; begin: Step; contents: Step[]; end: Step } {
+  /** The steps of a whole restore. The checkpoints of the agents are due before `end`. `access`: the further steps by which old tokens and accounts count. */
+  wholeCluster(): { agents: string[]; begin: Step; contents: Step[]; end: Step; access: Step[] } {
     const { source, state } = this.#index;
     const { id } = source;
     const declarations = declarationsOf(this.#index);
@@ -140,7 +141,12 @@ export class OpenedBackup {
       agents: declarations.flatMap(({ agents }) => agents.map(({ name }) => name)),
       begin: stepOf({ type: 'restoreBegin', source, types: [...state.types.keys()] }),
       contents: [...records, ...declarations.map(stepOf)],
-      end: stepOf({ type: 'restoreEnd', id, keys }),
+      end: stepOf({ type: 'restoreEnd', id }),
+      // The keys come last, so that no token counts before it is listed.
+      access: [
+        ...accessBatches(this.#index).map((some) => stepOf({ type: 'restoreAccess', id, records: some })),
+        stepOf({ type: 'restoreAccess', id, records: [], keys }),
+      ],
     };
   }
 

@@ -12,4 +12,5 @@ export const retried: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'outcomeUnknown',
   'agentNotReady',
   'agentPending',
+  'agentPaused',
 ]);

@@ -10,6 +10,8 @@ export interface ProgramContext {
   epoch: number;
   /** Version of the type's code; 1 when omitted. */
   version?: number;
+  /** Only for code of the node's program; see `NodeAgent.start`. */
+  isPaused?: true;
   /** Wall clock at the start of the instance, ms; read from `wallMs` when omitted. */
   startedMs?: number;
   /** Wall clock of the instance's machine, ms since 1970, in virtual time. */

@@ -104,7 +104,7 @@ class FlowInstance implements Running {
     // A live node restores a state in parts, which end in the middle of a line.
     const cut = parts.random.below(state.byteLength);
     for (const part of [state.subarray(0, cut), state.subarray(cut)]) this.#code.restore(part);
-    this.#code.start();
+    this.#code.start(context.isPaused);
   }
 
   handle(payload: Uint8Array, _cancelled?: boolean, task = ''): Answer {

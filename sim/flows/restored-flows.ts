@@ -1,5 +1,6 @@
 import type { Run } from '../../node/flows/journal/run.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
+import { Paused } from '../checkers/anytime/backup/paused.ts';
 import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
@@ -46,8 +47,10 @@ export class RestoredFlows {
   readonly #results: RightResult;
   readonly #restored: RestoredRuns;
   readonly #checkers: readonly FlowChecker[];
+  readonly #paused: Paused;
 
-  constructor(world: World, old: Inheritance) {
+  constructor(world: World, old: Inheritance, paused = new Paused()) {
+    this.#paused = paused;
     const { settings } = old;
     const random = world.random.fork('flows');
     let count = 0;
@@ -88,8 +91,23 @@ export class RestoredFlows {
   }
 
   #note(fact: Fact): void {
+    if (this.#paused.isClusterPaused)
+      throw new Violation(this.#paused.name, `a flow is at work in the paused cluster: ${fact.type}`);
     if ('at' in fact) this.#results.latestMs = Math.max(this.#results.latestMs, fact.at.wallMs);
     tellAll(this.#checkers, fact);
+  }
+
+  /** Reads each unfinished run of the backup while the cluster is paused. */
+  read(withinMs: number): void {
+    const { world, requests } = this.#parts;
+    const unread = new Set(this.#restored.unfinished);
+    for (const run of unread)
+      requests.query(run.agent, { kind: 'run', run: run.id }, (detail) => {
+        if (detail === null || detail.endedMs !== undefined)
+          throw new Violation(this.#paused.name, `the paused ${run.agent} does not show ${run.id} as unfinished`);
+        unread.delete(run);
+      });
+    world.runUntil(() => unread.size === 0, withinMs, 'the runs of the paused cluster', this.#paused.name);
   }
 
   /** After the restore, users come back to their runs. Waits until the unfinished runs have ended, and returns their number. */

@@ -3,7 +3,7 @@ import type { ErrorBody } from '../../node/core/model/errors.ts';
 import { decodeMailbox } from '../../node/core/model/mailbox.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import { lacksCheckpoint } from '../../node/core/state-machine/backup/restore-plan.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Checkpoint, NodeId } from '../../node/core/wire/message.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { countsIn } from '../checkers/anytime/backup/sound-backup.ts';
@@ -88,13 +88,15 @@ interface OldCluster {
   losesMinority: boolean;
   /** Further demands on the other nodes, while that minority stays broken. */
   inMajority?(majority: readonly NodeId[]): void;
-  /** Time after the restore at which the new cluster takes over its sites or its link to home, if it does, ms. */
+  /** Further demands on the paused cluster, once its faults are over. */
+  whilePaused?(): void;
+  /** Time after the resumption at which the new cluster takes over its sites or its link to home, if it does, ms. */
   takeOverAfterMs?: number;
   /** Whether a message may count again, because the task that sends it ran again after its result was forgotten. */
   mayRepeat(agent: string, serial: number): boolean;
 }
 
-/** Restores a backup into a new cluster under faults, and waits until every message of the backup took effect once. */
+/** Restores a backup into a new cluster under faults, resumes it after a pause, and waits until every message of the backup took effect once. */
 export function restoreInto(cluster: NewCluster, old: OldCluster): void {
   const { plan, world, director, restored, ledger, healing } = cluster;
   const { backup, counters } = old;
@@ -107,9 +109,17 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
   const random = world.random.fork('restorer');
   const restorer = new Restorer(world, random, () => majority);
   const onEnd = (error?: ErrorBody): void => void ends.push(error);
+  const resume = (): void =>
+    restorer.endPause('restoreResume', backup.source.id, undefined, (error) => {
+      if (error || old.takeOverAfterMs === undefined) onEnd(error);
+      else world.timeline.after(old.takeOverAfterMs, () => restorer.takeOver(backup, onEnd));
+    });
+  // A pause either ends among the faults, or outlasts them so that the paused cluster can be read.
+  const pauses = random.fork('pause');
+  const isRead = !old.losesMinority && pauses.chance(0.5);
   restorer.cluster(backup, (error) => {
-    if (error || old.takeOverAfterMs === undefined) onEnd(error);
-    else world.timeline.after(old.takeOverAfterMs, () => restorer.takeOver(backup, onEnd));
+    if (error || isRead) onEnd(error);
+    else world.timeline.after(drawMoment(pauses), resume);
   });
   const awaitEnd = (): void => {
     world.runUntil(() => ends.length > 0, withinMs, 'the end of the restore', name);
@@ -136,6 +146,13 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
   }
   healing.heal(world.nodes);
   awaitEnd();
+  if (isRead) {
+    expectUnchanged(world, backup, wanted);
+    old.whilePaused?.();
+    ends.length = 0;
+    resume();
+    awaitEnd();
+  }
   let wrong: string | undefined;
   for (const endMs = world.nowMs + withinMs; world.nowMs < endMs; world.runFor(500)) {
     wrong = whatIsWrong(readCounts(world, wanted), wanted, old);
@@ -154,6 +171,21 @@ function readCounts(world: World, agents: readonly string[]): Counts {
     outcome?.ok ? [(outcome as Outcome<'state'> & { ok: true }).result] : [],
   );
   return new Map(states.map(({ agent, state }: Results['state']) => [agent, countsIn(state)]));
+}
+
+/** The counters of a paused cluster can be read, and have the states of the backup. */
+function expectUnchanged(world: World, { checkpoints }: Backup, agents: readonly string[]): void {
+  const unread = new Set(agents.filter((agent) => checkpoints.has(agent)));
+  const fail = (what: string): Error => world.failure(what, new Violation('anytime-paused', what));
+  for (const endMs = world.nowMs + withinMs; unread.size > 0; world.runFor(500)) {
+    if (world.nowMs >= endMs) throw fail(`the paused ${[...unread].join(', ')} cannot be read`);
+    for (const [agent, counts] of readCounts(world, [...unread])) {
+      const { state } = checkpoints.get(agent) as Checkpoint;
+      const saved = countsIn(state.subarray(0, decodeMailbox(state).length));
+      if (JSON.stringify(counts) !== JSON.stringify(saved)) throw fail(`the state of the paused ${agent} has changed`);
+      unread.delete(agent);
+    }
+  }
 }
 
 function whatIsWrong(counts: Counts, agents: readonly string[], { backup, consequences, mayRepeat }: OldCluster) {

@@ -108,7 +108,12 @@ export class Namesakes {
       const above = backup.source.index;
       const declaration = { ...declarationOf(backup, record, namesake), above, replaces: record.created };
       restored.restoring(declaration.id, namesake, checkpoint, above);
-      new Restorer(world, this.#random, entryNodes).agents(declaration, () => Checkpoint.encode(checkpoint), done);
+      new Restorer(world, this.#random, entryNodes).running(
+        declaration,
+        () => Checkpoint.encode(checkpoint),
+        done,
+        this.#random.pick([0, 500]),
+      );
     });
   }
 

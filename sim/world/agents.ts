@@ -215,7 +215,13 @@ export class SimRunner {
       const random = this.#random.fork(`${key} ${this.#starts}`);
       const wallMs = (): number => this.#process.instant().wallMs;
       const about = { type: agentType, ...(identity ?? { agent, epoch }), ...(version !== undefined && { version }) };
-      const context = { ...about, startedMs: wallMs(), wallMs, random: () => random.next() };
+      const context = {
+        ...about,
+        ...(order.isPaused && { isPaused: order.isPaused }),
+        startedMs: wallMs(),
+        wallMs,
+        random: () => random.next(),
+      };
       const newer = change?.newer && this.#program(agentType, change.newer.source);
       const started = attempt(() => {
         const from = state && broughtBack(state.slice(), change, newer);

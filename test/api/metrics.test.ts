@@ -29,7 +29,13 @@ async function valuesOf(name: string): Promise<Record<string, number>> {
 describe('GET /metrics', () => {
   it('the state of the cluster is counted as the node sees it', async () => {
     expect(await valuesOf('conclave_nodes')).toEqual({ registering: 0, active: 2, inactive: 1, draining: 0, left: 0 });
-    expect(await valuesOf('conclave_agents')).toEqual({ pending: 1, recovering: 0, active: 2, crash_looping: 0 });
+    expect(await valuesOf('conclave_agents')).toEqual({
+      pending: 1,
+      recovering: 0,
+      active: 2,
+      crash_looping: 0,
+      paused: 0,
+    });
     expect(await valuesOf('conclave_agents_here')).toEqual({ '': 1 });
     expect(await valuesOf('conclave_replicas_missing')).toEqual({ '': 3 });
     expect(await valuesOf('conclave_agents_waiting_for_room')).toEqual({ '': 1 });

@@ -11,6 +11,7 @@ export const agentTones = {
   moving: 'plain',
   recovering: 'warn',
   pending: 'warn',
+  paused: 'warn',
   unknown: 'warn',
   'host down': 'bad',
   'crash looping': 'bad',
@@ -20,7 +21,7 @@ export const agentTones = {
 export function stateOf({ status, host, stuck, moving }: Observed): keyof typeof agentTones {
   if (lost.value !== undefined) return 'unknown';
   if (stuck) return 'stuck';
-  if (status === 'pending') return status;
+  if (status === 'pending' || status === 'paused') return status;
   if (nodesById.value.get(host ?? '')?.reachable === false) return 'host down';
   // Without a majority the log stands still, and its status of an agent may be long untrue.
   if (notReady.value !== undefined) return 'unknown';

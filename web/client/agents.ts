@@ -18,7 +18,15 @@ export const agentCounts = computed(() => {
 /** The limit of the route. */
 const idsMax = 100;
 /** Events after which any agent may differ. */
-const sweeping = new Set(['groupDeleted', 'logPassedOver', 'clusterRecovered']);
+const sweeping = new Set([
+  'groupDeleted',
+  'logPassedOver',
+  'clusterRecovered',
+  'clusterRestored',
+  'restoreResumed',
+  'secretPut',
+  'secretDeleted',
+]);
 const inOrder = new Intl.Collator('en', { numeric: true }).compare;
 
 interface Listed {

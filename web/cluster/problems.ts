@@ -154,6 +154,14 @@ const agentRules: readonly (Rule<AgentSummary> & { state: string })[] = [
     advice: 'Add a node that has what the agent needs, or make room on one.',
   },
   {
+    tone: 'warn',
+    state: 'paused',
+    applies: ({ status }) => status === 'paused',
+    verbs: ['is paused', 'are paused'],
+    cause: ({ reason }) => reason,
+    advice: 'States and runs can be read. No code runs, timers and messages wait, and tasks are refused.',
+  },
+  {
     tone: 'plain',
     state: 'recovering',
     applies: ({ status, stuck, moving }) => status === 'recovering' && !stuck && !moving,

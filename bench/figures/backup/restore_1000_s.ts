@@ -22,7 +22,13 @@ export const restore1000: Figure = {
     for (let i = 0; i < repetitions; i++) {
       const cluster = await Cluster.open(bench, nodes);
       const restore = async (): Promise<void> => {
-        const done = await conclave<{ agents: number; waiting: unknown[] }>(bench, cluster, 'restore', file);
+        const done = await conclave<{ agents: number; waiting: unknown[] }>(
+          bench,
+          cluster,
+          'restore',
+          file,
+          '--resume',
+        );
         const running = done.agents - done.waiting.length;
         if (running !== agents) throw new Error(`only ${running} of ${agents} agents run`);
       };

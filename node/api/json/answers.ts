@@ -223,9 +223,9 @@ export const AgentAnswer = Type.Object(
     id: text(),
     type: text(),
     strategy: text(),
-    status: Type.Enum(['pending', 'recovering', 'active', 'crash_looping', 'unknown'], {
+    status: Type.Enum(['pending', 'recovering', 'active', 'crash_looping', 'paused', 'unknown'], {
       description:
-        '`pending`: on no node; `recovering`: placed, and not answering yet; `unknown`: at a site without a link',
+        '`pending`: on no node; `recovering`: placed, and not answering yet; `paused`: restored, and waits for its resumption or a secret; `unknown`: at a site without a link',
     }),
     host: orNull(text()),
     host_name: orNull(text()),
@@ -290,6 +290,7 @@ export const StatusAnswer = Type.Object({
   nodes: list(NodeAnswer),
   agents: list(AgentAnswer),
   home: Type.Optional(HomeLineAnswer),
+  paused: Type.Optional(text('only in a restored cluster that is paused: why, and how to go on')),
   autonomy: orNull(
     Type.Object({
       since_ms: number(),

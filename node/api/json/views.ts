@@ -322,6 +322,7 @@ export function statusJson({
   agents,
   autonomy,
   home,
+  paused,
   index,
   logVersion,
 }: StatusView): Static<typeof StatusAnswer> {
@@ -334,6 +335,7 @@ export function statusJson({
     agents: agents.map(agentJson),
     autonomy: autonomy === undefined ? null : autonomyJson(autonomy),
     ...(home !== undefined && { home: homeLineJson(home) }),
+    ...(paused !== undefined && { paused }),
     index,
     log_version: logVersion ?? null,
   };

@@ -87,6 +87,7 @@ export const agentRoutes: readonly Route[] = [
       'typeUnknown',
       'agentExists',
       'agentsTooMany',
+      'clusterPaused',
       'commandInvalid',
       'bodyTooLarge',
       'strategyUnknown',

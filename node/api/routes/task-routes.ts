@@ -124,6 +124,7 @@ const taskErrors: readonly ErrorCode[] = [
   'idReused',
   'backlogFull',
   'agentPending',
+  'agentPaused',
   'agentNotReady',
   'deadlineExceeded',
   'outcomeUnknown',

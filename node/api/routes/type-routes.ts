@@ -154,6 +154,7 @@ export const typeRoutes: readonly Route[] = [
     errors: [
       'typeUnknown',
       'typeUpgrading',
+      'clusterPaused',
       'typeUnchanged',
       'versionUnknown',
       'versionsTooMany',

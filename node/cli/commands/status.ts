@@ -76,8 +76,10 @@ export function nodesTable(nodes: readonly NodeJson[]): string {
 /** Length limit for a reason in a table; "conclave agent" prints the whole reason. */
 const reasonLengthMax = 64;
 
-function whyThere({ reason, migration, crash_loop: loop, stuck }: AgentJson): string {
+function whyThere({ status, reason, migration, crash_loop: loop, stuck }: AgentJson): string {
   if (stuck !== null) return `holders are missing: ${stuck.missing.map(({ name }) => name).join(', ')}`;
+  // The reason ends with the command that lets the agent run.
+  if (status === 'paused') return reason.replace(/^the cluster is paused.*/, 'the cluster is paused');
   const text =
     migration === null ? reason : `${reason}; ${migration.phase} ${migration.container_name ?? migration.target_name}`;
   const why = loop === null ? text : `failed ${loop.failures} times: ${loop.reason}`;
@@ -206,6 +208,7 @@ export function statusText(status: StatusJson): string {
   const side = status.autonomy === null ? [] : [sideText(status.autonomy, status.nodes)];
   return [
     `cluster ${status.cluster}   ${leader}   mode ${mode}`,
+    ...(status.paused === undefined ? [] : [colors.yellow(status.paused)]),
     ...(status.home === undefined ? [] : [homeLineText(status.home)]),
     ...plainApiLines(status.nodes).map(colors.yellow),
     ...side,

@@ -37,6 +37,8 @@ function troubleOf(agent: Agent, caughtUp: Set<string>): string | undefined {
   if (status === 'pending') return 'no node takes';
   // A planned move has its own safeguards, and a cluster that rebalances may never be without one.
   if (migration !== null) return undefined;
+  // A paused agent without a host has never had a state.
+  if (status === 'paused' && agent.host === null) return undefined;
   if (status === 'recovering') return 'the recovery is not over for';
   if (failures === null) return 'the leader has no report of the holders of';
   if (failures.reachable < failures.holders) return 'a holder is away for';

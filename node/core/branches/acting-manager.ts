@@ -6,6 +6,7 @@ import { limits } from '../model/settings.ts';
 import { candidatesFor, decide } from '../placement/placement.ts';
 import { Backoff, delayAfter } from '../primitives/backoff.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import { byPriority } from '../state-machine/priority.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { AutonomyBoard, BranchThere } from './autonomy-board.ts';
@@ -100,7 +101,8 @@ export class ActingManager {
     // A host reports a branch only a while after its order.
     for (const [agent, last] of this.#lastOrders)
       if (last.tries > 0 && nowMs - last.atMs < this.#startMs(last)) side.room.add(last.host, agent);
-    for (const agent of byPriority(this.#state.agents.autonomous())) this.#look(agent, side);
+    for (const agent of byPriority(this.#state.agents.autonomous()))
+      if (whyPaused(this.#state, agent) === undefined) this.#look(agent, side);
   }
 
   /** Whether the branch's agent was deleted; another agent may have its name by now. */

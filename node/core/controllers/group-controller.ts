@@ -13,6 +13,7 @@ import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
+import { isClusterPaused } from '../state-machine/pauses.ts';
 import type { BarredFor } from './drain-progress.ts';
 import { byLastTimeout, type MigrationController } from './migration-controller.ts';
 
@@ -111,7 +112,7 @@ export class GroupController {
     const { state } = this.#decisions;
     const count = Math.min(missing, roomForAgents(state), limits.deployCountMax);
     // A deleted agent is created again under its old name, which is free in a moment.
-    if (count <= 0 || hasNameEnding(state, group)) return;
+    if (count <= 0 || isClusterPaused(state) || hasNameEnding(state, group)) return;
     this.#propose(group.group, {
       ...agentSpecOf(group),
       kind: 'agentsCreate',

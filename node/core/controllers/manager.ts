@@ -43,6 +43,7 @@ import { isTransientRefusal, type Result } from '../state-machine/applied.ts';
 import { withNewNeeds } from '../state-machine/appliers/group-apply.ts';
 import type { AgentRecord, ClusterState, Placement } from '../state-machine/cluster-state.ts';
 import type { Draft } from '../state-machine/command.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import { byPriority } from '../state-machine/priority.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
@@ -482,6 +483,8 @@ export class Manager {
       if (pass.inFlight >= inFlightMax) return;
       if (agent.arrival !== undefined) this.#queue.remove(agent.id);
       if (agent.arrival !== undefined || this.#isBusy(agent)) continue;
+      // Only its code can give a new agent a state, so its epoch could not become active.
+      if (agent.active === undefined && whyPaused(state, agent) !== undefined) continue;
       const step = nextStep(agent, view);
       const isSettled = step.type === 'stay' && agent.migration === undefined;
       if (isSettled && agent.decision !== undefined && isKnownToWait(agent)) this.#endedWaits.add(agent.decision);

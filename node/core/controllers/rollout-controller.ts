@@ -9,6 +9,7 @@ import { noWayBack } from '../model/version-change.ts';
 import { isTransientRefusal } from '../state-machine/applied.ts';
 import { isAway, isBusy, isDone, whyNotVersion, writersAfterRollout } from '../state-machine/appliers/rollout-apply.ts';
 import type { AgentRecord, Member, TypeRecord } from '../state-machine/cluster-state.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import { capabilitiesAt, versionOf } from '../state-machine/type-version.ts';
 import { isLater } from '../state-machine/version-order.ts';
 import { isOnItsWayBack, versionThatGives } from '../state-machine/version-rollback.ts';
@@ -369,8 +370,9 @@ export class RolloutController {
     if (this.#decisions.isPlanProposed()) return;
     // An agent whose preparation failed is tried again before all others, so that its failures are counted together.
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
-    // A move may bring a sealed copy during the rollout. It runs no code, so it would settle on any version.
-    const free = open.filter(({ sealedFor }) => sealedFor === undefined);
+    // A move may bring a sealed copy during the rollout. Like an agent that waits for a secret, it runs no code, so
+    // it would settle on any version.
+    const free = open.filter((agent) => (agent.sealedFor ?? whyPaused(state, agent)) === undefined);
     const firstOf = (agents: readonly AgentRecord[]): AgentRecord | undefined =>
       agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
     const next = tried ?? timedOutLast(this.#plannedLast(free), firstOf);

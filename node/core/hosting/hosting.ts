@@ -7,6 +7,7 @@ import { toBytes } from '../primitives/text.ts';
 import type { Holder } from '../replication/holder.ts';
 import { piecesFor } from '../replication/state-copy.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import { sealingOf } from '../state-machine/sealing.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import type { HoldersOfAgent, Load, MessageOf, NodeId } from '../wire/message.ts';
@@ -61,6 +62,8 @@ export class Hosting {
    * limited.
    */
   #early: Early[] = [];
+  /** The parts of the state by which all instances were last paused or resumed. Each is replaced when it changes. */
+  #pauseInputs: readonly unknown[] = [];
 
   constructor(context: Context, state: ClusterState, holder: Holder, events: HostingEvents) {
     this.#context = context;
@@ -110,6 +113,7 @@ export class Hosting {
       return;
     }
     if (instance?.assignment.epoch !== epoch) this.#begin(agent, instance);
+    this.#followPause(this.#instances.get(id));
     this.#instances.get(id)?.onSealedFor(agent.sealedFor);
     this.#instances.get(id)?.closure.follow(this.#state.closedAgents.get(id));
     this.#instances.get(id)?.runner.onCrashLoop(agent.crashLoop !== undefined);
@@ -186,11 +190,26 @@ export class Hosting {
     const tasks = before === undefined ? [] : this.#stop(before);
     const instance = new Instance(this.#context, this.#holder, assignment, this.#events);
     this.#instances.set(agent.id, instance);
+    this.#followPause(instance);
     instance.onSealedFor(agent.sealedFor);
     instance.closure.follow(this.#state.closedAgents.get(agent.id));
     for (const task of tasks) instance.submit(task);
     this.#submitEarly(instance);
     instance.begin();
+  }
+
+  #followPause(instance: Instance | undefined): void {
+    const agent = instance && this.#state.agents.get(instance.name);
+    if (agent !== undefined) instance?.onPaused(whyPaused(this.#state, agent) !== undefined);
+  }
+
+  /** The entries that resume a cluster or put a secret name no agents, since there may be a million. */
+  #followPauses(): void {
+    const { restore, gateway, home } = this.#state;
+    const inputs = [restore, gateway.secrets, home.record];
+    if (inputs.every((input, at) => input === this.#pauseInputs[at])) return;
+    this.#pauseInputs = inputs;
+    for (const instance of this.own()) this.#followPause(instance);
   }
 
   /** Adds the instance of a branch. */
@@ -380,6 +399,7 @@ export class Hosting {
     for (const { agent, task } of this.#takeEarly(({ untilMs }) => nowMs >= untilMs)) {
       this.#events.answer(task, refusalOf(task, agent));
     }
+    this.#followPauses();
     for (const instance of this.#instances.values()) instance.tick();
     this.#holder.tick();
     this.#former.tick();

@@ -1,5 +1,6 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { EffectOf } from '../interface/effect.ts';
+import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { limits } from '../model/settings.ts';
 import { isLocalCode, isThread } from '../model/type-capability.ts';
 import type { VersionChange } from '../model/version-change.ts';
@@ -38,8 +39,10 @@ export class InstanceRunner implements TaskRunner {
   #runnerEpoch: number | undefined;
   /** The turn of the outbox in which the code was last started or stopped. */
   #orderTurn: number | undefined;
-  /** A branch of the agent runs here, so the agent's own code is stopped. */
+  /** The agent is sealed, or a branch of it runs here, so the agent's own code is stopped. */
   #isSuspended = false;
+  /** See `whyPaused`. Kept apart from `#isSuspended`, since the end of a seal must not end a pause. */
+  isPaused = false;
   /** Why this node cannot run the agent. Repeated to the leader until another epoch begins. */
   #givenUp: string | undefined;
 
@@ -77,6 +80,16 @@ export class InstanceRunner implements TaskRunner {
     return this.#isSuspended;
   }
 
+  /** The code may take steps. */
+  get mayRun(): boolean {
+    return !this.#isSuspended && !this.isPaused;
+  }
+
+  /** Code of the node's program starts in a pause as well, because it answers the queries about runs. */
+  get mayStart(): boolean {
+    return !this.#isSuspended && (!this.isPaused || nodeCodeOf(this.#assignment.source) !== undefined);
+  }
+
   /** The epoch by which the runner knows the running code. */
   get epoch(): number {
     return this.#runnerEpoch ?? this.#assignment.epoch;
@@ -85,7 +98,7 @@ export class InstanceRunner implements TaskRunner {
   /** Starts the code from a state or, if undefined, with `init`. `change`: another version wrote the state. */
   start(from: (() => Uint8Array[]) | undefined, change: VersionChange | undefined): void {
     this.#isReady = false;
-    if (this.#isSuspended) return;
+    if (!this.mayStart) return;
     this.#starts += 1;
     this.#orderTurn = this.#context.out.turn;
     const { agent, agentType, epoch, source, interpreter, container, isolation, version, branch } = this.#assignment;
@@ -104,6 +117,7 @@ export class InstanceRunner implements TaskRunner {
       ...runtime,
       ...state,
       ...ofBranch,
+      ...(this.isPaused && { isPaused: true }),
     });
   }
 

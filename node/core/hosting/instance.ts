@@ -194,6 +194,11 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /** The instance answers tasks. */
   get isActive(): boolean {
+    return this.#phase === 'active' && this.runner.mayRun;
+  }
+
+  /** The instance has the agent's newest state: it is active, or would be without its pause. */
+  get isCurrent(): boolean {
     return this.#phase === 'active' && !this.runner.isSuspended;
   }
 
@@ -387,17 +392,27 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     if (this.#phase === 'active') this.seal.look();
   }
 
+  /** The log says whether the agent is paused. The code restarts from the same state, as far as it may. */
+  onPaused(isPaused: boolean): void {
+    if (isPaused === this.runner.isPaused || this.#phase === 'ended') return;
+    this.runner.isPaused = isPaused;
+    if (this.runner.starts > 0) this.runner.stop();
+    if (isPaused) this.#refuseTasks();
+    this.restartCode();
+  }
+
   // ---- the agent's code ----
 
   #startCode(): void {
     const { state } = this.#history;
     const isNew = this.#phase === 'sealing' || this.#phase === 'starting';
     const hasState = !isNew || this.assignment.previousHolders !== undefined;
-    // A sealed agent starts no code, so its epoch waits for none.
-    if (this.#phase === 'sealing') this.#phase = this.seal.sealedFor === undefined ? 'starting' : 'copying';
+    // A sealed or paused agent starts no code, so its epoch waits for none.
+    const isStill = this.seal.sealedFor !== undefined || (hasState && this.runner.isPaused && !this.runner.mayStart);
+    if (isNew) this.#phase = isStill ? 'copying' : 'starting';
     // The previous code will not complete what it was sending.
     this.#chunks.take();
-    if (!this.runner.isSuspended) {
+    if (this.runner.mayStart) {
       this.#conversion = hasState ? changeFor(this.assignment, state.version) : undefined;
       state.startedAs(undefined, 0);
     }
@@ -493,7 +508,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   // ---- tasks ----
 
   submit(task: QueuedTask): void {
-    if (this.#phase === 'ended' || this.runner.isSuspended) return this.#tasks.refuse(task);
+    if (this.#phase === 'ended' || !this.runner.mayRun) return this.#tasks.refuse(task);
     const isKeptOut = this.seal.refuses(task.task) || this.closure.refuses(task.task);
     if (isKeptOut && !this.#tasks.isAsked(task)) return this.#tasks.refuse(task);
     if (answeredLateBy(task.task) !== undefined) return this.#submitLateAnswer(task);
@@ -657,11 +672,11 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   }
 
   sendMail(): void {
-    if (this.#phase === 'active' && !this.runner.isSuspended) this.#mail.send(this.durableSequence());
+    if (this.isActive) this.#mail.send(this.durableSequence());
   }
 
   #pumpMail(): void {
-    if (!this.#rules.sendsMessages || this.runner.isSuspended) return;
+    if (!this.#rules.sendsMessages || !this.runner.mayRun) return;
     if (isEmpty(this.mailbox)) this.#mail.clear();
     else if (this.#phase === 'active') this.#mail.pump(this.durableSequence());
   }
@@ -727,6 +742,10 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
   suspend(): void {
     if (this.#phase === 'ended' || this.runner.isSuspended) return;
     this.runner.suspend();
+    this.#refuseTasks();
+  }
+
+  #refuseTasks(): void {
     this.merges.clear();
     for (const task of this.#tasks.end()) this.#tasks.refuse(task);
   }

@@ -2,6 +2,7 @@ import type { Context } from '../interface/context.ts';
 import type { EventOf } from '../interface/event.ts';
 import { limits } from '../model/settings.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import { runnableCodeOf, versionOf } from '../state-machine/type-version.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
@@ -50,12 +51,11 @@ export class Preparations {
     const { since } = migration;
     const type = this.#state.types.get(agent.type);
     const code = type && runnableCodeOf(type, migration.version ?? versionOf(agent));
-    this.#preparations.set(id, {
-      since,
-      reason: code === undefined ? 'its code is unknown' : undefined,
-      reportedMs: 0,
-    });
-    if (code === undefined) return;
+    // Loading a module runs its top level, so a paused agent needs no runner and is ready as it is.
+    const isPaused = whyPaused(this.#state, agent) !== undefined;
+    const reason = code === undefined ? 'its code is unknown' : isPaused ? '' : undefined;
+    this.#preparations.set(id, { since, reason, reportedMs: 0 });
+    if (code === undefined || isPaused) return;
     this.#context.out.push({ type: 'prepareAgent', ...code, agent: id, agentType: agent.type, migration: since });
   }
 

@@ -69,6 +69,8 @@ export type Effect =
       /** Present when another version of the code wrote the state. */
       change?: VersionChange | undefined;
       more?: readonly Uint8Array[];
+      /** Only for code of the node's program: the instance answers queries, and does nothing else. */
+      isPaused?: true;
       /** Where a remote agent runs. */
       target?: RemoteTarget | undefined;
     } & RunnableCode)

@@ -10,8 +10,16 @@ export interface NodeCodeType {
   /**
    * `created`: log index. `host`: undefined unless the agent answers. `firstCreated`: only for an agent that was restored,
    * the log index of its first creation, or 0 if that is no longer known. `isClosed`: its deletion is being decided.
+   * `isInert`: a paused copy of another agent.
    */
-  agents: { id: string; created: number; firstCreated?: number; host: NodeId | undefined; isClosed?: true }[];
+  agents: {
+    id: string;
+    created: number;
+    firstCreated?: number;
+    host: NodeId | undefined;
+    isClosed?: true;
+    isInert?: true;
+  }[];
 }
 
 export type FlowOperation =

@@ -318,9 +318,10 @@ export interface AgentView {
   strategy: string;
   /**
    * `pending`: no node yet; `recovering`: placed, but not answering yet; `active`: answering; `crash_looping`: the
-   * agent fails repeatedly, and its tasks wait between the restarts.
+   * agent fails repeatedly, and its tasks wait between the restarts; `paused`: restored, and waits for its
+   * resumption or for a secret.
    */
-  status: 'pending' | 'recovering' | 'active' | 'crash_looping';
+  status: 'pending' | 'recovering' | 'active' | 'crash_looping' | 'paused';
   host: NodeId | undefined;
   hostName: string | undefined;
   epoch: number;
@@ -450,6 +451,8 @@ export interface StatusView {
   autonomy?: AutonomyView | undefined;
   /** Only in a cluster that is a site of another one. */
   home?: HomeLine | undefined;
+  /** Only in a restored cluster that is paused: why, and how to go on. */
+  paused?: string | undefined;
   /** Log index up to which this view holds. */
   index: number;
   /** The version of the log, which a program has to know to be a member. Early builds leave it out. */

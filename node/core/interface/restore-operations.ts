@@ -8,6 +8,7 @@ import {
   type RestoredRecord,
   type RestoredTie,
   type RestoreSource,
+  type RestoreTarget,
   restoreLimits,
 } from '../model/backup/restore.ts';
 import type { DeletionConsent } from '../model/deletion.ts';
@@ -37,8 +38,14 @@ export type RestoreOperation =
   /** Begins the restore of a whole cluster, or resumes it. `types`: the names of the backup's types, for which room is made. */
   | { type: 'restoreBegin'; source: RestoreSource; types?: string[] | undefined }
   | { type: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
-  /** Lets the restored agents run, and the old tokens count. */
-  | { type: 'restoreEnd'; id: string; keys: RestoredKeys }
+  /** Lets the leader place the restored agents, which stay paused. */
+  | { type: 'restoreEnd'; id: string }
+  /** Lets accounts of the old cluster log in and, with `keys`, its tokens count. */
+  | { type: 'restoreAccess'; id: string; records: RestoredRecord[]; keys?: RestoredKeys | undefined }
+  /** Ends the pause. */
+  | ({ type: 'restoreResume' } & RestoreTarget)
+  /** Deletes what is restored and still paused. */
+  | ({ type: 'restoreAbandon' } & RestoreTarget)
   /** Lets a restored cluster take over sites, or the link to a home. */
   | { type: 'restoreTies'; id: string; ties: RestoredTie[] }
   /** With `name`, also says what has that name. */
@@ -46,11 +53,11 @@ export type RestoreOperation =
 
 export interface RestoreStatus {
   cluster: string;
-  restore: ClusterRestore | undefined;
+  restore: Omit<ClusterRestore, 'brought'> | undefined;
   /** What keeps the cluster from being empty, in words; undefined if it is empty. */
   contents: string | undefined;
   /** `origin`: the id under which the agent was restored. */
-  agent?: { created: number; origin: string | undefined; isArriving: boolean } | undefined;
+  agent?: { created: number; origin: string | undefined; isArriving: boolean; isPaused: boolean } | undefined;
 }
 
 export interface RestoreResults {
@@ -61,6 +68,9 @@ export interface RestoreResults {
   restoreBegin: RestoreStatus;
   restoreRecords: RestoreStatus;
   restoreEnd: RestoreStatus;
+  restoreAccess: RestoreStatus;
+  restoreResume: RestoreStatus;
+  restoreAbandon: RestoreStatus;
   restoreTies: RestoreStatus;
   restoreStatus: RestoreStatus;
 }
@@ -126,6 +136,9 @@ const byKind =
 const arePublicKeys = (keys: unknown): boolean =>
   isListOf(keys, retiredKeysMax, (key) => typeof key === 'string' && publicKeyPattern.test(key));
 
+const checkTarget: Check = ({ id, name, created }) =>
+  isId(id) && (name === undefined || (isId(name) && isIndex(created))) ? undefined : 'id or agent';
+
 export const restoreChecks: Record<RestoreOperation['type'], Check> = {
   restoreAgents(f) {
     if (!isId(f.id)) return 'id';
@@ -148,8 +161,14 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
   },
   restoreRecords: (f) =>
     isId(f.id) && isIndex(f.batch) ? firstProblem(f.records, 'records', byKind(recordChecks)) : 'id',
-  restoreEnd: ({ id, keys }) =>
-    isId(id) && isObject(keys) && arePublicKeys(keys.verifying) && arePublicKeys(keys.retired) ? undefined : 'keys',
+  restoreEnd: ({ id }) => (isId(id) ? undefined : 'id'),
+  restoreAccess({ id, records, keys = { verifying: [], retired: [] } }) {
+    if (!isId(id)) return 'id';
+    if (!isObject(keys) || !arePublicKeys(keys.verifying) || !arePublicKeys(keys.retired)) return 'keys';
+    return firstProblem(records, 'records', byKind({ token: recordChecks.token, account: recordChecks.account }));
+  },
+  restoreResume: checkTarget,
+  restoreAbandon: checkTarget,
   restoreTies: (f) => (isId(f.id) ? firstProblem(f.ties, 'ties', byKind(tieChecks)) : 'id'),
   restoreStatus: (f) => (f.name === undefined || isId(f.name) ? checkConsistency(f) : 'name'),
 };

@@ -23,7 +23,8 @@ export function checkRestoredAgent({ name, remote, step, formerly, marks = {}, .
   if (step !== undefined && !(isObject(step) && isIndex(step.epoch) && isIndex(step.sequence))) return 'step';
   if (!isListOf(formerly, restoreLimits.formerlyMax, isIndex)) return 'list of earlier incarnations';
   if (!isObject(marks) || (remote !== undefined && !isObject(remote))) return 'agent';
-  const { group } = marks;
+  const { group, pause = 'original' } = marks;
+  if (pause !== 'original' && pause !== 'copy') return 'pause';
   if (group !== undefined && !(isObject(group) && isId(group.name) && isIndex(group.since))) return 'group';
   const { agentType, count } = deployment;
   return checkDeploy({ ...spec, agentType, count }) ?? (remote && checkDeploy({ ...deployment, ...remote }));

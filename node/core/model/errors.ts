@@ -244,7 +244,17 @@ const definitions = {
       `The cluster is not empty: it has ${d.contents}. Nothing was changed. ` +
       (d.restoring === undefined
         ? 'Restore into a new cluster, or restore one agent with "--agent".'
-        : `Finish the restore of ${d.restoring} with its file, or restore into a new cluster.`),
+        : `Finish the restore of ${d.restoring} with its file, or give it up with "conclave restore --abandon".`),
+  ),
+  clusterPaused: define<{ reason: string }>(
+    409,
+    'a restored cluster gets no new agents or code until it is resumed',
+    (d) => `The request is refused, because ${d.reason}. Nothing was changed.`,
+  ),
+  agentPaused: define<{ agent: string; reason: string }>(
+    409,
+    'a restored agent waits for its resumption, or for a secret',
+    (d) => `Agent "${d.agent}" takes no tasks, because ${d.reason}. Nothing was changed.`,
   ),
   restoreRefused: define<{ reason: string }>(
     409,

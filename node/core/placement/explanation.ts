@@ -179,6 +179,7 @@ function whyWaits(
   }
   if (waits !== undefined) return waits.text;
   if (agent.arrival !== undefined) return agent.reason;
+  if (status === 'paused') return reason;
   if (waitsForOthers(agent)) return waitsForOthersText;
   if (placement === undefined || !state.stands(placement)) {
     if (now.node === undefined)

@@ -7,6 +7,7 @@ import { textHash } from '../primitives/text-hash.ts';
 import { canBecomeActive, isActive, isAnswering } from '../state-machine/agent-silence.ts';
 import { agentsRestoring } from '../state-machine/backup/restore-apply.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
+import { isInert } from '../state-machine/pauses.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { NodeId } from '../wire/message.ts';
 import { isOrphan } from './hub/inboxes.ts';
@@ -25,6 +26,7 @@ const changing: ReadonlySet<string> = new Set([
   agentsRestoring,
   'agentsCreated',
   'agentDeleted',
+  'restoreResumed',
   'groupSet',
   'homeLeft',
   'sitesRestored',
@@ -138,7 +140,7 @@ export class Addressing {
   #resolve(to: Address, unsent: Unsent, isFromHome: boolean): string[] {
     if (typeof to === 'string') return [to];
     if ('topic' in to) {
-      const subscribers = this.#state.agents.ofTopic(to.topic).map(({ id }) => id);
+      const subscribers = this.#state.agents.ofTopic(to.topic).flatMap((agent) => (isInert(agent) ? [] : agent.id));
       return subscribers.filter((agent) => !isOrphan(this.#state, agent));
     }
     if (!('type' in to)) return this.#containersAt(to).map(({ id }) => inboxOf(id));
@@ -159,7 +161,9 @@ export class Addressing {
 
   #ofType(type: string, isOfHome: boolean): string[] {
     const { agents, home } = this.#state;
-    const ids = agents.ofType(type).flatMap(({ id }) => (home.agents.has(id) === isOfHome ? id : []));
+    const ids = agents
+      .ofType(type)
+      .flatMap((agent) => (home.agents.has(agent.id) === isOfHome && !isInert(agent) ? agent.id : []));
     // Senders may name any type, so only those with agents are cached.
     if (ids.length > 0) this.#byType.set(typeOnSide(type, isOfHome), ids);
     return ids;

@@ -24,8 +24,11 @@ function cohortOf(agent: AgentRecord): string {
     crashLoop !== undefined,
     decision !== undefined && !decision.node,
     needsEngine(capabilities),
+    active === undefined,
+    agent.arrival !== undefined,
+    agent.pause !== undefined,
   ];
-  return `${placement?.host} ${placement?.boot} ${flags.map(Number).join('')} ${unplacedReplicas(agent)}`;
+  return `${agent.type} ${placement?.host} ${placement?.boot} ${flags.map(Number).join('')} ${unplacedReplicas(agent)}`;
 }
 
 class Cohorts implements Derived {
@@ -46,7 +49,7 @@ class Cohorts implements Derived {
 }
 
 /**
- * Counts agents by status, and their missing replicas, in a time that grows with the nodes and not with the agents. The
+ * Counts agents by status, and their missing replicas, in a time that grows with nodes and types, not with the agents. The
  * first count goes through all agents once; the census then follows their changes.
  */
 export class AgentCensus {
@@ -62,7 +65,7 @@ export class AgentCensus {
 
   /** Every status has a count, also 0: an alert cannot compare a value that is absent. */
   byStatus(statusOf: (agent: AgentRecord) => Status): Record<Status, number> {
-    const counts = { pending: 0, recovering: 0, active: 0, crash_looping: 0 };
+    const counts = { pending: 0, recovering: 0, active: 0, crash_looping: 0, paused: 0 };
     for (const { sample, count } of this.#cohorts.values()) counts[statusOf(sample)] += count;
     return counts;
   }

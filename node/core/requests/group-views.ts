@@ -3,6 +3,7 @@ import type { GroupRecord, GroupView } from '../model/group.ts';
 import { isSameCode, runtimeOf } from '../model/type-capability.ts';
 import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
+import { whyClusterPaused } from '../state-machine/pauses.ts';
 import { versionOf, versionWith } from '../state-machine/type-version.ts';
 import { withKeptSource } from './flows/code-blobs.ts';
 
@@ -17,8 +18,8 @@ const loggedReason: ReasonOf = ({ reason }) => reason;
 export function groupView(state: ClusterState, group: GroupRecord, reasonOf = loggedReason): GroupView {
   const view = viewOf(group, state.agents.ofGroup(group.group), reasonOf);
   const needsChange = view.agents.length !== view.replicas || view.outdated > 0;
-  // The leader changes no group during a restore.
-  const restoring = needsChange ? unfinishedRestore(state) : undefined;
+  // The leader changes no group during a restore, and adds no agents while that is paused.
+  const restoring = needsChange ? (unfinishedRestore(state) ?? whyClusterPaused(state)) : undefined;
   return restoring === undefined ? view : { ...view, reason: restoring };
 }
 

@@ -3,6 +3,7 @@ import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { askFork, keeperOf } from '../branches/forks.ts';
 import type { Hosting } from '../hosting/hosting.ts';
+import { isInbox } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import { gatewayChecks } from '../interface/gateway-operations.ts';
 import { moveChecks } from '../interface/move-operations.ts';
@@ -34,6 +35,7 @@ import { isCreatedOnUse, isPending } from '../state-machine/agent-silence.ts';
 import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
 import { tokensIn } from '../state-machine/appliers/token-apply.ts';
+import { whyClusterPaused } from '../state-machine/pauses.ts';
 import { atSite } from '../state-machine/sites/site-names.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
 import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
@@ -224,6 +226,8 @@ const ifThere =
     if (isThere(agent, at)) return handle(operation, at, info, done);
     // The backup may have an agent of that name, which could then not be restored.
     if (isCreatedOnUse(agent) && at.restores.isUnderWay) return done(refusal(errors.agentNotReady({ agent })));
+    const paused = isInbox(agent) && at.decisions.mayLead() ? whyClusterPaused(at.decisions.state) : undefined;
+    if (paused !== undefined) return done(refusal(errors.clusterPaused({ reason: paused })));
     const notYet = at.hub.inboxes.create(agent) ?? createShard(operation, at);
     if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);
@@ -387,8 +391,15 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   restoreAgents: command(restoreChecks.restoreAgents, ({ restores }, ...info) => restores.declare(...info)),
   restoreBegin: command(restoreChecks.restoreBegin, ({ restores }, ...info) => restores.begin(...info)),
   restoreRecords: command(restoreChecks.restoreRecords, ({ restores }, ...info) => restores.addRecords(...info)),
-  restoreEnd: command(restoreChecks.restoreEnd, ({ restores, keys }, operation, by, done) =>
-    restores.end(operation, keys.inUse.verifying, by, done),
+  restoreEnd: command(restoreChecks.restoreEnd, ({ restores }, ...info) => restores.end(...info)),
+  restoreAccess: command(restoreChecks.restoreAccess, ({ restores, keys }, operation, by, done) =>
+    restores.addAccess(operation, keys.inUse.verifying, by, done),
+  ),
+  restoreResume: command<'restoreResume'>(restoreChecks.restoreResume, ({ restores }, ...info) =>
+    restores.endPause(...info),
+  ),
+  restoreAbandon: command<'restoreAbandon'>(restoreChecks.restoreAbandon, ({ restores }, ...info) =>
+    restores.endPause(...info),
   ),
   restoreTies: command(restoreChecks.restoreTies, ({ restores }, ...info) => restores.addTies(...info)),
   restoreStatus: query(restoreChecks.restoreStatus, 'leader', ({ name }, { restores }) => ({

@@ -18,6 +18,7 @@ import { textHash } from '../primitives/text-hash.ts';
 import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
 import { nameOf } from '../state-machine/member-name.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { whyRevoked } from './access/revoked-tokens.ts';
@@ -142,8 +143,8 @@ const askersMax = 16;
 /** The first repetition may arrive in one batch with the commit that it needs, which is applied after the batch. */
 const retriesAtOnceMax = 2;
 
-/** How long a task waits for the first node of its agent: this node's log may lag, and a node may be joining. */
-const firstNodeWithinMs = 2_000;
+/** How long a task waits for an agent that is paused or has never had a node: this node's log may lag. */
+const startsWithinMs = 2_000;
 
 const refusedTasksMax = 4_096;
 
@@ -486,8 +487,10 @@ export class Requests {
     const { nowMs, self, out } = this.#context;
     const host = taskHostOf(operation, this.#parts);
     if (host === undefined || (host !== self && !this.#peers.canReach(host))) return;
-    // The task waits here until the move has ended.
-    if (this.#decisions.state.agents.get(operation.agent)?.sealedFor !== undefined) return;
+    const { state } = this.#decisions;
+    const record = state.agents.get(operation.agent);
+    // The task waits here until the move or the pause has ended, so its refusal can say that nothing was changed.
+    if (record !== undefined && (record.sealedFor ?? whyPaused(state, record)) !== undefined) return;
     const { agent, task, payload, priority = taskPriorityDefault, key = '' } = operation;
     const { retry = '', progress = false, settledBelow, answerTo, contentHash } = operation;
     const { firstSentMs, deadlineMs } = pending;
@@ -910,9 +913,9 @@ export class Requests {
         asker.done(refusal(outcomeUnknown({ operation, ttlMs: asker.ttlMs })));
       }
       if (pending.via !== undefined && !this.#decisions.state.isAlive(pending.sentTo ?? '')) pending.sentTo = undefined;
-      const unplaced = this.#whyUnplaced(pending);
+      const lasting = this.#whyNoWait(pending);
       if (pending.askers.size === 0) this.#follow(this.#remove(pending));
-      else if (unplaced !== undefined) this.#end(pending, refusal(unplaced));
+      else if (lasting !== undefined) this.#end(pending, refusal(lasting));
       else if (this.#isDue(pending)) this.#dispatch(pending);
     }
     // The answer may come seconds after the commit, as that to a deployment does.
@@ -922,12 +925,15 @@ export class Requests {
     this.#commandWindows.tick();
   }
 
-  /** Refuses a task whose agent has never had a node and finds none: that lasts until an operator or autoscaler acts. */
-  #whyUnplaced(pending: PendingOperation): ConclaveError | undefined {
-    if (!pending.isToHost || !isUnsentTask(pending) || this.#context.nowMs - pending.enteredMs < firstNodeWithinMs)
+  /** Refuses a task whose agent is paused, or finds no first node: that lasts until an operator or autoscaler acts. */
+  #whyNoWait(pending: PendingOperation): ConclaveError | undefined {
+    if (!pending.isToHost || !isUnsentTask(pending) || this.#context.nowMs - pending.enteredMs < startsWithinMs)
       return undefined;
     const agent = this.#decisions.state.agents.get((pending.operation as TaskOperation).agent);
-    if (agent === undefined || !lacksFirstNode(agent)) return undefined;
+    if (agent === undefined) return undefined;
+    const paused = whyPaused(this.#decisions.state, agent);
+    if (paused !== undefined) return errors.agentPaused({ agent: agent.id, reason: paused });
+    if (!lacksFirstNode(agent)) return undefined;
     return errors.agentPending({ agent: agent.id, reason: this.#parts.views.reasonOf()(agent) });
   }
 

@@ -3,6 +3,7 @@ import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rol
 import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../state-machine/cluster-state.ts';
+import { whyPaused } from '../state-machine/pauses.ts';
 import { isOrphaned } from '../state-machine/sites/move-apply.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 
@@ -50,7 +51,7 @@ function rolloutView(
     const { upgrade, crashLoop, migrationEnd } = agent;
     const task = progress === 'settling' ? waitsFor(agent) : undefined;
     const waits = task && waitsForTaskText(task);
-    const sealed = whySealed(state, agent);
+    const sealed = whySealed(state, agent) ?? whyPaused(state, agent);
     const why = upgrade?.stays ?? upgrade?.left ?? sealed ?? crashLoop?.reason ?? waits ?? migrationEnd?.reason;
     views.push({ agent: agent.id, version: versionOf(agent), progress, reason: why });
   }

@@ -32,8 +32,8 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
   const instance = at.hosting.get(agent);
   const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
   const mayReport = (): boolean =>
-    instance?.isActive === true && (closedBy === undefined || instance.closure.isInForce(closedBy));
-  if (instance?.isActive !== true) return refuse();
+    instance?.isCurrent === true && (closedBy === undefined || instance.closure.isInForce(closedBy));
+  if (instance?.isCurrent !== true) return refuse();
   const report = (): void => {
     if (!mayReport()) return refuse();
     // Counted first: a task that ends during the read may turn into a message or a run that the read does not see.

@@ -41,6 +41,7 @@ import { countWaitingForRoom } from '../placement/room-wait.ts';
 import { isActive, isPending } from '../state-machine/agent-silence.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { offerOf } from '../state-machine/offer.ts';
+import { whyClusterPaused, whyPaused } from '../state-machine/pauses.ts';
 import { priorityOf } from '../state-machine/priority.ts';
 import { registrantName } from '../state-machine/remote-placement.ts';
 import { isJoined } from '../state-machine/sites/site-apply.ts';
@@ -165,6 +166,7 @@ export class Views {
 
   #summary(cluster: string): Omit<StatusView, 'agents' | 'autonomy'> {
     const home = homeLine(this.#decisions);
+    const paused = whyClusterPaused(this.#decisions.state);
     return {
       cluster,
       mode: this.#decisions.hearsQuorum() ? 'quorum' : 'autonomous',
@@ -173,6 +175,7 @@ export class Views {
       nodes: this.nodes(),
       index: this.#decisions.state.index,
       ...(home !== undefined && { home }),
+      ...(paused !== undefined && { paused }),
       logVersion: this.#decisions.state.logVersion,
     };
   }
@@ -331,7 +334,7 @@ export class Views {
     const view = agentView(this.#decisions.state, agent, handed, task);
     return {
       ...view,
-      ...pendingOf(agent),
+      ...(view.status !== 'paused' && pendingOf(agent)),
       ...(view.status === 'active' && this.#withoutEngine(agent)),
       failures,
       size: this.#holders.sizeOf(agent, ownNow),
@@ -366,6 +369,8 @@ function migrationView(state: ClusterState, migration: Migration, progress: Hand
 
 /** `AgentCensus` has to know each field of the record that is read here. */
 function statusOfAgent(state: ClusterState, agent: AgentRecord): AgentView['status'] {
+  const isReadyToRun = isActive(state, agent) || (agent.active ?? agent.arrival) === undefined;
+  if (isReadyToRun && agent.gaveWay === undefined && whyPaused(state, agent) !== undefined) return 'paused';
   if (isPending(state, agent)) return 'pending';
   if (agent.crashLoop !== undefined) return 'crash_looping';
   return isActive(state, agent) ? 'active' : 'recovering';
@@ -395,7 +400,8 @@ function agentView(
     capabilities: (agent.remote ?? agent).capabilities,
     constraints: (agent.remote ?? agent).constraints,
     decision: agent.decision,
-    reason: (status === 'active' && whyOnHost(agent)) || agent.reason,
+    reason:
+      (status === 'active' && whyOnHost(agent)) || (status === 'paused' && whyPaused(state, agent)) || agent.reason,
     migration: agent.migration && migrationView(state, agent.migration, progress, task),
     migrationEnd: agent.migrationEnd,
     partition: agent.partition ?? 'fenced',

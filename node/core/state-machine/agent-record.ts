@@ -2,6 +2,7 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { AgentSpec } from '../model/agent-spec.ts';
 import type { Arrival, Origin } from '../model/backup/restore.ts';
+import type { Pause } from '../model/backup/restored-agent.ts';
 import type { BranchEntry, EpochParent } from '../model/branch.ts';
 import type { CrashLoop } from '../model/crash-loop.ts';
 import type { GroupMark } from '../model/group.ts';
@@ -97,4 +98,6 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    * but runs no code and takes no step.
    */
   readonly sealedFor?: number | undefined;
+  /** Present from the restore of this single agent until its resumption; see `pauses.ts`. */
+  readonly pause?: Pause | undefined;
 }

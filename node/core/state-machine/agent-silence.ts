@@ -5,6 +5,7 @@ import { unfinishedRestore } from './backup/restore-apply.ts';
 import { whyNoRoomForAgent } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState } from './cluster-state.ts';
 import { nameOf } from './member-name.ts';
+import { isPaused, whyPaused } from './pauses.ts';
 import { hasRecoveryQuorum } from './sealing.ts';
 
 /** Whether the agent's latest placement became active, and its host has not died or restarted since. */
@@ -19,7 +20,7 @@ export const isPending = (state: ClusterState, { placement, gaveWay, decision }:
 
 /** Whether the agent should answer tasks now, according to the log. */
 export const isAnswering = (state: ClusterState, agent: AgentRecord): boolean =>
-  agent.crashLoop === undefined && agent.sealedFor === undefined && isActive(state, agent);
+  agent.crashLoop === undefined && agent.sealedFor === undefined && !isPaused(state, agent) && isActive(state, agent);
 
 /** Whether the agent cannot start until one of its missing holders is back. */
 const isStuck = (state: ClusterState, agent: AgentRecord): boolean =>
@@ -54,6 +55,9 @@ function reasonOf(state: ClusterState, id: string): string | undefined {
   }
   if (agent.sealedFor !== undefined) return 'it is moving between home and a site';
   if (crashLoop !== undefined) return `it has failed ${crashLoop.failures} times in a row: ${crashLoop.reason}`;
-  if (isActive(state, agent)) return undefined;
+  if (isActive(state, agent) || active === undefined) {
+    const paused = whyPaused(state, agent);
+    if (paused !== undefined || active !== undefined) return paused;
+  }
   return isPending(state, agent) ? `it has no node: ${reason}` : `it is being recovered: ${reason}`;
 }

@@ -7,6 +7,7 @@ import { askedBefore } from '../model/asked-before.ts';
 import { epochHistoryAfter } from '../model/branch.ts';
 import { errors } from '../model/errors.ts';
 import { isEventCode, isReported } from '../model/event-codes.ts';
+import { blobsType } from '../model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
 import { remoteNeeds } from '../model/registrants/remote-spec.ts';
@@ -47,12 +48,14 @@ import { applyTimeoutsSet } from './appliers/timeouts-apply.ts';
 import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
+import { pauseAppliers } from './backup/pause-apply.ts';
 import { restoreAppliers } from './backup/restore-apply.ts';
 import { closureAppliers } from './closures.ts';
 import { limitsOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { nameOf } from './member-name.ts';
+import { whyClusterPaused } from './pauses.ts';
 import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
 import { evicting, registrantName, whyNotRegistrant, whyNotRemote, withProtocol } from './remote-placement.ts';
 import { siteAccountAppliers } from './sites/account-apply.ts';
@@ -105,6 +108,7 @@ const appliers: Appliers = {
   ...keyAppliers,
   ...restoreAppliers,
   ...clusterRestoreAppliers,
+  ...pauseAppliers,
   ...siteAppliers,
   ...moveAppliers,
   ...siteAccountAppliers,
@@ -157,6 +161,8 @@ const appliers: Appliers = {
     const before = askedBefore(state.requests, command);
     if (before?.error !== undefined) return { ok: false, error: before.error };
     if (before !== undefined) return accepted('agentsCreated', 'requested twice, created once', {}, before.agents);
+    const paused = command.agentType === blobsType ? undefined : whyClusterPaused(state);
+    if (paused !== undefined) return { ok: false, error: errors.clusterPaused({ reason: paused }) };
     const outdated = whyOutdated(state, command.plan);
     if (outdated !== undefined) return { ok: false, error: outdated };
     if (command.count > roomForAgents(state)) {

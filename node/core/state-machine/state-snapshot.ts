@@ -122,6 +122,7 @@ function jsonOf(agent: AgentRecord): string {
     origin: agent.origin,
     arrival: agent.arrival,
     sealedFor: agent.sealedFor,
+    pause: agent.pause,
   } satisfies { [Field in keyof AgentRecord]-?: unknown };
   return JSON.stringify(fields);
 }

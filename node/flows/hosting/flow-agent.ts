@@ -107,8 +107,9 @@ export class FlowAgent implements NodeAgent {
     this.#journal.restore(bytes);
   }
 
-  start(): void {
+  start(isPaused = false): void {
     this.#journal.endRestore();
+    if (isPaused) return;
     this.#journal.asked.length = 0;
     for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#seenEnds.add(end);
     for (const run of this.#journal.runs.values()) this.#traces?.skip(run);

@@ -10,6 +10,8 @@ export interface FlowType {
   type: string;
   manifest: Manifest;
   agents: FlowAgentEntry[];
+  /** Paused copies beside these agents. Their runs can be read; they get no runs or calls, and ask for no approvals. */
+  copies?: FlowAgentEntry[];
 }
 
 export interface FoundFlow extends FlowType {
@@ -26,7 +28,11 @@ export class Directory {
     this.#manifests = new Map(types.map(({ source }) => [source, known.get(source) ?? manifestIn(source)]));
     return types.flatMap(({ type, source, agents }) => {
       const manifest = this.#manifests.get(source);
-      return typeof manifest === 'object' && agents.length > 0 ? [{ type, manifest, agents }] : [];
+      if (typeof manifest !== 'object' || agents.length === 0) return [];
+      const copies = agents.filter(({ isInert }) => isInert);
+      // A type that has only copies refuses runs, and says how to resume.
+      if (copies.length === 0 || copies.length === agents.length) return [{ type, manifest, agents }];
+      return [{ type, manifest, agents: agents.filter(({ isInert }) => !isInert), copies }];
     });
   }
 }

@@ -17,8 +17,8 @@ export interface NodeAgentStep extends Partial<AgentOutputs> {
 export interface NodeAgent {
   /** Takes the next bytes of the stored state, before anything else. A new agent has none. */
   restore(bytes: Uint8Array): void;
-  /** The state is complete. */
-  start(): void;
+  /** The state is complete. A paused instance gets only queries, and must begin nothing by itself. */
+  start(isPaused?: boolean): void;
   /** An exception ends the instance, and the node restarts it from its last step. */
   run(task: string, payload: Uint8Array): NodeAgentStep;
   /** `answer` is called at most once, and never before `run` has returned all changes that the answer shows. */

@@ -140,13 +140,14 @@ export class FlowService {
 
   /** Finds the agent that has a run. Only a run that none of the known agents has needs the leader. */
   async locate(name: string, run: string): Promise<RunSummary & RunAddress> {
-    const { type, agents } = await this.find(name);
+    const { type, agents, copies = [] } = await this.find(name);
     const ranked = rankedFor(run, agents);
     const found =
       isId(run) &&
       ((await this.#firstWith(run, ranked.slice(0, 1))) ??
         (await this.#firstWith(run, ranked.slice(1))) ??
-        (await this.#firstWith(run, await this.#agentsBeyond(type, agents))));
+        (await this.#firstWith(run, await this.#agentsBeyond(type, agents))) ??
+        (await this.#firstWith(run, copies)));
     if (!found) throw errors.runUnknown({ flow: name, run });
     return { ...found, run };
   }
@@ -262,7 +263,9 @@ export class FlowService {
 
   /** Asks every agent of the types that pass. */
   async askAll<Q extends Query>(query: Q, passes: TypeFilter = () => true): Promise<Listed<Answers[Q['kind']]>> {
-    const agents = (await this.types()).filter(passes).flatMap((type) => type.agents.map(({ id }) => id));
+    const types = (await this.types()).filter(passes);
+    const copies = query.kind === 'approvals' ? [] : types.flatMap((type) => type.copies ?? []);
+    const agents = [...types.flatMap((type) => type.agents), ...copies].map(({ id }) => id);
     const answers = await Promise.allSettled(agents.map((agent) => this.query(agent, query, listTtlMs)));
     return {
       items: answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])),

@@ -8,9 +8,8 @@ import {
   providerOf,
   withDefault,
 } from '../../core/model/gateway/provider.ts';
-import { isVariable, putCommand, type Secret } from '../../core/model/gateway/secret.ts';
-import { isLost } from '../../core/state-machine/appliers/gateway-apply.ts';
-import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
+import { putCommand, type Secret } from '../../core/model/gateway/secret.ts';
+import { isLost, secretVariablesOf } from '../../core/state-machine/appliers/gateway-apply.ts';
 import type { BeginModelCall } from '../../flows/model/model-call.ts';
 import type { Blobs } from '../../flows/model/value.ts';
 import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
@@ -44,10 +43,6 @@ const keyPolls = { count: 50, everyMs: 100 };
 const lostRetryAfterMs = 30_000;
 /** A model may think for a long time before its first word. */
 const silentMsMax = 30 * 60_000;
-
-/** At a site: whether home has deployed the agent or its code. The agents of a shared thread have no name, and may be home's. */
-const servesHome = ({ home }: ClusterState, { agent, type }: Caller): boolean =>
-  home.types.has(type) || (agent === '' ? home.record?.allow.types.includes(type) === true : home.agents.has(agent));
 
 /** The model gateway of a live node, and its access to the secrets. */
 export class NodeGateway {
@@ -98,12 +93,7 @@ export class NodeGateway {
   async variablesOf(caller: Caller): Promise<AgentVariables> {
     const { fileVariables, state } = this.#init;
     const secrets = (): Secret[] =>
-      [...this.vault.secretsOf(caller.type).values()].filter(
-        (secret) =>
-          isVariable(secret) &&
-          !Object.hasOwn(fileVariables, secret.name) &&
-          (secret.agentType !== undefined || !servesHome(state(), caller)),
-      );
+      secretVariablesOf(state(), caller).filter(({ name }) => !Object.hasOwn(fileVariables, name));
     const unread = (): Secret[] => secrets().filter((secret) => this.vault.valueOf(secret) === undefined);
     for (let polls = 0; polls < keyPolls.count && unread().some((secret) => !isLost(state(), secret)); polls++)
       await delay(keyPolls.everyMs);

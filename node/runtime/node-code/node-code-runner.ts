@@ -47,7 +47,7 @@ export function createNodeCodeRunner(
     await restore(code, parts);
     if (instances.get(instance.agent) !== instance) return;
     instance.code = code;
-    code.start();
+    code.start(order.isPaused);
     // The versions of a type have the same state, but the core takes that of another version from its runner.
     events.started(instance.agent, instance.epoch, order.change === undefined ? noBytes : joined(parts));
   };

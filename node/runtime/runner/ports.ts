@@ -119,6 +119,8 @@ export interface StartedInstance extends RunnableCode, CodeFile {
   variables?: Record<string, string> | undefined;
   /** Where a remote agent runs. */
   target?: RemoteTarget | undefined;
+  /** Only for code of the node's program; see `NodeAgent.start`. */
+  isPaused?: true;
 }
 
 /**

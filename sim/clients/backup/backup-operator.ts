@@ -1,6 +1,6 @@
 import type { Results } from '../../../node/core/interface/operation.ts';
 import { indexAfterBackup } from '../../../node/core/model/backup/restore.ts';
-import type { ErrorCode } from '../../../node/core/model/errors.ts';
+import type { ErrorBody, ErrorCode } from '../../../node/core/model/errors.ts';
 import { joined } from '../../../node/core/primitives/bytes.ts';
 import { declarationOf, savedStepOf, withoutMessages } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -76,6 +76,7 @@ export class BackupOperator {
   readonly #settings: BackupSettings;
   readonly #logs: { backups: BackupLog; restores: RestoreLog };
   readonly #random: Random;
+  readonly #pauses: Random;
   readonly #client: PatientClient;
   readonly #restorer: Restorer;
   #isBusy = false;
@@ -97,6 +98,7 @@ export class BackupOperator {
     this.#settings = settings;
     this.#logs = logs;
     this.#random = world.random.fork('backups');
+    this.#pauses = world.random.fork('pauses');
     const entryNodes = () => this.entryNodes;
     this.#client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes });
     this.#restorer = new Restorer(world, this.#random, entryNodes);
@@ -182,14 +184,18 @@ export class BackupOperator {
     const bytes = Checkpoint.encode(withoutMessages(checkpoint));
     this.#logs.restores.restoring(declaration.id, name, checkpoint, above);
     this.#restoring.add(name);
+    const ended = (error?: ErrorBody): void => {
+      this.#restoring.delete(name);
+      if (error === undefined || expectedRefusals.has(error.code)) return done();
+      throw new Violation('backups', `the restore of ${name} was refused: ${error.message}`);
+    };
+    const pauseMs = this.#pauses.pick([0, 300, 2_000]);
+    if (this.#pauses.chance(0.8)) return this.#restorer.running(declaration, () => bytes, ended, pauseMs);
+    const abandon = (): void => this.#restorer.endPause('restoreAbandon', declaration.id, name, ended);
     this.#restorer.agents(
       declaration,
       () => bytes,
-      (error) => {
-        this.#restoring.delete(name);
-        if (error === undefined || expectedRefusals.has(error.code)) return done();
-        throw new Violation('backups', `the restore of ${name} was refused: ${error.message}`);
-      },
+      (error) => (error ? ended(error) : this.#world.timeline.after(pauseMs, abandon)),
     );
   }
 

@@ -1,5 +1,5 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { restoreLimits } from '../../../node/core/model/backup/restore.ts';
+import { type RestoreTarget, restoreLimits } from '../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import {
   type BackupIndex,
@@ -22,6 +22,7 @@ export interface Backup extends BackupIndex {
 
 /** Gets the refusal that ended a restore, or nothing. */
 type Ended = (error?: ErrorBody) => void;
+type CheckpointOf = (agent: string) => Uint8Array | undefined;
 type Step = (ended: Ended) => void;
 
 /** The version of the log cannot be raised while a node is joining. */
@@ -34,16 +35,41 @@ function inTurn([first, ...rest]: readonly Step[], ended: Ended): void {
 
 /** An operator who restores, with the operations that `conclave restore` sends, each through any node. */
 export class Restorer {
+  readonly #world: World;
   readonly #client: PatientClient;
   readonly #random: Random;
 
   constructor(world: World, random: Random, entryNodes = (): readonly NodeId[] | undefined => undefined) {
+    this.#world = world;
     this.#random = random;
     this.#client = new PatientClient({ world, random, askedAgain, entryNodes });
   }
 
-  /** Creates agents and sends the checkpoints that the cluster lacks. */
-  agents(declaration: Declaration, checkpointOf: (agent: string) => Uint8Array | undefined, ended: Ended): void {
+  /** Restores single agents, and resumes each after `pauseMs`. */
+  running(declaration: Declaration, checkpointOf: CheckpointOf, ended: Ended, pauseMs = 0): void {
+    const resumptions = declaration.agents.map(
+      ({ name }): Step =>
+        (next) =>
+          this.endPause('restoreResume', declaration.id, name, next),
+    );
+    const restore: Step = (next) => this.agents(declaration, checkpointOf, next);
+    inTurn([restore, (next) => this.#world.timeline.after(pauseMs, () => next()), ...resumptions], ended);
+  }
+
+  /** Resumes or abandons the restore of a cluster, or of one agent unless that is gone or replaced by now. */
+  endPause(type: 'restoreResume' | 'restoreAbandon', id: string, agent: string | undefined, ended: Ended): void {
+    const end = (target: RestoreTarget): void => this.#step({ type, ...target })(ended);
+    if (agent === undefined) return end({ id });
+    this.#client.ask({ type: 'restoreStatus', name: agent, consistency: 'linearizable' }, (outcome) => {
+      if (!outcome.ok) return ended(outcome.error);
+      const { origin, created } = (outcome.result as Results['restoreStatus']).agent ?? {};
+      if (origin === id) end({ id, name: agent, created });
+      else ended();
+    });
+  }
+
+  /** Creates agents and sends the checkpoints that the cluster lacks. They stay paused. */
+  agents(declaration: Declaration, checkpointOf: CheckpointOf, ended: Ended): void {
     this.#client.ask(declaration, (outcome) => {
       if (!outcome.ok) return ended(outcome.error);
       const { awaited } = outcome.result as Results['restoreAgents'];
@@ -55,7 +81,7 @@ export class Restorer {
     });
   }
 
-  /** Begins again if holders are lost before the end, as often as `tries` says. */
+  /** Leaves the cluster paused. Begins again if holders are lost before the end, as often as `tries` says. */
   cluster(backup: Backup, ended: Ended, tries = 5): void {
     const { source, checkpoints } = backup;
     const { id } = source;
@@ -71,14 +97,14 @@ export class Restorer {
     const records = recordBatches(backup).map((some, batch) =>
       this.#step({ type: 'restoreRecords', id, batch, records: some }),
     );
-    const end = this.#step({ type: 'restoreEnd', id, keys: { verifying: [], retired: [] } });
+    const end = this.#step({ type: 'restoreEnd', id });
     const begin = this.#step({ type: 'restoreBegin', source, types: [...backup.state.types.keys()] });
     inTurn([begin, ...records, ...agents, end], (error) =>
       error?.code === 'restoreRefused' && tries > 1 ? this.cluster(backup, ended, tries - 1) : ended(error),
     );
   }
 
-  /** Does what `--take-over` adds to the restore of a cluster. */
+  /** Does what `--take-over` adds to the restore and resumption of a cluster. */
   takeOver(backup: Backup, ended: Ended): void {
     const { id } = backup.source;
     const steps = tieBatches(backup).map((ties) => this.#step({ type: 'restoreTies', id, ties }));

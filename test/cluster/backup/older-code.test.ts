@@ -33,7 +33,7 @@ test('an upgrade migrates a restored agent whose older code has got the higher n
   });
   await Testbed.with('processes', async (testbed) => {
     await deploy(testbed, inCents, 'new');
-    await succeed(testbed, 'restore', backup, '--agent', 'old');
+    await succeed(testbed, 'restore', backup, '--agent', 'old', '--resume');
     await succeed(testbed, 'upgrade', folder, '--settle-ms', '100', '--wait');
     const stateOf = async (agent: string) => JSON.parse(await succeed(testbed, 'state', agent, '--json')).state;
     expect([await stateOf('old'), await stateOf('new')]).toEqual([{ cents: 500 }, { cents: 0 }]);

@@ -118,7 +118,17 @@ describe('all machines of a cluster are gone, and one file is left', () => {
   });
 
   test('a new cluster gets every agent from a pipe, as it was at the backup, in higher epochs', options, async () => {
-    const restoring = execFile(process.execPath, [cli, 'restore', '-', '--json', '--timeout', '120', ...access(fresh)]);
+    const restoring = execFile(process.execPath, [
+      cli,
+      'restore',
+      '-',
+      '--take-over',
+      '--unsafe-old-tokens',
+      '--json',
+      '--timeout',
+      '120',
+      ...access(fresh),
+    ]);
     restoring.stdin?.end(await readFile(file));
     restoring.stderr?.pipe(process.stderr);
     const printed = (await restoring.stdout?.toArray())?.join('') ?? '';
@@ -144,10 +154,10 @@ describe('all machines of a cluster are gone, and one file is left', () => {
       code: 1,
       text: expect.stringContaining('"--replace"'),
     });
-    expect((await restore(file, '--agent', 'clerk-1', '--as', 'copy')).code).toBe(0);
+    expect((await restore(file, '--agent', 'clerk-1', '--as', 'copy', '--resume')).code).toBe(0);
     expect((await tell(fresh, 'copy', 'fourth')).notes).toEqual(['clerk-1']);
     expect((await tell(fresh, 'clerk-1', 'fourth')).notes).toEqual(['clerk-1', 'in the new cluster']);
-    expect((await restore(file, '--agent', 'clerk-1', '--replace')).code).toBe(0);
+    expect((await restore(file, '--agent', 'clerk-1', '--replace', '--resume')).code).toBe(0);
     const replaced = await tell(fresh, 'clerk-1', 'fifth');
     expect(replaced.notes).toEqual(['clerk-1']);
     expect(replaced.epoch).toBeGreaterThan(epoch);

@@ -51,7 +51,7 @@ test('snapshots of different times become a cluster with the newest of each, and
 
     await Testbed.with('processes', async (fresh) => {
       await fresh.up(1);
-      expect(await fresh.conclave('restore', file)).toMatchObject({ code: 0 });
+      expect(await fresh.conclave('restore', file, '--resume')).toMatchObject({ code: 0 });
       expect(await add(fresh, 'task-3', { note: 'word '.repeat(2_000) })).toMatchObject({ result: 3 });
       expect(await add(fresh, 'task-5')).toMatchObject({ result: 4 });
       expect(await epochOf(fresh)).toBeGreaterThan(lastEpoch);

@@ -39,7 +39,7 @@ test.each([roamer, 'envoy-1'])("%s stays home's, and confined, when a restore at
   home.result(task(agent, 2));
   const ends: unknown[] = [];
   const restorer = new Restorer(site.world, site.world.random.fork('restorer'));
-  restorer.agents(
+  restorer.running(
     operation,
     () => bytes,
     (end) => ends.push(end),

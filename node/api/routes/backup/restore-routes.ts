@@ -20,6 +20,8 @@ const RestoreAnswer = Type.Object(
         cluster: text('of the backup'),
         taken_ms: number(),
         done: flag('`false`: the restored agents wait for the end'),
+        paused: flag('nothing runs until the restore is resumed'),
+        abandoned: flag('its agents are being deleted'),
       }),
       'the last restore of a whole cluster',
     ),
@@ -28,6 +30,7 @@ const RestoreAnswer = Type.Object(
         created: number('log index of its creation'),
         origin: orNull(text(), 'the id under which it was restored'),
         arriving: flag('it waits for its checkpoint, or for the end of the restore'),
+        paused: flag('it was restored by itself, and is not resumed yet'),
       }),
       'the agent that the query names',
     ),
@@ -40,9 +43,18 @@ const restoreJson = ({ cluster, contents, restore, agent }: RestoreStatus): Rest
   cluster,
   contents: contents ?? null,
   restore: restore
-    ? { id: restore.id, cluster: restore.cluster, taken_ms: restore.takenMs, done: restore.isDone }
+    ? {
+        id: restore.id,
+        cluster: restore.cluster,
+        taken_ms: restore.takenMs,
+        done: restore.isDone,
+        paused: restore.isPaused === true,
+        abandoned: restore.isAbandoned === true,
+      }
     : null,
-  agent: agent ? { created: agent.created, origin: agent.origin ?? null, arriving: agent.isArriving } : null,
+  agent: agent
+    ? { created: agent.created, origin: agent.origin ?? null, arriving: agent.isArriving, paused: agent.isPaused }
+    : null,
 });
 
 const StepAnswer = Type.Object({ awaited: list(text(), 'the agents of this step whose checkpoints are due') });
@@ -54,7 +66,16 @@ const PartAnswer = Type.Object({
 });
 export type PartJson = Static<typeof PartAnswer>;
 
-const stepTypes = ['restoreBegin', 'restoreRecords', 'restoreAgents', 'restoreEnd', 'restoreTies'] as const;
+const stepTypes = [
+  'restoreBegin',
+  'restoreRecords',
+  'restoreAgents',
+  'restoreEnd',
+  'restoreAccess',
+  'restoreResume',
+  'restoreAbandon',
+  'restoreTies',
+] as const;
 type StepOperation = Extract<RestoreOperation, { type: (typeof stepTypes)[number] }>;
 
 function stepIn(body: unknown): StepOperation {
@@ -93,6 +114,7 @@ export const restoreRoutes: readonly Route[] = [
     answer: StepAnswer,
     errors: [
       'clusterNotEmpty',
+      'clusterPaused',
       'restoreRefused',
       'agentExists',
       'agentSealed',

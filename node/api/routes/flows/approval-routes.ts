@@ -71,6 +71,7 @@ export const approvalRoutes: readonly Route[] = [
       'approvalAnswered',
       'auditMissing',
       'agentNotReady',
+      'agentPaused',
       'deadlineExceeded',
       'outcomeUnknown',
     ],

@@ -11,7 +11,7 @@ export async function readState(api: Api, agent: string, ttlMs: number): Promise
   const ask = () => api.ask({ type: 'state', agent, ttlMs }) as Promise<Outcome<'state'>>;
   const outcome = await api.stateReads.read(agent, ask);
   const types = mayBeJournal(outcome) ? await api.flows.types() : [];
-  if (!types.some(({ agents }) => agents.some(({ id }) => id === agent))) {
+  if (!types.some(({ agents, copies = [] }) => [...agents, ...copies].some(({ id }) => id === agent))) {
     if (outcome.ok) return outcome.result;
     throw thrown(outcome.error);
   }

@@ -19,7 +19,13 @@ export const valueBodyBytesMax = flowLimits.valueBytesMax + 64 * 1024;
 /** Errors of a request that names a flow, and of one that names a run. */
 export const flowErrors: readonly ErrorCode[] = ['flowUnknown', 'flowAmbiguous'];
 export const listErrors: readonly ErrorCode[] = [...flowErrors, 'listIncomplete'];
-export const runErrors: readonly ErrorCode[] = [...flowErrors, 'runUnknown', 'agentNotReady', 'deadlineExceeded'];
+export const runErrors: readonly ErrorCode[] = [
+  ...flowErrors,
+  'runUnknown',
+  'agentNotReady',
+  'agentPaused',
+  'deadlineExceeded',
+];
 
 const closed = { additionalProperties: false };
 const optional = (pattern: string, description: string) => Type.Optional(Type.String({ pattern, description }));

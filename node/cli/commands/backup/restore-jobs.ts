@@ -6,9 +6,9 @@ import { CallRefused, ClusterUnreachable, CommandRefused } from '../../output/co
 import { plural } from '../../output/output.ts';
 import type { StatusLine } from '../../output/status-line.ts';
 import type { Deletion } from '../deletion.ts';
+import { waitingLines } from './restore-pause.ts';
 import type { Restoring, Waiting } from './restoring.ts';
 
-const waitingToldMax = 10;
 /** The end of a restore is refused if nodes that had checkpoints were lost. These are sent again, in so many rounds. */
 const roundsMax = 3;
 
@@ -22,6 +22,7 @@ interface Done {
   id: string;
   action: Forecast['action'];
   agents: number;
+  paused: boolean;
   /** Restored agents that do not answer yet, and agents whose states the backup lacks. */
   waiting: Waiting[];
   lacking: string[];
@@ -36,11 +37,11 @@ export interface Job {
 
 const counted = (count: number): string => plural(count, 'agent');
 
-function waitingLines(waiting: readonly Waiting[]): string[] {
-  if (waiting.length === 0) return [];
-  const told = waiting.slice(0, waitingToldMax).map(({ id, reason }) => `  ${id}: ${reason}`);
-  return [`Not running yet, with the state kept: ${counted(waiting.length)}. See "conclave explain <agent>".`, ...told];
-}
+const pausedLines = (option = ''): string[] => [
+  'It is paused: states and runs can be read, and nothing runs or is sent.',
+  `  conclave restore --resume${option}    lets it run; if the original still runs, both fire its timers and repeat its steps`,
+  `  conclave restore --abandon${option}   deletes it`,
+];
 
 /** Errors say that nothing was changed, which is true only of their own request. */
 async function midway<T>(work: () => Promise<T>, state = 'The restore is not finished'): Promise<T> {
@@ -57,6 +58,8 @@ async function midway<T>(work: () => Promise<T>, state = 'The restore is not fin
 
 function clusterForecast(id: string, agents: number, { cluster, contents, restore }: RestoreJson): Forecast {
   const isOwn = restore?.id === id;
+  if (restore?.abandoned)
+    return { action: 'refuse', text: `A restore would be refused: cluster ${cluster} still deletes an abandoned one.` };
   if (isOwn && !restore.done)
     return { action: 'resume', text: `The restore into cluster ${cluster} would be finished.` };
   if (contents === null)
@@ -77,18 +80,30 @@ function tieLines(what: readonly string[], takesOver: boolean): string[] {
 function secretLines(commands: readonly string[]): string[] {
   if (commands.length === 0) return [];
   const advice =
-    'A backup has only the names of secrets. Put again those that this cluster lacks; flows wait for them:';
+    'A backup has only the names of secrets. Put again those that this cluster lacks; agents and flows wait for them:';
   return [advice, ...commands.map((command) => `  ${command}`)];
+}
+
+const accessLine = (keepsAccess: boolean): string =>
+  keepsAccess
+    ? "The old cluster's tokens and accounts count here. Revoke again what you have revoked since the backup."
+    : `The old cluster's tokens and accounts do not count here. Make new ones, or repeat with "--unsafe-old-tokens".`;
+
+export interface ClusterWish {
+  resume?: boolean | undefined;
+  takeOver?: boolean | undefined;
+  unsafeOldTokens?: boolean | undefined;
 }
 
 export function clusterRestore(
   backup: OpenedBackup,
   checkpoints: () => AsyncIterable<AgentCheckpoint>,
   line: StatusLine,
-  takesOver = false,
+  { takeOver: takesOver = false, resume = false, unsafeOldTokens = false }: ClusterWish,
 ): Job {
+  const staysPaused = !resume && !takesOver;
   const { id, lacking } = backup;
-  const { agents, begin, contents, end } = backup.wholeCluster();
+  const { agents, begin, contents, end, access } = backup.wholeCluster();
   const ties = backup.ties();
   const notes = [
     ...(lacking.length > 0 ? [`Left out, as the backup has no state to go on from: ${counted(lacking.length)}.`] : []),
@@ -97,6 +112,7 @@ export function clusterRestore(
       (what) =>
         `A backup without encryption has no keys of links, so no take-over brings back ${what}. Use a new invitation.`,
     ),
+    accessLine(unsafeOldTokens),
     ...secretLines(backup.secretCommands),
   ];
   const look = async (cluster: Restoring) => clusterForecast(id, agents.length, await cluster.status());
@@ -110,14 +126,19 @@ export function clusterRestore(
       return isRefused && rounds > 1 ? fill(cluster, rounds - 1) : Promise.reject(error);
     });
   };
-  const takeOver = async (cluster: Restoring): Promise<void> => {
+  const finish = async (cluster: Restoring): Promise<void> => {
+    for (const step of unsafeOldTokens ? access : []) await cluster.step(step);
+    if (!staysPaused) await cluster.step({ type: 'restoreResume', id });
+    if (!takesOver) return;
     for (const step of ties.steps) await cluster.step(step);
     if (ties.schedule !== undefined) await cluster.schedule(ties.schedule);
   };
   return {
     async forecast(cluster) {
       const { action, text } = await look(cluster);
-      return { action, text: [text, ...(action === 'refuse' ? [] : notes)].join('\n') };
+      const pause =
+        staysPaused && action !== 'nothing' ? ['It would be paused until "--resume" or "--take-over".'] : [];
+      return { action, text: [text, ...(action === 'refuse' ? [] : [...pause, ...notes])].join('\n') };
     },
     async run(cluster) {
       const { action, text: foreseen } = await look(cluster);
@@ -126,13 +147,14 @@ export function clusterRestore(
         await cluster.step(begin);
         await midway(() => fill(cluster));
       }
-      if (takesOver) await midway(() => takeOver(cluster), 'The agents are restored, but not all is taken over');
-      if (action === 'nothing')
-        return { id, action, agents: 0, waiting: [], lacking, text: [foreseen, ...notes].join('\n') };
-      const onLook = (active: number) => line.show(() => `started ${active} of ${counted(agents.length)}`);
-      const waiting = await cluster.awaitActive(agents, onLook);
-      const lines = [`Restored ${id} with ${counted(agents.length)}.`, ...waitingLines(waiting), ...notes];
-      return { id, action, agents: agents.length, waiting, lacking, text: lines.join('\n') };
+      await midway(() => finish(cluster), 'The agents are restored, but not all that the options ask for is done');
+      const paused = (await cluster.status()).restore?.paused === true;
+      const isNew = action !== 'nothing';
+      const onLook = (left: number) => line.show(() => `placed ${agents.length - left} of ${counted(agents.length)}`);
+      const waiting = isNew || !staysPaused ? await cluster.awaitStarts(agents, { staysPaused, onLook }) : [];
+      const head = isNew ? `Restored ${id} with ${counted(agents.length)}.` : foreseen;
+      const lines = [head, ...waitingLines(waiting), ...notes, ...(paused ? pausedLines() : ['The cluster runs.'])];
+      return { id, action, agents: isNew ? agents.length : 0, paused, waiting, lacking, text: lines.join('\n') };
     },
   };
 }
@@ -141,11 +163,12 @@ export interface AgentWish {
   agent: string;
   as: string | undefined;
   replace: boolean | undefined;
+  resume: boolean | undefined;
 }
 
 export function agentRestore(
   backup: OpenedBackup,
-  { agent, as: name = agent, replace }: AgentWish,
+  { agent, as: name = agent, replace, resume = false }: AgentWish,
   deletion: Deletion,
 ): Job {
   const { id, type, checkpoint, step } = backup.oneAgent(agent, name);
@@ -156,6 +179,7 @@ export function agentRestore(
       return { action: 'resume', text: `The restore of ${name} would be finished.` };
     if (replace)
       return { action: 'replace', text: `${name} would be deleted with its state, and replaced by ${what}.` };
+    if (there.origin === id && there.paused) return { action: 'nothing', text: `${name} is restored, and paused.` };
     const next = 'Add "--replace" to delete it with its state, or restore beside it with "--as <name>".';
     const again = there.origin === id ? ', which was restored from this backup' : '';
     return { action: 'refuse', text: `There is already an agent "${name}"${again}. Nothing was changed. ${next}` };
@@ -168,11 +192,16 @@ export function agentRestore(
       if (action === 'refuse')
         throw new CallRefused({ code: 'agentExists', message: text, details: { agent: name } }, 409);
       const declaration = step(status.cluster, action === 'replace' ? status.agent?.created : undefined);
-      await deletion.send((force) => cluster.step({ ...declaration, ...(force && { force }) }));
-      await midway(() => cluster.send(id, name, checkpoint));
-      const waiting = await cluster.awaitActive([name], () => {});
+      if (action !== 'nothing') {
+        await deletion.send((force) => cluster.step({ ...declaration, ...(force && { force }) }));
+        await midway(() => cluster.send(id, name, checkpoint));
+      }
+      const { created } = (await cluster.status(name)).agent ?? {};
+      if (resume) await midway(() => cluster.step({ type: 'restoreResume', id, name, created }));
+      const waiting = await cluster.awaitStarts([name], { staysPaused: !resume });
       const restored = `Restored ${agent}${name === agent ? '' : ` as ${name}`} from ${backup.id}.`;
-      return { id, action, agents: 1, waiting, lacking: [], text: [restored, ...waitingLines(waiting)].join('\n') };
+      const lines = [restored, ...waitingLines(waiting), ...(resume ? [] : pausedLines(` --agent ${name}`))];
+      return { id, action, agents: 1, paused: !resume, waiting, lacking: [], text: lines.join('\n') };
     },
   };
 }

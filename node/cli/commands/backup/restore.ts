@@ -9,55 +9,78 @@ import type { Globals, Session } from '../../client/session.ts';
 import { passphraseOption, readPassphrase } from '../../options/passphrase.ts';
 import { backupText, backupWarnings } from '../../output/backup-text.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { confirm } from '../../output/confirm.ts';
 import { print } from '../../output/output.ts';
 import { StatusLine } from '../../output/status-line.ts';
 import { Deletion, yesOption } from '../deletion.ts';
 import { loadBundle } from '../load-bundle.ts';
 import { openBackup } from './backup-input.ts';
-import { type AgentWish, agentRestore, clusterRestore, dryRun, type Job } from './restore-jobs.ts';
+import { type AgentWish, agentRestore, type ClusterWish, clusterRestore, dryRun, type Job } from './restore-jobs.ts';
+import { abandon, resume } from './restore-pause.ts';
 import { Restoring } from './restoring.ts';
 
 const help = `
 Without --agent, the cluster has to be empty. The whole file is verified before
 the first change. An interrupted restore is finished by running it again.
-Tokens of the old cluster stay valid; its nodes and network key stay behind.
+What is restored is paused: it can be read, and nothing runs or is sent until
+--resume or --take-over. Nodes, tokens and accounts stay behind.
 
 Examples:
   conclave restore shop.backup --dry-run
   conclave up 3 && conclave restore shop.backup --take-over
+  conclave restore shop.backup && conclave runs && conclave restore --abandon
   ssh vault cat shop.backup | conclave restore -
   conclave restore shop.backup --agent cart-7 --as cart-7-monday
-  conclave restore shop.backup --agent cart-7 --replace`;
+  conclave restore shop.backup --agent cart-7 --replace
+  conclave restore --resume --agent cart-7`;
 
-interface Given extends Partial<AgentWish> {
+interface Given extends Partial<AgentWish>, ClusterWish {
   dryRun?: boolean;
-  takeOver?: boolean;
+  abandon?: boolean;
   yes?: boolean;
   passphraseFile?: string;
+}
+
+/** What is wrong with the options, and what to do; undefined if they fit together. */
+function misuseOf(location: string | undefined, given: Given): [wrong: string, next: string] | undefined {
+  const { agent, as, replace, takeOver, unsafeOldTokens, dryRun } = given;
+  if (agent === undefined && (as !== undefined || replace))
+    return ['"--as" and "--replace" are about one agent', 'Add "--agent <name>"'];
+  if (agent !== undefined && (takeOver || unsafeOldTokens))
+    return [`"${takeOver ? '--take-over' : '--unsafe-old-tokens'}" is about a whole cluster`, 'Leave out "--agent"'];
+  if (given.abandon && (given.resume || location !== undefined))
+    return ['"--abandon" takes neither a backup nor "--resume"', 'Run "conclave restore --abandon" alone'];
+  const needsFile = as !== undefined || replace || takeOver || unsafeOldTokens || dryRun;
+  if (location === undefined && (needsFile || !(given.resume || given.abandon)))
+    return ['The backup is missing', 'Name its file; only "--resume" and "--abandon" need none'];
+  return undefined;
 }
 
 /** Registers `conclave restore`. */
 export function registerRestore(program: Command, session: Session): void {
   program
     .command('restore')
-    .argument('<backup>', 'a file, an s3:// URL, or - for standard input')
-    .description('restore a backup into a new cluster, or one agent into any')
+    .argument('[backup]', 'a file, an s3:// URL, or - for standard input')
+    .description('restore a backup into a new cluster, or one agent into any; it is paused until it is resumed')
     .option('--agent <name>', 'restore only this agent, with its type if that is missing')
     .option('--as <name>', 'give that agent another name')
     .option('--replace', 'delete an agent that has the name, with its state')
     .option(...yesOption)
-    .option('--take-over', 'the old cluster is gone: restore its sites, its link to home and its backup schedule too')
+    .option('--resume', 'let the restored cluster or agent run')
+    .option('--take-over', 'the old cluster is gone: resume, with its sites, its link to home and its backup schedule')
+    .option('--abandon', 'delete what was restored and has not been resumed')
+    .option(
+      '--unsafe-old-tokens',
+      "let the old cluster's tokens and accounts count, also those revoked after the backup",
+    )
     .option('--dry-run', 'say what is in the backup and what would happen')
     .addOption(passphraseOption())
     .addHelpText('after', help)
-    .action((location: string, given: Given) =>
+    .action((location: string | undefined, given: Given) =>
       session.run(async (globals) => {
-        if (given.agent === undefined && (given.as !== undefined || given.replace))
-          throw new UsageError(
-            '"--as" and "--replace" are about one agent. Nothing was changed. Add "--agent <name>".',
-          );
-        if (given.agent !== undefined && given.takeOver)
-          throw new UsageError('"--take-over" is about a whole cluster. Nothing was changed. Leave out "--agent".');
+        const misuse = misuseOf(location, given);
+        if (misuse !== undefined) throw new UsageError(`${misuse[0]}. Nothing was changed. ${misuse[1]}.`);
+        if (location === undefined) return endPause(session, globals, given);
         const bundle = await loadBundle<typeof Bundle>('restore.mjs');
         await restore(session, globals, bundle, location, given).catch((error) => {
           const isOfFile = error instanceof BackupError || error instanceof bundle.BackupUnusable;
@@ -65,6 +88,14 @@ export function registerRestore(program: Command, session: Session): void {
         });
       }),
     );
+}
+
+async function endPause({ console }: Session, globals: Globals, given: Given): Promise<void> {
+  const cluster = new Restoring(await Client.open(globals));
+  const { text, ...done } = given.abandon
+    ? await abandon(cluster, given.agent, (statement) => confirm(statement, given, console))
+    : await resume(cluster, given.agent);
+  print(console, globals.json, { ok: true, ...done }, () => text);
 }
 
 async function restore(session: Session, globals: Globals, bundle: typeof Bundle, location: string, given: Given) {
@@ -90,15 +121,10 @@ async function restore(session: Session, globals: Globals, bundle: typeof Bundle
     const summary = summing.summary();
     const job: Job =
       agent === undefined
-        ? clusterRestore(
-            backup,
-            () => bundle.checkpointsIn(readBackup(input.read(), { passphrase })),
-            line,
-            given.takeOver,
-          )
+        ? clusterRestore(backup, () => bundle.checkpointsIn(readBackup(input.read(), { passphrase })), line, given)
         : agentRestore(
             backup,
-            { agent, as, replace },
+            { agent, as, replace, resume: given.resume },
             new Deletion({ yes: given.yes, mayAsk: location !== '-' }, session.console),
           );
     if (cluster === undefined) {

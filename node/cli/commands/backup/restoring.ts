@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PartJson, RestoreJson, StepJson } from '../../../api/routes/backup/restore-routes.ts';
+import type { RestoreTarget } from '../../../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../../../core/model/backup/schedule.ts';
 import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
 import type { Step } from '../../../restore/opened-backup.ts';
@@ -17,6 +18,8 @@ const triesMax = 4;
 const storedWithinMs = 300_000;
 /** The wait for the agents ends when none has started for this long, ms. */
 const startsWithinMs = 10_000;
+/** The same for the deletion of an abandoned restore's agents, ms. */
+const deletesWithinMs = 60_000;
 const lookEveryMs = 200;
 
 /** An agent that does not answer, with the reason. */
@@ -24,6 +27,8 @@ export interface Waiting {
   id: string;
   reason: string | null;
 }
+
+type Inactive = Waiting & { status: string };
 
 /** The requests of a restore. Each may be repeated, so any node can take over from another. */
 export class Restoring {
@@ -38,7 +43,7 @@ export class Restoring {
   }
 
   /** Resolves with the agents whose checkpoints are due. */
-  async step(step: Step): Promise<readonly string[]> {
+  async step(step: Step & Partial<RestoreTarget>): Promise<readonly string[]> {
     return (await repeated(() => this.#client.post<StepJson>('/restore/steps', step))).awaited;
   }
 
@@ -91,27 +96,48 @@ export class Restoring {
     if (failures.length > 0) throw failures[0];
   }
 
-  /** Waits while the agents start. Resolves with those that do not answer, such as agents that no node can take. */
-  async awaitActive(agents: readonly string[], onLook: (active: number) => void): Promise<Waiting[]> {
-    const wanted = new Set(agents);
-    const query = agents.length === 1 ? `ids=${encodeURIComponent(agents[0] ?? '')}` : 'limit=1000';
-    let best = { waiting: agents.length, atMs: performance.now() };
+  /**
+   * Waits while the agents, by default all, get their hosts. Resolves with those that do not run, such as agents that no node
+   * can take. With `staysPaused`, a paused agent is as it should be.
+   */
+  async awaitStarts(
+    agents: readonly string[] | undefined,
+    { staysPaused = false, onLook }: { staysPaused?: boolean; onLook?: (left: number) => void } = {},
+  ): Promise<Waiting[]> {
+    const wanted = agents && new Set(agents);
+    const query = agents?.length === 1 ? `ids=${encodeURIComponent(agents[0] ?? '')}` : 'limit=1000';
+    let best = { left: Number.POSITIVE_INFINITY, atMs: 0 };
     for (;;) {
-      const waiting = (await this.#inactive(query)).filter(({ id }) => wanted.has(id));
-      if (waiting.length < best.waiting) best = { waiting: waiting.length, atMs: performance.now() };
-      if (waiting.length === 0 || performance.now() - best.atMs >= startsWithinMs) return waiting;
-      onLook(agents.length - waiting.length);
+      const inactive = (await this.#inactive(query)).filter(({ id }) => wanted?.has(id) !== false);
+      const coming = inactive.filter(({ status }) => status !== 'paused');
+      if (coming.length < best.left) best = { left: coming.length, atMs: performance.now() };
+      if (coming.length === 0 || performance.now() - best.atMs >= startsWithinMs)
+        return (staysPaused ? coming : inactive).map(({ id, reason }) => ({ id, reason }));
+      onLook?.(coming.length);
       await delay(lookEveryMs);
     }
   }
 
-  async #inactive(query: string): Promise<Waiting[]> {
-    const inactive: Waiting[] = [];
+  /** Waits while the leader deletes the agents of an abandoned restore. */
+  async awaitEmpty(): Promise<void> {
+    let last = { contents: '', atMs: 0 };
+    for (let { contents } = await this.status(); contents !== null; { contents } = await this.status()) {
+      if (contents !== last.contents) last = { contents, atMs: performance.now() };
+      if (performance.now() - last.atMs >= deletesWithinMs)
+        throw new CommandRefused(
+          `The restore is abandoned, but the cluster still has ${contents}. See "conclave nodes".`,
+        );
+      await delay(lookEveryMs);
+    }
+  }
+
+  async #inactive(query: string): Promise<Inactive[]> {
+    const inactive: Inactive[] = [];
     for (let after = ''; ;) {
-      const page = await this.#client.get<{ agents: (Waiting & { status: string })[]; next: string | null }>(
+      const page = await this.#client.get<{ agents: Inactive[]; next: string | null }>(
         `/agent-summaries?${query}&consistency=leader${after}`,
       );
-      for (const { id, status, reason } of page.agents) if (status !== 'active') inactive.push({ id, reason });
+      inactive.push(...page.agents.filter(({ status }) => status !== 'active'));
       if (page.next === null) return inactive;
       after = `&after=${encodeURIComponent(page.next)}`;
     }

@@ -77,11 +77,26 @@ export interface RestoreSource {
   takenMs: number;
 }
 
-/** The last restore of a whole cluster. No restored agent runs before `isDone`. */
+/** The names that a restore has added to those of the cluster itself; `keys` verify tokens. */
+export type Brought = Record<'types' | 'providers' | 'accounts' | 'tokens' | 'keys', string[]>;
+
+/** The restore of a whole cluster or, with `name`, that of the agent which was created at that log index. */
+export interface RestoreTarget {
+  id: string;
+  name?: string | undefined;
+  created?: number | undefined;
+}
+
+/** The last restore of a whole cluster. No restored agent is placed before `isDone`, and none runs while `isPaused`. */
 export interface ClusterRestore extends RestoreSource {
   /** The number of batches of records that were applied. */
   batches: number;
   isDone: boolean;
+  isPaused?: true;
+  /** The leader deletes the agents, and then forgets the restore. The cluster stays paused until then. */
+  isAbandoned?: true;
+  /** Present while the restore can be abandoned. */
+  brought?: Brought;
 }
 
 /** A piece of the replicated state of a backup. */
@@ -140,12 +155,19 @@ export type RestoreCommand =
   | { kind: 'indexRaise'; above: number }
   /** Forgets the oldest unused types until the wanted ones fit; none if too few may go. */
   | ({ kind: 'typesForget' } & TypeRoom)
-  | ({ kind: 'agentsRestore' } & AgentsRestoration)
+  /** `pauses` is missing for a move between clusters, and in the entries of earlier releases. */
+  | ({ kind: 'agentsRestore'; pauses?: true } & AgentsRestoration)
   /** A majority of these holders has the checkpoint of the agent that was created at that index. */
   | { kind: 'agentArrive'; agent: string; created: number; holders: string[] }
-  | { kind: 'restoreBegin'; source: RestoreSource }
+  | { kind: 'restoreBegin'; source: RestoreSource; pauses?: true }
   /** `batch` counts from 0. */
   | { kind: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
   /** `inUse`: the keys that verify tokens on the leader, which may come from its file. */
-  | { kind: 'restoreEnd'; id: string; keys: RestoredKeys; inUse: string[] }
+  | { kind: 'restoreAccess'; id: string; records: RestoredRecord[]; keys?: RestoredKeys | undefined; inUse: string[] }
+  /** Only the entries of earlier releases have `keys` and `inUse`. */
+  | { kind: 'restoreEnd'; id: string; keys?: RestoredKeys; inUse?: string[] }
+  | ({ kind: 'restoreResume' } & RestoreTarget)
+  | ({ kind: 'restoreAbandon' } & RestoreTarget)
+  /** Removes the rest of an abandoned restore, once its agents are deleted. */
+  | { kind: 'restoreForget'; id: string }
   | { kind: 'restoreTies'; id: string; ties: RestoredTie[] };

@@ -12,12 +12,17 @@ export interface RestoredCode extends RunnableCode {
   follows?: string[] | undefined;
 }
 
+/** How a single agent was restored that waits for its resumption: under its own name, or as a copy under another. */
+export type Pause = 'original' | 'copy';
+
 /** Fields of an agent's record that its creator sets. */
 export interface AgentMarks {
   /** Counts only in the restore of a whole cluster, which brings the group. */
   group?: GroupMark | undefined;
   /** The move between home and a site that creates the agent. */
   sealedFor?: number | undefined;
+  /** In the restore of a whole cluster, the agent was paused at the backup, and stays so when the cluster is resumed. */
+  pause?: Pause | undefined;
 }
 
 /** An agent of another cluster or of an earlier time, without its state. */

@@ -1,7 +1,7 @@
 import type { Allowance, Runtime } from './allowance.ts';
 import type { Intent, IntentOutcome } from './intent.ts';
 
-export const siteAgentStatuses = ['pending', 'recovering', 'active', 'crash_looping'] as const;
+export const siteAgentStatuses = ['pending', 'recovering', 'active', 'crash_looping', 'paused'] as const;
 
 /** An agent of home, as its site reports it. */
 export interface SiteAgent {

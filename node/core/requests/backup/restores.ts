@@ -15,6 +15,7 @@ import { needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
+import { abandonedAgents } from '../../state-machine/backup/pause-apply.ts';
 import {
   awaitsState,
   isHeld,
@@ -37,6 +38,8 @@ type OnRefusal = Parameters<typeof refuseInLog>[3];
 
 /** Maximum number of times that a step of a restore waits for proposed commands. */
 const waitsMax = 16;
+/** Deletions of an abandoned restore's agents that are on their way to the log at a time. */
+const deletionsMax = 64;
 /** Commands that give the owner an agent, group, type or site whose name a take-over may claim. */
 const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
 
@@ -115,7 +118,7 @@ export class Restores {
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
     if (needsType && !this.#makeRoom([code.type], by, answer)) return;
     if (!this.#prepare(isNew ? above : undefined, by, answer, feature)) return;
-    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, by, cleared } as const;
+    const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, pauses: true, by, cleared } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
   }
 
@@ -144,7 +147,7 @@ export class Restores {
     const above = isNew ? indexAfterBackup(source, this.#context.wallMs) : undefined;
     if (!this.#makeRoom(types, by, done) || !this.#prepare(above, by, done)) return;
     this.#beginning += 1;
-    this.#propose({ kind: 'restoreBegin', source, by }, (outcome) => {
+    this.#propose({ kind: 'restoreBegin', source, pauses: true, by }, (outcome) => {
       this.#beginning -= 1;
       done(outcome);
     });
@@ -156,10 +159,33 @@ export class Restores {
       this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
   }
 
-  end({ id, keys }: OperationOf<'restoreEnd'>, inUse: string[], by: Serial, done: StatusDone): void {
+  end({ id }: OperationOf<'restoreEnd'>, by: Serial, done: StatusDone): void {
     // All agents start at once (ADR 47).
     this.#decisions.raft.expectLoad(this.#context.nowMs);
-    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreEnd', id, keys, inUse, by }, done);
+    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreEnd', id, by }, done);
+  }
+
+  addAccess({ id, records, keys }: OperationOf<'restoreAccess'>, inUse: string[], by: Serial, done: StatusDone): void {
+    if (this.#prepare(undefined, by, done))
+      this.#propose({ kind: 'restoreAccess', id, records, keys, inUse, by }, done);
+  }
+
+  endPause(operation: OperationOf<'restoreResume' | 'restoreAbandon'>, by: Serial, done: StatusDone): void {
+    const { type: kind, id, name, created } = operation;
+    // The code of all agents starts at once (ADR 47).
+    if (name === undefined) this.#decisions.raft.expectLoad(this.#context.nowMs);
+    if (this.#prepare(undefined, by, done)) this.#propose({ kind, id, name, created, by }, done);
+  }
+
+  /** Deletes the agents of an abandoned restore, and then the rest of it. A new leader goes on with what is left. */
+  tick(): void {
+    const log = this.#decisions;
+    const { restore } = log.state;
+    this.uploads.tick();
+    if (!restore?.isAbandoned || !log.isReady()) return;
+    const agents = abandonedAgents(log.state).take(deletionsMax).toArray();
+    for (const { id: agent } of agents) log.proposeOnce('abandon', agent, { kind: 'agentDelete', agent });
+    if (agents.length === 0) log.proposeOnce('abandon', '', { kind: 'restoreForget', id: restore.id });
   }
 
   addTies(operation: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
@@ -182,8 +208,14 @@ export class Restores {
   status(name?: string): RestoreStatus {
     const { state } = this.#decisions;
     const record = name === undefined ? undefined : state.agents.get(name);
-    const agent = record && { created: record.created, origin: record.origin?.id, isArriving: !!record.arrival };
-    return { cluster: this.#context.out.cluster, restore: state.restore, contents: contentsOf(state), agent };
+    const agent = record && {
+      created: record.created,
+      origin: record.origin?.id,
+      isArriving: !!record.arrival,
+      isPaused: record.pause !== undefined,
+    };
+    const restore = state.restore && { ...state.restore, brought: undefined };
+    return { cluster: this.#context.out.cluster, restore, contents: contentsOf(state), agent };
   }
 
   /**

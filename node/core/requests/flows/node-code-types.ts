@@ -4,6 +4,7 @@ import { type Origin, restoreLimits } from '../../model/backup/restore.ts';
 import { type NodeCode, nodeCodeOf, nodeCodes } from '../../model/flows/node-code.ts';
 import { isAnswering } from '../../state-machine/agent-silence.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import { isInert } from '../../state-machine/pauses.ts';
 
 export const checkNodeCodeTypes: Check = (f) => (nodeCodes.includes(f.code as NodeCode) ? checkConsistency(f) : 'code');
 
@@ -24,6 +25,7 @@ export function nodeCodeTypes(state: ClusterState, code: NodeCode): NodeCodeType
         created: agent.created,
         ...(agent.origin && { firstCreated: firstCreatedOf(agent.origin) }),
         ...(state.closedAgents.has(agent.id) && { isClosed: true as const }),
+        ...(isInert(agent) && { isInert: true as const }),
         host: isAnswering(state, agent) ? agent.placement?.host : undefined,
       }))
       .sort((a, b) => a.created - b.created || (a.id < b.id ? -1 : 1)),

@@ -7,6 +7,7 @@ import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
 import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import { isInert, isPaused } from '../../state-machine/pauses.ts';
 
 const sweepEveryMs = 30_000;
 /** An inbox outlives its container until the last message that the container sent has arrived or expired. */
@@ -75,7 +76,8 @@ export class Inboxes {
       isHere: placement?.host === this.#context.self,
       topics: isOrphan(state, id) ? [] : topics,
     }));
-    const subscribers = topic === undefined ? [] : [...state.agents.values()].filter((a) => a.topics?.includes(topic));
+    const subscribers =
+      topic === undefined ? [] : [...state.agents.values()].filter((a) => a.topics?.includes(topic) && !isInert(a));
     return { inboxes, subscribers: subscribers.map(({ id }) => id).filter((id) => !isOrphan(state, id)) };
   }
 
@@ -86,8 +88,10 @@ export class Inboxes {
     this.#sweptMs = nowMs;
     const { state } = this.#decisions;
     const inboxes = this.#decisions.mayLead() ? state.agents.ofType(inboxType) : [];
-    // An inbox that is being restored cannot send its pending messages yet, so its time begins when the restore ends.
-    const orphans = inboxes.filter(({ id, arrival }) => !arrival && isOrphan(state, id)).map(({ id }) => id);
+    // A restored inbox cannot send its pending messages yet, so its time begins when the restore is resumed.
+    const orphans = inboxes
+      .filter((inbox) => !inbox.arrival && !isPaused(state, inbox) && isOrphan(state, inbox.id))
+      .map(({ id }) => id);
     this.#orphans = new Map(orphans.map((agent) => [agent, this.#orphans.get(agent) ?? nowMs]));
     for (const [agent, sinceMs] of this.#orphans) {
       if (nowMs - sinceMs < orphanKeptMs) continue;

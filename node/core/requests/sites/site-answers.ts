@@ -109,6 +109,10 @@ export function outcomeFromSite(
       return refusal(errors.siteRefuses({ site, reason: String(details.reason), mayHaveHappened }));
     if (code === 'agentPending' && !mayHaveHappened)
       return refusal(errors.agentPending({ agent, reason: `no node of the site ${site} can take it` }));
+    if (code === 'agentPaused' && !mayHaveHappened)
+      return refusal(
+        errors.agentPaused({ agent, reason: `it is paused at the site ${site}, whose owner can resume it` }),
+      );
     return passed.has(code) ? outcome : refusal(errors.agentNotReady({ agent }));
   }
   try {

@@ -2,6 +2,7 @@ import { errors } from '../../model/errors.ts';
 import { limitsOf, noShare } from '../../model/gateway/loans.ts';
 import { defaultProvider, type Provider, providersMax } from '../../model/gateway/provider.ts';
 import {
+  isVariable,
   type Secret,
   type SecretKey,
   type SecretName,
@@ -35,6 +36,21 @@ export const secretViews = (state: ClusterState): SecretView[] =>
       isLost: isLost(state, secret),
     };
   });
+
+/**
+ * The secrets that an agent gets as variables; `agent` is empty for the thread of a whole type. A secret for the type takes
+ * the place of the one for all types, which at a site does not reach the agents of home.
+ */
+export function secretVariablesOf(
+  { gateway, home }: ClusterState,
+  { agent, type }: { agent: string; type: string },
+): Secret[] {
+  const servesHome =
+    home.types.has(type) || (agent === '' ? home.record?.allow.types.includes(type) === true : home.agents.has(agent));
+  const scopes = servesHome ? [type] : [undefined, type];
+  const fitting = scopes.flatMap((scope) => gateway.secrets.filter(({ agentType }) => agentType === scope));
+  return [...new Map(fitting.map((secret) => [secret.name, secret])).values()].filter(isVariable);
+}
 
 export const isSameSecret = (a: SecretName, b: SecretName): boolean => a.name === b.name && a.agentType === b.agentType;
 

@@ -1,7 +1,7 @@
 import { accountsMax } from '../../model/access/account.ts';
 import { auditLimits } from '../../model/access/audit.ts';
 import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
-import type { RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
+import type { Brought, RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits, logVersionFor } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
@@ -22,10 +22,11 @@ const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is unde
  * What a restore would mix with the backup, in words; undefined if the cluster is empty. Types, tokens and accounts do
  * not count: an operator may need the latter to restore at all.
  */
-export function contentsOf({ agents, deletedAgents, groups, kv }: ClusterState): string | undefined {
+export function contentsOf({ agents, deletedAgents, groups, kv, restore }: ClusterState): string | undefined {
   const counts = { agent: agents.size + deletedAgents.size, group: groups.size, key: kv.size };
   const some = Object.entries(counts).filter(([, count]) => count > 0);
-  return some.map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`).join(', ') || undefined;
+  const text = some.map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`).join(', ');
+  return text || (restore?.isPaused ? 'a paused restore' : undefined);
 }
 
 type Restorer<K> = (
@@ -91,11 +92,45 @@ function restoreKeys(state: ClusterState, { verifying, retired }: RestoredKeys, 
   state.keys = { ...keys, revision, signing, retired: [...keys.retired, ...gone].slice(0, retiredKeysMax) };
 }
 
+const nothingBrought: Brought = { types: [], providers: [], accounts: [], tokens: [], keys: [] };
+
+const namesIn = ({ types, gateway, accounts, tokens, keys }: ClusterState): Brought => ({
+  types: [...types.keys()],
+  providers: gateway.providers.map(({ name }) => name),
+  accounts: [...accounts.keys()],
+  // A revocation stays, since the cluster may have been given the old one's key for tokens.
+  tokens: [...tokens.values()].flatMap(({ id, revokedMs }) => (revokedMs === undefined ? id : [])),
+  keys: keys.signing.map(({ key }) => key),
+});
+
+/** Adds records to the cluster. While the restore can be abandoned, it notes the names that are new. */
+function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKeys: readonly string[] = []) {
+  const before = namesIn(state);
+  const error = add();
+  const { restore } = state;
+  if (!restore?.isPaused) return error;
+  const [after, brought] = [namesIn(state), { ...nothingBrought, ...restore.brought }];
+  for (const kind of Object.keys(brought) as (keyof Brought)[]) {
+    const known = new Set([...before[kind], ...(kind === 'keys' ? ownKeys : [])]);
+    brought[kind] = [...brought[kind], ...after[kind].filter((name) => !known.has(name))];
+  }
+  state.restore = { ...restore, brought };
+  return error;
+}
+
+function restoreAll(state: ClusterState, records: readonly RestoredRecord[], index: number): ConclaveError | undefined {
+  for (const record of records) {
+    const error = (restorers[record.kind] as Restorer<RestoredRecord['kind']>)(state, record, index);
+    if (error) return error;
+  }
+  return undefined;
+}
+
 /** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
 export const clusterRestoreAppliers = {
   restoreTies: applyRestoreTies,
 
-  restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
+  restoreBegin(state: ClusterState, { source, pauses }: CommandOf<'restoreBegin'>, index: number): Applied {
     const { id, cluster, takenMs } = source;
     const { restore } = state;
     const isResumed = isHeld(state, id);
@@ -103,7 +138,8 @@ export const clusterRestoreAppliers = {
     if (problem !== undefined) return { ok: false, error: problem };
     if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
     const batches = isResumed ? (restore?.batches ?? 0) : 0;
-    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false };
+    const pause = pauses && { isPaused: pauses, brought: (isResumed && restore?.brought) || nothingBrought };
+    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, ...pause };
     const text = `the restore of ${id} ${isResumed ? 'is resumed' : 'begins'}; its agents wait for the end`;
     return accepted('restoreBegun', text, { id, from: cluster, takenMs });
   },
@@ -112,15 +148,24 @@ export const clusterRestoreAppliers = {
     const { restore } = state;
     if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
     if (batch > restore.batches) return refuse(`batch ${restore.batches} of the records has to come first`);
-    for (const record of batch === restore.batches ? records : []) {
-      const error = (restorers[record.kind] as Restorer<RestoredRecord['kind']>)(state, record, index);
-      if (error) return { ok: false, error };
-    }
-    state.restore = { ...restore, batches: Math.max(restore.batches, batch + 1) };
+    const error = bring(state, () => restoreAll(state, batch === restore.batches ? records : [], index));
+    if (error) return { ok: false, error };
+    state.restore = { ...restore, ...state.restore, batches: Math.max(restore.batches, batch + 1) };
     return accepted('recordsRestored', `${records.length} records of ${id} are restored`, { id, batch });
   },
 
-  restoreEnd(state: ClusterState, { id, keys, inUse, atMs }: CommandOf<'restoreEnd'>): Applied {
+  restoreAccess(state: ClusterState, command: CommandOf<'restoreAccess'>, index: number): Applied {
+    const { id, records, keys, inUse, atMs } = command;
+    const { restore } = state;
+    if (restore?.id !== id || !restore.isDone || restore.isAbandoned)
+      return refuse(`the cluster is not restored from ${id}`);
+    const add = () => restoreAll(state, records, index) ?? (keys && void restoreKeys(state, keys, inUse, atMs));
+    const error = bring(state, add, inUse);
+    if (error) return { ok: false, error };
+    return accepted('accessRestored', `tokens and accounts of ${id} count in this cluster`, { id });
+  },
+
+  restoreEnd(state: ClusterState, { id, keys, inUse = [], atMs }: CommandOf<'restoreEnd'>): Applied {
     const { restore } = state;
     if (restore?.id === id && restore.isDone) return unreported;
     if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
@@ -128,10 +173,10 @@ export const clusterRestoreAppliers = {
     const waiting = agents.find((agent) => awaitsState(state, agent));
     if (waiting !== undefined) return refuse(`the checkpoint of ${waiting.id} is missing`);
     for (const agent of agents) state.changeAgent(agent, arrived);
-    restoreKeys(state, keys, inUse, atMs);
+    if (keys !== undefined) restoreKeys(state, keys, inUse, atMs);
     state.restore = { ...restore, isDone: true };
     const { cluster: from, takenMs } = restore;
-    const text = `the cluster is restored from ${id}, with ${agents.length} agents`;
+    const text = `the cluster is restored from ${id}, with ${agents.length} agents${restore.isPaused ? ', and paused' : ''}`;
     return accepted('clusterRestored', text, { id, from, takenMs, agents: agents.length });
   },
 };
@@ -141,5 +186,8 @@ export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
   const contents = contentsOf(state);
   if (contents === undefined) return undefined;
   const { restore } = state;
-  return errors.clusterNotEmpty({ contents, ...(restore?.isDone === false && { restoring: restore.id }) });
+  return errors.clusterNotEmpty({
+    contents,
+    ...((restore?.isDone === false || restore?.isPaused) && { restoring: restore.id }),
+  });
 }

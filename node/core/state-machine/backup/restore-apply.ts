@@ -8,6 +8,7 @@ import { limitsOf, roomForAgents, typesMaxOf } from '../cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { nameOf } from '../member-name.ts';
+import { whyClusterPaused } from '../pauses.ts';
 import { hasRecoveryQuorum } from '../sealing.ts';
 import { spareTypes } from '../type-version.ts';
 import { typeWithCode } from './restored-code.ts';
@@ -19,13 +20,16 @@ const namesToldMax = 8;
 
 /** Whether the agent belongs to the restore of a whole cluster that is not finished. */
 export const isHeld = ({ restore }: ClusterState, id: string | undefined): boolean =>
-  restore?.isDone === false && restore.id === id;
+  restore?.isDone === false && restore.id === id && !restore.isAbandoned;
 
 /** The restore of a whole cluster that is not finished, in words that say how to finish it; undefined if there is none. */
-export const unfinishedRestore = ({ restore }: ClusterState): string | undefined =>
-  restore?.isDone === false
+export function unfinishedRestore(state: ClusterState): string | undefined {
+  const { restore } = state;
+  if (restore?.isAbandoned) return whyClusterPaused(state);
+  return restore?.isDone === false
     ? `the restore of ${restore.id} is not finished (if it was interrupted, run "conclave restore" with its file again)`
     : undefined;
+}
 
 /**
  * Whether the agent's checkpoint is needed. The holders of an agent that waits for the end of a restore may have been
@@ -61,6 +65,8 @@ export function whyNotRestore(
   command: AgentsRestoration,
   agents: RestoredAgent[],
 ): ConclaveError | undefined {
+  const paused = isHeld(state, command.id) ? undefined : whyClusterPaused(state);
+  if (paused !== undefined) return errors.clusterPaused({ reason: paused });
   const taken = takenName(state, command);
   if (taken !== undefined) return errors.agentExists({ agent: taken });
   if (agents.length > roomForAgents(state)) return errors.agentsTooMany({ agentsMax: limitsOf(state).agentsMax });
@@ -91,6 +97,7 @@ function recordOf(state: ClusterState, command: Restoring, agent: RestoredAgent,
     decision: undefined,
     version: version === firstVersion ? undefined : version,
     group: isHeld(state, id) ? marks?.group : inherited,
+    pause: marks?.pause ?? (command.pauses && !isHeld(state, id) ? 'original' : undefined),
     remote: remote && remoteSpecOf(remote),
     origin: { id, formerly },
     arrival: { step, ...(version !== code.version && { renumbered: { from: code.version, to: version } }) },

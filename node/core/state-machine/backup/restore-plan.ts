@@ -48,8 +48,17 @@ export type Declaration = Extract<RestoreOperation, { type: 'restoreAgents' }>;
 export const lacksCheckpoint = ({ steps, missing }: BackupIndex, { id, active, arrival }: AgentRecord): boolean =>
   !steps.has(id) && (missing.has(id) || active !== undefined || arrival?.step !== undefined);
 
-/** The same backup always gives the same batches, so a restore that is resumed can skip some by their number. */
-export const recordBatches = (backup: BackupIndex): RestoredRecord[][] => inBatches(recordsOf(backup));
+/** Revocations are always restored, since the new cluster may have been given the old one's key for tokens. */
+const grantsAccess = (record: RestoredRecord): boolean =>
+  record.kind === 'account' || (record.kind === 'token' && record.token.revokedMs === undefined);
+
+/** The same backup always gives the same batches, so an interrupted restore can skip some by their number. */
+export const recordBatches = (backup: BackupIndex): RestoredRecord[][] =>
+  inBatches(recordsOf(backup)).map((batch) => batch.filter((record) => !grantsAccess(record)));
+
+/** The accounts and valid tokens, which are restored only on request. */
+export const accessBatches = (backup: BackupIndex): RestoredRecord[][] =>
+  inBatches(recordsOf(backup).filter(grantsAccess));
 
 /** Whatever is about the machines of the old cluster stays behind: members, invitations, registrants, rollouts. */
 function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
@@ -96,9 +105,9 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
       state.sites.ofAgent(agent.id) === undefined,
   );
   // A restore ends the moves that this cluster was deciding. Other sealed copies may run on the other side.
-  const marksOf = ({ sealedFor, group }: AgentRecord) =>
+  const marksOf = ({ sealedFor, group, pause }: AgentRecord) =>
     sealedFor !== undefined &&
-    !state.siteMoves.open.some(({ id }) => id === sealedFor) && { marks: { group, sealedFor } };
+    !state.siteMoves.open.some(({ id }) => id === sealedFor) && { marks: { group, pause, sealedFor } };
   // Agents that are still to be placed together are those of one command.
   const gangOf = ({ id, together, created }: AgentRecord): number => (together && !steps.has(id) ? created : 0);
   const alike = Map.groupBy(agents, (agent) => `${agent.type} ${versionOf(agent)} ${gangOf(agent)}`);
@@ -115,7 +124,8 @@ export function declarationsOf(backup: BackupIndex): Declaration[] {
 export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: string): Declaration {
   const record = asRestored(backup, saved);
   const step = backup.steps.get(record.id);
-  const agent = { ...restoredAgentOf(record, step), name };
+  const pause = name === record.id ? record.pause : 'copy';
+  const agent = { ...restoredAgentOf(record, step), name, marks: { pause } };
   return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
 }
 

@@ -7,7 +7,7 @@ import { followedBy } from '../version-order.ts';
 
 /** Describes an agent for the cluster that is to create it from the checkpoint of `step`. */
 export function restoredAgentOf(record: AgentRecord, step: StepName | undefined): RestoredAgent {
-  const { id: name, holdersWanted: holders, remote, group, origin, created } = record;
+  const { id: name, holdersWanted: holders, remote, group, pause, origin, created } = record;
   // Agents are placed together only for the first time.
   const together = step === undefined && record.together;
   const { agentType: _, ...spec } = agentSpecOf({ ...record, agentType: record.type, holders, together });
@@ -17,7 +17,7 @@ export function restoredAgentOf(record: AgentRecord, step: StepName | undefined)
     ...(remote && { remote }),
     ...(step && { step: { epoch: step.epoch, sequence: step.sequence } }),
     formerly: [...(origin?.formerly ?? []), created].slice(-restoreLimits.formerlyMax),
-    ...(group && { marks: { group } }),
+    ...((group ?? pause) && { marks: { group, pause } }),
   };
 }
 

@@ -5,6 +5,7 @@ import { siteLimits } from '../../model/sites/limits.ts';
 import { type Applied, accepted } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
+import { whyClusterPaused } from '../pauses.ts';
 import { HomeState } from '../sites/home-state.ts';
 import { SiteTable } from '../sites/site-table.ts';
 import { hasKeys } from './backup-head.ts';
@@ -104,6 +105,9 @@ function restoreTie({ sites, home, agents }: Tied, tie: RestoredTie, atMs: numbe
 export function applyRestoreTies(state: ClusterState, { id, ties, atMs }: CommandOf<'restoreTies'>): Applied {
   const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
   if (state.restore?.id !== id || !state.restore.isDone) return refuse(`the cluster is not restored from ${id}`);
+  // A link carries orders and tasks, which a paused cluster would refuse for good.
+  const paused = whyClusterPaused(state);
+  if (paused !== undefined) return refuse(paused);
   for (const tie of ties) {
     const reason = restoreTie(state, tie, atMs);
     if (reason !== undefined) return refuse(reason);

@@ -5,6 +5,7 @@ import { nodeCodeOf } from '../../model/flows/node-code.ts';
 import { logVersionFor } from '../../model/settings.ts';
 import { isAway } from '../appliers/rollout-apply.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
+import { isPaused } from '../pauses.ts';
 
 export const ofGroup = (group: string): string =>
   `it belongs to the group ${group}, which would replace it; scale groups on both sides instead`;
@@ -17,6 +18,7 @@ export function whyImmovable(
 ): string | undefined {
   const { types } = state;
   const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
+  if (isPaused(state, agent)) return 'it is paused after its restore; resume it first';
   if (isInbox(id)) return "it is a container's inbox";
   if (isOfBlobs(id)) return "it keeps this cluster's blobs";
   if (nodeCodeOf(types.get(agent.type)?.source ?? '') === 'flows')

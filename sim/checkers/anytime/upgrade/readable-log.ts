@@ -24,6 +24,7 @@ const releasedCommands = [
    registrantNetworks registrantReach registrantRemove registrantReturn`,
   `agentArrive agentUnseal agentsRestore backupRecord backupSchedule homeAcknowledged homeAddresses homeAllow homeIntent
    homeJoin homeLeave homeLine homeRemoved indexRaise intentAccept intentSettle intentsRenumber restoreBegin restoreEnd
+   restoreAbandon restoreAccess restoreForget restoreResume
    restoreRecords restoreTies siteCut siteEvent siteEventsLost siteInvite siteLeft siteLink siteMoveAbort siteMoveBegin
    siteMoveCommit siteMoveCopy siteMoveEnd siteMoveSeal siteRedeem siteRemove siteStatus timeoutsSet`,
   'providerDelete providerSet runNote secretDelete secretKeyShare secretPut shareLend usageReport',

@@ -56,7 +56,7 @@ class Scene {
   restore(declared = declaration(), checkpoint = checkpointOf(), meanwhile = () => true): ErrorBody | undefined {
     const { world } = this.cluster;
     const ends: (ErrorBody | undefined)[] = [];
-    new Restorer(world, world.random.fork('restorer')).agents(
+    new Restorer(world, world.random.fork('restorer')).running(
       declared,
       () => checkpoint,
       (error) => ends.push(error),
@@ -121,6 +121,9 @@ describe('an agent that is created from a checkpoint', () => {
     const answer = scene.result({ type: 'restoreState', agent, id: 'first', offset: 0, total, bytes });
     expect(answer).toEqual({ next: total, isStored: true });
     expect(full.mock.results).toContainEqual({ type: 'return', value: { ok: false, reason: 'backlogFull' } });
+    const { origin: id = '', created } =
+      scene.result({ type: 'restoreStatus', name: 'guest', consistency: 'linearizable' }).agent ?? {};
+    scene.result({ type: 'restoreResume', id, name: 'guest', created });
     expect(scene.total()).toBe(501);
   });
 
@@ -229,7 +232,7 @@ describe('an agent that is created from a checkpoint', () => {
     }
     const ends: (ErrorBody | undefined)[] = [];
     const restorer = new Restorer(world, world.random.fork('restorer'), () => left);
-    restorer.agents(
+    restorer.running(
       declared,
       () => checkpointOf(),
       (error) => ends.push(error),

@@ -80,7 +80,9 @@ function newCluster(seed: string, nodes = 1): Cluster {
 
 function restore({ world }: Cluster, from = backup): ErrorBody | undefined {
   const ends: (ErrorBody | undefined)[] = [];
-  new Restorer(world, world.random.fork('restorer')).cluster(from, (error) => ends.push(error), 1);
+  const restorer = new Restorer(world, world.random.fork('restorer'));
+  const resume = (): void => restorer.endPause('restoreResume', from.source.id, undefined, (error) => ends.push(error));
+  restorer.cluster(from, (error) => (error ? ends.push(error) : resume()), 1);
   world.runUntil(() => ends.length > 0, 60_000, 'the end of the restore');
   return ends[0];
 }
@@ -320,9 +322,7 @@ describe('the restore of a whole cluster', () => {
         .at(-1)?.name,
     ).toBe('team-2');
     expect(restore(cluster, { ...backup, checkpoints })?.code).toBe('restoreRefused');
-    expect(() => result(cluster, { type: 'restoreEnd', id, keys: { verifying: [], retired: [] } })).toThrow(
-      'of team-2 is missing',
-    );
+    expect(() => result(cluster, { type: 'restoreEnd', id })).toThrow('of team-2 is missing');
     cluster.world.runFor(5_000);
     expect(cluster.world.instances()).toEqual([]);
     expect(restore(cluster, { ...backup, source: { ...backup.source, id: 'other' } })?.message).toContain(id);

@@ -48,7 +48,9 @@ describe.each([operatorsInbox, shardName(0)])('the first task for %s during the 
     const asked = world.request('n1', task(agent, 2));
     world.runFor(1_000);
     const ends: (ErrorBody | undefined)[] = [];
-    new Restorer(world, world.random.fork('restorer')).cluster(backup, (error) => ends.push(error), 1);
+    const restorer = new Restorer(world, world.random.fork('restorer'));
+    const resume = () => restorer.endPause('restoreResume', backup.source.id, undefined, (error) => ends.push(error));
+    restorer.cluster(backup, (error) => (error ? ends.push(error) : resume()), 1);
     world.runUntil(() => ends.length > 0 && asked.state !== 'waiting', 30_000, 'the restore and the answer');
     expect(ends).toEqual([undefined]);
     const outcome = asked.outcome as Outcome<'task'>;

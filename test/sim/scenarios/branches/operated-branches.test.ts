@@ -93,7 +93,7 @@ test('a branch runs and is merged after a restore has raised the index of the lo
   const step = { epoch: 7, sequence: 0 };
   const state = joined([bytes({ counts: {}, total: 0 }), encodeMailbox(emptyMailbox)]);
   const ends: unknown[] = [];
-  new Restorer(world, world.random.fork('restorer')).agents(
+  new Restorer(world, world.random.fork('restorer')).running(
     {
       type: 'restoreAgents',
       id: 'first',

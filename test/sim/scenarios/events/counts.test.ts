@@ -13,7 +13,7 @@ function viewsOf({ world }: Cluster, node: string): { counts: Results['counts'];
 /** Counts the slow way, agent by agent. */
 function countedFrom({ nodes, agents }: Results['status']) {
   const alive = new Set(nodes.filter(({ membership }) => membership === 'alive').map(({ id }) => id));
-  const counted = { agents: { pending: 0, recovering: 0, active: 0, crash_looping: 0 }, replicasMissing: 0 };
+  const counted = { agents: { pending: 0, recovering: 0, active: 0, crash_looping: 0, paused: 0 }, replicasMissing: 0 };
   for (const { status, holders, holdersWanted } of agents) {
     counted.agents[status] += 1;
     counted.replicasMissing += Math.max(0, holdersWanted - holders.filter((node) => alive.has(node)).length);

@@ -222,7 +222,8 @@ test('an inbox is kept while its restore is not finished, and for the full time 
     expect(ends).toEqual([undefined]);
   }
   world.runFor(orphanKeptMs + 62_000);
-  expect(cluster.ask('n1', { type: 'restoreEnd', id, keys: { verifying: [], retired: [] } }).ok).toBe(true);
+  expect(cluster.ask('n1', { type: 'restoreEnd', id }).ok).toBe(true);
+  expect(cluster.ask('n1', { type: 'restoreResume', id }).ok).toBe(true);
   const inboxes = () => cluster.ask('n1', { type: 'inboxes' });
   const both = { result: { inboxes: [{ agent: inboxOf(anna) }, { agent: inboxOf(bert) }] } };
   expect(inboxes()).toMatchObject(both);

@@ -193,7 +193,7 @@ test('the first failure of an agent that replaces one in a crash loop is no cras
   expect(view().status).toBe('crash_looping');
   const step = { epoch: 1, sequence: 0 };
   const state = joined([toBytes('{"counts":{},"total":0}'), encodeMailbox(emptyMailbox, 1)]);
-  new Restorer(world, world.random.fork('restorer')).agents(
+  new Restorer(world, world.random.fork('restorer')).running(
     {
       type: 'restoreAgents',
       id: 'backup',

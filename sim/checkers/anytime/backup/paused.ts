@@ -1,0 +1,81 @@
+import type { Effect, EffectOf } from '../../../../node/core/interface/effect.ts';
+import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { isOfBlobs } from '../../../../node/core/model/flows/blob-shards.ts';
+import { nodeCodeOf } from '../../../../node/core/model/flows/node-code.ts';
+import { moveOfOrigin } from '../../../../node/core/model/sites/move.ts';
+import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { type Checker, Violation } from '../../../engine/checker.ts';
+
+interface Incarnation {
+  /** The id of its restore. */
+  id: string;
+  /** Log index of its creation. Lower epochs are those of an agent that it has replaced. */
+  created: number;
+  /** Log index of its deletion. Higher epochs are those of a later agent. */
+  deleted?: number;
+  /** An operator has asked to resume this agent by itself. */
+  isResumed?: true;
+}
+
+/**
+ * Until an operator has asked to resume a restore, none of its agents loads or starts users' code, or runs a task. In a
+ * restored cluster, no agent at all does, and no message leaves a node. Shards of blobs are exempt.
+ */
+export class Paused implements Checker {
+  readonly name = 'anytime-paused';
+  readonly #incarnations = new Map<string, Incarnation>();
+  /** The ids of whole restores that have begun, and whether an operator has asked to resume each. */
+  readonly #clusters = new Map<string, boolean>();
+  /** The whole restore that pauses the cluster now. */
+  #pausing: string | undefined;
+
+  /** Whether the whole cluster has to stand still. */
+  get isClusterPaused(): boolean {
+    return this.#pausing !== undefined;
+  }
+
+  asked(_node: NodeId, _request: string, operation: Operation): void {
+    if (operation.type !== 'restoreResume') return;
+    const { id, name: agent, created } = operation;
+    const known = this.#incarnations.get(agent ?? '');
+    if (known !== undefined && known.created === created) known.isResumed = true;
+    if (agent !== undefined) return;
+    this.#clusters.set(id, true);
+    if (this.#pausing === id) this.#pausing = undefined;
+  }
+
+  reported(_node: NodeId, { index, kind, details }: EffectOf<'report'>['report']): void {
+    const id = String(details['id']);
+    const gone = kind === 'agentDeleted' ? this.#incarnations.get(String(details['agent'])) : undefined;
+    if (gone !== undefined && index > gone.created) gone.deleted = Math.min(index, gone.deleted ?? index);
+    if (kind === 'restoreBegun' && !this.#clusters.has(id)) this.#clusters.set((this.#pausing = id), false);
+    // The cluster's own agents may run once its restore is abandoned. The restored ones never may.
+    if (kind === 'restoreAbandoned' && this.#pausing === id) this.#pausing = undefined;
+    if (kind !== 'agentsRestoring' || moveOfOrigin(id) !== undefined) return;
+    for (const agent of details['agents'] as string[])
+      if (index > (this.#incarnations.get(agent)?.created ?? 0)) this.#incarnations.set(agent, { id, created: index });
+  }
+
+  decided(node: NodeId, { agent, epoch, task }: EffectOf<'runTask'>): void {
+    this.#judge(agent, epoch, `${node} runs the task ${task} of`);
+  }
+
+  did(node: NodeId, effect: Effect): void {
+    if (effect.type === 'prepareAgent') this.#judge(effect.agent, effect.migration, `${node} loads the code of`);
+    if (effect.type !== 'startAgent' || (effect.isPaused && nodeCodeOf(effect.source) !== undefined)) return;
+    const { agent, epoch } = effect.identity ?? effect;
+    this.#judge(agent, epoch, `${node} starts the code of`);
+  }
+
+  sent(node: NodeId, _cluster: string, { type, body }: Message): void {
+    if (type === 'taskAsk' && body.settledBelow !== undefined && this.isClusterPaused)
+      throw new Violation(this.name, `${node} sends the message ${body.task} in a paused cluster`);
+  }
+
+  #judge(agent: string, epoch: number, what: string): void {
+    const known = this.#incarnations.get(agent);
+    const isMeant = known !== undefined && epoch >= known.created && epoch < (known.deleted ?? epoch + 1);
+    const isPaused = this.isClusterPaused || (isMeant && !known.isResumed && this.#clusters.get(known.id) !== true);
+    if (isPaused && !isOfBlobs(agent)) throw new Violation(this.name, `${what} ${agent}, which nobody has resumed`);
+  }
+}
