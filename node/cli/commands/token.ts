@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { TokensAnswer } from '../../api/routes/token-routes.ts';
 import type { Right, Role } from '../../core/model/access/listed-token.ts';
@@ -54,6 +55,24 @@ export const addGrantOptions = (command: Command, role: Role): Command =>
 
 const irrevocableMsMax = 3_600_000;
 
+/**
+ * A listed token without a name of its own that has the same grant, and has used less than a hundredth of `validMs`. Scripts
+ * call `conclave token` for each request, and would otherwise fill the list.
+ */
+async function recentLike(client: Client, limits: TokenClaims, validMs: number) {
+  const { role = null, rights = [], agent = null, type = null } = limits;
+  const { tokens } = await client.get<TokensAnswer>('/tokens');
+  return tokens.find(
+    (one) =>
+      one.revoked_ms === null &&
+      isDeepStrictEqual(
+        [one.name, one.role, one.rights, one.agent, one.type],
+        [nameDefault, role, rights, agent, type],
+      ) &&
+      Math.abs(Date.now() + validMs - one.expires_ms) < validMs / 100,
+  );
+}
+
 /** Signs a token for a person to use, and returns it once the cluster lists it: nobody could revoke it otherwise. */
 export async function issueToken(globals: Globals, claims: TokenClaims, irrevocable = false): Promise<string> {
   const home = openHome(homeDirectory(globals.name));
@@ -66,6 +85,8 @@ export async function issueToken(globals: Globals, claims: TokenClaims, irrevoca
   try {
     // CONCLAVE_TOKEN may be the expired token that this one is to replace.
     const client = await Client.open({ ...globals, token: await signToken(home) });
+    const same = claims.name === undefined ? await recentLike(client, limits, validMs) : undefined;
+    if (same !== undefined) return signToken(home, { ...limits, id: same.id, validMs: same.expires_ms - Date.now() });
     await client.post('/tokens', { ...limits, id, name, expires_ms: Date.now() + validMs });
   } catch (error) {
     if (error instanceof ClusterUnreachable || (error instanceof CallRefused && error.status >= 500)) {

@@ -48,6 +48,18 @@ it.each([
   expect(listed()[0]?.role ?? null).toBe(seen.role);
 });
 
+it('a script that calls "token" for each request does not fill the list, and gets no revoked token', async () => {
+  const revoked = new Set<unknown>();
+  own.node.answers.tokens = () => listed().map((one) => (revoked.has(one.id) ? { ...one, revokedMs: 1 } : one));
+  const idOf = async (line: string): Promise<unknown> => decodeJwt((await conclave(line)).token).jti;
+  const first = await idOf('token');
+  expect([await idOf('token'), listed().length]).toEqual([first, 1]);
+  const others = ['--role read', '--expires 1h', '--expires 2d', '--type a', '--token-name ann', '--token-name ann'];
+  for (const options of others) await idOf(`token ${options}`);
+  revoked.add(first);
+  expect([(await idOf('token')) === first, listed().length]).toEqual([false, others.length + 2]);
+});
+
 it('an outdated CONCLAVE_TOKEN does not keep "token" from making the next one', async () => {
   vi.stubEnv('CONCLAVE_TOKEN', 'out.dat.ed');
   expect(await conclave('token --token-name next')).toMatchObject({ code: 0 });
