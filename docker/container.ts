@@ -141,6 +141,7 @@ function secretVariables(secrets: NodeSecrets) {
     }),
     CONCLAVE_NETWORK_KEY_FILE: `/data/${secretsDirectory}/network.key`,
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: `/data/${secretsDirectory}/token-public.pem`,
+    ...(secrets.joinKey && { CONCLAVE_JOIN_KEY_FILE: `/data/${secretsDirectory}/join.key` }),
     ...(secrets.agentVariables && { [agentVariablesName]: `/data/${secretsDirectory}/${agentVariablesFile}` }),
     ...(secrets.otlpHeaders && { CONCLAVE_OTLP_HEADERS_FILE: `/data/${secretsDirectory}/${otlpHeadersFile}` }),
     ...(secrets.backupSecrets && { [backupSecretsName]: `/data/${secretsDirectory}/${backupSecretsFile}` }),
@@ -229,6 +230,7 @@ export function secretsArchive(secrets: NodeSecrets): NodeJS.ReadableStream {
   const files = {
     'network.key': secrets.networkKey,
     'token-public.pem': secrets.tokenPublicKey,
+    'join.key': secrets.joinKey,
     [invitationFile]: secrets.invitation,
     [certificateFile]: secrets.apiCertificate?.cert,
     [certificateKeyFile]: secrets.apiCertificate?.key,

@@ -147,6 +147,7 @@ export interface DownOptions {
 export interface NodeSecrets {
   networkKey?: Uint8Array;
   tokenPublicKey?: Uint8Array;
+  joinKey?: Uint8Array | undefined;
   /** In place of the keys, for a node that gets them from the cluster. */
   invitation?: Uint8Array | undefined;
   /** Certificate and key (PEM) with which the nodes serve HTTPS. */
@@ -166,7 +167,7 @@ export interface NodeSecrets {
 }
 
 export type NodeKeys = Required<Pick<NodeSecrets, 'networkKey' | 'tokenPublicKey'>> &
-  Pick<NodeSecrets, 'apiCertificate'>;
+  Pick<NodeSecrets, 'joinKey' | 'apiCertificate'>;
 
 /** The address at which other hosts reach the first node of a fleet. */
 export interface JoinAddress {

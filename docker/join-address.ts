@@ -58,6 +58,11 @@ export function hasOtherSettings(
  */
 export function withInvitation<T>(variables: Record<string, T>, { nodeName }: HostSettings, file: string) {
   if (nodeName === undefined) return variables;
-  const { CONCLAVE_NETWORK_KEY_FILE: _network, CONCLAVE_TOKEN_PUBLIC_KEY_FILE: _token, ...others } = variables;
+  const {
+    CONCLAVE_NETWORK_KEY_FILE: _network,
+    CONCLAVE_TOKEN_PUBLIC_KEY_FILE: _token,
+    CONCLAVE_JOIN_KEY_FILE: _join,
+    ...others
+  } = variables;
   return { ...others, CONCLAVE_NAME: nodeName, CONCLAVE_EXPECT: '0', CONCLAVE_INVITATION_FILE: file };
 }

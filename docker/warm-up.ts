@@ -30,6 +30,7 @@ function startNode(scratch: string, number: number, variables: NodeJS.ProcessEnv
     CONCLAVE_ADMIN_HOST: '127.0.0.1',
     CONCLAVE_ADMIN_PORT: `${8_000 + number}`,
     CONCLAVE_NETWORK_KEY_FILE: join(scratch, 'network.key'),
+    CONCLAVE_JOIN_KEY_FILE: join(scratch, 'join.key'),
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(scratch, 'token.pem'),
     ...variables,
   };
@@ -50,7 +51,8 @@ async function awaitCache(cache: string, nodes: readonly ChildProcess[]): Promis
 
 async function warmUp(cache: string, scratch: string): Promise<void> {
   await Promise.all([cache, scratch].map(makeOwnDirectory));
-  const { publicKey } = generateKeyPairSync('ed25519');
+  const { publicKey, privateKey } = generateKeyPairSync('ed25519');
+  await writeFile(join(scratch, 'join.key'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
   await writeFile(join(scratch, 'token.pem'), publicKey.export({ type: 'spki', format: 'pem' }));
   await writeFile(join(scratch, 'network.key'), `/key/swarm/psk/1.0.0/\n/base16/\n${randomBytes(32).toString('hex')}`);
   // The second node has both ends of a handshake.

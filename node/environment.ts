@@ -66,6 +66,7 @@ export interface Environment extends AdminSettings {
   earlierApi: boolean;
   networkKeyFile: string | undefined;
   tokenPublicKeyFile: string;
+  joinKeyFile: string | undefined;
   invitation: InvitationSettings | undefined;
   site: string;
   /** Name of the machine. Nodes of a site with the same name fail together. */
@@ -233,6 +234,7 @@ function readKeyFiles(variables: Variables, text: Read, needed: Read) {
   return {
     invitation,
     networkKeyFile: networkKey ?? variables['CONCLAVE_NETWORK_KEY_FILE'],
+    joinKeyFile: text('CONCLAVE_JOIN_KEY_FILE', '') || undefined,
     tokenPublicKeyFile: tokenPublicKey ?? needed('CONCLAVE_TOKEN_PUBLIC_KEY_FILE', '/secrets/token-public.pem'),
   };
 }

@@ -19,7 +19,9 @@ export function readInvitationSettings(
 ): InvitationSettings | undefined {
   const file = text(variable, '');
   if (file === '') return undefined;
-  const keyFile = ['CONCLAVE_NETWORK_KEY_FILE', 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE'].find((name) => text(name, '') !== '');
+  const keyFile = ['CONCLAVE_NETWORK_KEY_FILE', 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE', 'CONCLAVE_JOIN_KEY_FILE'].find(
+    (name) => text(name, '') !== '',
+  );
   if (keyFile !== undefined) throw wrong(`excludes ${keyFile}: an invited node gets its keys from the cluster`);
   if (Number(text('CONCLAVE_EXPECT', '0')) > 0)
     throw wrong('excludes CONCLAVE_EXPECT: an invited node founds no cluster');

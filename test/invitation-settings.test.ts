@@ -20,7 +20,7 @@ test('the name of a host is made to fit that of a node', () => {
   expect(names.map(nodeNameOfHost)).toEqual(['host-2.example', 'B-ro-PC', 'x'.repeat(63), 'node']);
 });
 
-test.each(['CONCLAVE_NETWORK_KEY_FILE', 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE', 'CONCLAVE_EXPECT'])(
+test.each(['CONCLAVE_NETWORK_KEY_FILE', 'CONCLAVE_TOKEN_PUBLIC_KEY_FILE', 'CONCLAVE_JOIN_KEY_FILE', 'CONCLAVE_EXPECT'])(
   'an invitation excludes %s',
   (name) => {
     expect(() => readEnvironment({ ...invited, [name]: '3' })).toThrow(`CONCLAVE_INVITATION_FILE excludes ${name}`);

@@ -5,6 +5,7 @@ x-settings: &settings
   CONCLAVE_FOUNDERS: node-1,node-2,node-3
   CONCLAVE_JOIN: node-1,node-2,node-3
   CONCLAVE_NETWORK_KEY_FILE: /run/secrets/network-key
+  CONCLAVE_JOIN_KEY_FILE: /run/secrets/join-key
   CONCLAVE_TOKEN_PUBLIC_KEY_FILE: /run/secrets/token-public
   # Keeps the API plain, and has to agree with the ports below. expose.yaml opens them to other machines.
   CONCLAVE_ADMIN_PUBLISHED_ON: 127.0.0.1
@@ -21,7 +22,7 @@ x-node: &node
   tmpfs: ["/tmp:size=64m,mode=1777"]
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
-  secrets: [network-key, token-public]
+  secrets: [network-key, join-key, token-public]
   logging: { driver: json-file, options: { max-size: 10m, max-file: "2" } }
 
 services:
@@ -47,6 +48,8 @@ services:
 secrets:
   network-key:
     file: ${CONCLAVE_KEYS:?name the directory with the keys}/network.key
+  join-key:
+    file: ${CONCLAVE_KEYS:?name the directory with the keys}/join.key
   token-public:
     file: ${CONCLAVE_KEYS:?name the directory with the keys}/token-public.pem
 

@@ -157,6 +157,7 @@ spec:
               value: /ip4/$(POD_IP)/tcp/7000,/dns4/$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.example.internal/tcp/7000
             - { name: CONCLAVE_ADMIN_URL, value: "http://$(CONCLAVE_NAME).conclave-peers.$(POD_NAMESPACE).svc.example.internal:8000" }
             - { name: CONCLAVE_NETWORK_KEY_FILE, value: /keys/network.key }
+            - { name: CONCLAVE_JOIN_KEY_FILE, value: /keys/join.key }
             - { name: CONCLAVE_TOKEN_PUBLIC_KEY_FILE, value: /keys/token-public.pem }
             # SIGTERM starts the drain, so the pod needs no token for it.
             - { name: CONCLAVE_STOP_TIMEOUT, value: "600" }
@@ -212,6 +213,7 @@ spec:
             defaultMode: 288
             items:
               - { key: network.key, path: network.key }
+              - { key: join.key, path: join.key }
               - { key: token-public.pem, path: token-public.pem }
         - name: files
           secret:

@@ -3,7 +3,7 @@ image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# A Secret with the files network.key and token-public.pem of "conclave keys make". Required.
+# A Secret with the files network.key, join.key and token-public.pem of "conclave keys make". Required.
 keysSecret: ""
 # A Secret of type kubernetes.io/tls with the certificate of the API, such as that of "conclave keys certificate". Required.
 tlsSecret: ""

@@ -32,8 +32,8 @@ const files = {
   networkKey: 'network.key',
 };
 
-/** The files in `secrets`. `nextPrivateKey` exists only during a rotation of the signing key. */
-export const keyFiles = { ...files, nextPrivateKey: 'token-private-next.pem' };
+/** The files in `secrets`. `nextPrivateKey` exists only during a rotation of the signing key, and older homes lack `joinKey`. */
+export const keyFiles = { ...files, joinKey: 'join.key', nextPrivateKey: 'token-private-next.pem' };
 
 export const newSigningKey = (): { privateKey: string; publicKey: string } =>
   generateKeyPairSync('ed25519', {
@@ -80,6 +80,8 @@ export interface Home extends FleetHome {
   checkKeysAreOwn(): Promise<void>;
   /** `operator`: the keys are for nodes that are started by hand, so `up` and `down` leave them alone. */
   makeSecrets(owner?: 'up' | 'operator'): Promise<NodeKeys>;
+  /** Makes a join key for a home that has the other keys and none. Returns whether it did. */
+  addJoinKey(): Promise<boolean>;
   /** `file`: one of `keyFiles`. */
   readSecret(file: string): Promise<string | undefined>;
   writeSecret(file: string, content: string | Uint8Array): Promise<void>;
@@ -177,7 +179,9 @@ class DirectoryHome implements Home {
       return { invitation: await this.#read(invitationFileOf(this)), apiCertificate };
     const networkKey = await this.#read(this.#secret(files.networkKey));
     const tokenPublicKey = await this.#read(this.#secret(files.tokenPublicKey));
-    if (networkKey !== undefined && tokenPublicKey !== undefined) return { networkKey, tokenPublicKey, apiCertificate };
+    const joinKey = await this.#read(this.#secret(keyFiles.joinKey));
+    if (networkKey !== undefined && tokenPublicKey !== undefined)
+      return { networkKey, tokenPublicKey, joinKey, apiCertificate };
     await this.checkKeys();
     return undefined;
   }
@@ -216,12 +220,22 @@ class DirectoryHome implements Home {
     await this.#writeStored({ ...(await this.#stored()), madeKeys: owner === 'up' });
     await this.#write(this.#secret(files.tokenPrivateKey), privateKey);
     await this.#write(this.#secret(files.tokenPublicKey), publicKey);
+    const joinKey = Buffer.from(newSigningKey().privateKey);
+    await this.#write(this.#secret(keyFiles.joinKey), joinKey);
     await this.#write(this.#secret(files.networkKey), networkKey);
     return {
       networkKey,
+      joinKey,
       tokenPublicKey: Buffer.from(publicKey),
       apiCertificate: await readCertificate(this.directory),
     };
+  }
+
+  async addJoinKey(): Promise<boolean> {
+    const has = async (file: string): Promise<boolean> => (await this.readSecret(file)) !== undefined;
+    if (!(await has(files.networkKey)) || (await has(keyFiles.joinKey))) return false;
+    await this.writeSecret(keyFiles.joinKey, newSigningKey().privateKey);
+    return true;
   }
 
   tokenPrivateKey(): Promise<string | undefined> {

@@ -429,6 +429,7 @@ class ProcessFleet implements Fleet {
   #environment(record: ProcessRecord, directory: string): NodeJS.ProcessEnv {
     const { home } = this.#options;
     const { cert, key } = certificateFiles(home.directory);
+    const joinKey = join(home.directory, 'secrets', 'join.key');
     return {
       ...given(['PATH', 'HOME', 'LANG', 'TZ', 'TMPDIR']),
       CONCLAVE_ADMIN_HOST: '127.0.0.1',
@@ -444,6 +445,7 @@ class ProcessFleet implements Fleet {
       ...(record.https && { CONCLAVE_TLS_CERT_FILE: cert, CONCLAVE_TLS_KEY_FILE: key }),
       CONCLAVE_NETWORK_KEY_FILE: join(home.directory, 'secrets', 'network.key'),
       CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
+      ...(existsSync(joinKey) && { CONCLAVE_JOIN_KEY_FILE: joinKey }),
       CONCLAVE_TYPES: join(this.#programOf(record), 'agents'),
     };
   }

@@ -120,6 +120,7 @@ describeWithDocker('hosts as containers on two networks with a router between th
         'CONCLAVE_EXPECT=3',
         `CONCLAVE_JOIN=${[10, 11, 12].map(here.at).join(',')}`,
         'CONCLAVE_NETWORK_KEY_FILE=/data/secrets/network.key',
+        'CONCLAVE_JOIN_KEY_FILE=/data/secrets/join.key',
         'CONCLAVE_TOKEN_PUBLIC_KEY_FILE=/data/secrets/token-public.pem',
       ];
       const admins = await Promise.all([1, 2, 3].map((number) => startNode(here, `node-${number}`, founding, keys)));

@@ -76,7 +76,7 @@ test('both keys change under load, and nodes return and are added with outdated 
     const data = join(home.directory, 'nodes', 'node-3', 'data');
     expect(await readFile(join(data, 'keys'), 'utf8')).toContain(newest);
     expect((await stat(join(data, 'keys'))).mode & 0o777).toBe(0o600);
-    expect(await readdir(secret(''))).toEqual(['network.key', 'token-private.pem', 'token-public.pem']);
+    expect(await readdir(secret(''))).toEqual(['join.key', 'network.key', 'token-private.pem', 'token-public.pem']);
     const admin = testbed.nodes[0]?.admin ?? '';
     const answers = ['/events?follow=false', '/audit', '/keys', '/status'].map((path) => testbed.call(admin, path));
     const shown = JSON.stringify(

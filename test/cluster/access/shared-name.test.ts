@@ -99,6 +99,7 @@ describeWithDocker('containers with one alias', () => {
     onTestFinished(() => network.remove());
     const secrets = {
       networkKey: await readFile(env['CONCLAVE_NETWORK_KEY_FILE'] ?? ''),
+      joinKey: await readFile(env['CONCLAVE_JOIN_KEY_FILE'] ?? ''),
       tokenPublicKey: await readFile(env['CONCLAVE_TOKEN_PUBLIC_KEY_FILE'] ?? ''),
     };
     const run = async (name: string) => {
@@ -110,6 +111,7 @@ describeWithDocker('containers with one alias', () => {
           'CONCLAVE_EXPECT=3',
           'CONCLAVE_LOG_LEVEL=debug',
           'CONCLAVE_NETWORK_KEY_FILE=/data/secrets/network.key',
+          'CONCLAVE_JOIN_KEY_FILE=/data/secrets/join.key',
           'CONCLAVE_TOKEN_PUBLIC_KEY_FILE=/data/secrets/token-public.pem',
         ],
         HostConfig: { NetworkMode: Name },

@@ -28,6 +28,7 @@ export async function newNode(): Promise<{ directory: string; env: Record<string
     CONCLAVE_EXPECT: '1',
     CONCLAVE_ADMIN_PORT: String(await freePorts()),
     CONCLAVE_NETWORK_KEY_FILE: join(home.directory, 'secrets', 'network.key'),
+    CONCLAVE_JOIN_KEY_FILE: join(home.directory, 'secrets', 'join.key'),
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(home.directory, 'secrets', 'token-public.pem'),
     CONCLAVE_TYPES: fileURLToPath(new URL('../../../dist/agents', import.meta.url)),
   };

@@ -23,7 +23,8 @@ async function prepare({ shell, machine }: Kubernetes, namespace: string): Promi
       kubectl label namespace ${namespace} pod-security.kubernetes.io/enforce=restricted
       kubectl config set-context --current --namespace ${namespace}
       kubectl create secret tls conclave-tls --cert ${keys}/api-certificate.pem --key ${keys}/api-key.pem
-      kubectl create secret generic conclave-keys --from-file ${keys}/network.key --from-file ${keys}/token-public.pem`),
+      kubectl create secret generic conclave-keys --from-file ${keys}/network.key --from-file ${keys}/join.key \\
+        --from-file ${keys}/token-public.pem`),
   );
 }
 

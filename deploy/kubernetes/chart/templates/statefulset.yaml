@@ -86,6 +86,7 @@ spec:
               value: /ip4/$(POD_IP)/tcp/7000,/dns4/$(CONCLAVE_NAME).{{ $peers }}/tcp/7000
             - { name: CONCLAVE_ADMIN_URL, value: "{{ lower $scheme }}://$(CONCLAVE_NAME).{{ $peers }}:8000" }
             - { name: CONCLAVE_NETWORK_KEY_FILE, value: /keys/network.key }
+            - { name: CONCLAVE_JOIN_KEY_FILE, value: /keys/join.key }
             - { name: CONCLAVE_TOKEN_PUBLIC_KEY_FILE, value: /keys/token-public.pem }
             # SIGTERM starts the drain, so the pod needs no token for it.
             - { name: CONCLAVE_STOP_TIMEOUT, value: {{ .Values.stopTimeoutSeconds | quote }} }
@@ -144,6 +145,7 @@ spec:
             defaultMode: 288
             items:
               - { key: network.key, path: network.key }
+              - { key: join.key, path: join.key }
               - { key: token-public.pem, path: token-public.pem }
         {{- with .Values.tlsSecret }}
         - { name: tls, secret: { secretName: {{ quote . }}, defaultMode: 288 } }
