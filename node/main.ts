@@ -363,7 +363,7 @@ function capabilitiesOf(environment: Environment): string[] {
   return [...environment.capabilities, ...programs, ...images, ...places];
 }
 
-function profileOf(environment: Environment, transport: Transport): Profile {
+function profileOf(environment: Environment, { transport, certificate }: Parts): Profile {
   const { name, announce, site, machine, adminUrl: admin, agentsMax, offer, siteLinks } = environment;
   const reachable = announce.length > 0 ? announce : transport.addresses();
   return {
@@ -377,6 +377,7 @@ function profileOf(environment: Environment, transport: Transport): Profile {
     offer,
     program: ownProgram(),
     ...(environment.isPlainExposed && { plainApi: true }),
+    ...(certificate && { apiFingerprint: certificate.fingerprint }),
     ...(siteLinks.announce.length > 0 && { sitePort: { addresses: siteLinks.announce } }),
   };
 }
@@ -417,7 +418,7 @@ function createHost(
         id: transport.self,
         start: randomUUID(),
         builtinTypes: parts.builtinTypes,
-        profile: profileOf(environment, transport),
+        profile: profileOf(environment, parts),
         records,
         batch: store.batch,
         join: addresses,

@@ -38,6 +38,7 @@ const open = [
   'GET /health/live',
   'GET /health/ready',
   'GET /health/settled',
+  'GET /health/fingerprints',
   'GET /openapi.json',
   'GET /.well-known/agent-card.json',
   'GET /a2a/:flow/.well-known/agent-card.json',

@@ -1,6 +1,6 @@
 import { Type } from 'typebox';
-import { flag, text } from '../json/fields.ts';
-import type { Route } from './route.ts';
+import { flag, list, text } from '../json/fields.ts';
+import { perform, type Route } from './route.ts';
 
 /** The routes for health checks, which need no token. */
 export const healthRoutes: readonly Route[] = [
@@ -23,6 +23,20 @@ export const healthRoutes: readonly Route[] = [
       const { ready, reason } = api.ready();
       if (!ready) reply.code(503).header('retry-after', '1');
       return { ready, reason };
+    },
+  },
+  {
+    method: 'GET',
+    url: '/health/fingerprints',
+    summary: 'Lists the fingerprints of the certificates with which the members serve HTTPS',
+    description:
+      'A client that trusts this node can trust the others by them. The status is 503 while the node knows no members.',
+    answer: Type.Object({ fingerprints: list(text()) }),
+    open: true,
+    async handle(api, _request, reply) {
+      const nodes = await perform(api, { type: 'nodes' });
+      if (nodes.length === 0) reply.code(503).header('retry-after', '1');
+      return { fingerprints: [...new Set(nodes.flatMap(({ apiFingerprint }) => apiFingerprint ?? []))].sort() };
     },
   },
 ];

@@ -256,6 +256,8 @@ export interface NodeView {
   admin: string;
   /** Whether other machines may reach the API without TLS. */
   plainApi?: boolean | undefined;
+  /** Hash of the key with which the API serves HTTPS. Undefined for a removed node, which no client may trust. */
+  apiFingerprint?: string | undefined;
   /** The program of the node's last start; undefined while the node that answers has not heard of it. */
   program?: ProgramView | undefined;
   addresses: string[];

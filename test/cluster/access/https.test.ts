@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -59,7 +59,21 @@ test('exposed and joined hosts serve HTTPS, and the clients of each host trust t
   const joined = await second.json('join', text, '--node-name', 'host-2', ...second.reachable);
   expect(joined.admin).toMatch(/^https:/);
   expect(joined.https.fingerprint).not.toBe(https.fingerprint);
-  expect(await askSdks(first.home, admin, token)).toEqual(['[]', '[]']);
+  // Nothing has told the first host's clients of the new member.
+  expect(await askSdks(first.home, joined.admin, token)).toEqual(['[]', '[]']);
+  await first.json('nodes', '--admin', joined.admin);
+
+  // The other hosts matter most while the own node is down.
+  await second.json('kill', 'host-2');
+  await second.json('nodes', '--admin', admin, '--token', token);
+  expect(await askSdks(second.home, admin, token)).toEqual(['[]', '[]']);
+
+  const known = () => readFile(join(first.home, 'conclave', 'member-fingerprints'), 'utf8');
+  expect(await known()).toContain(joined.https.fingerprint);
+  await first.json('nodes', 'remove', 'host-2');
+  await first.json('nodes');
+  expect(await known()).toBe(https.fingerprint);
+  expect(await askSdks(join(first.home, 'none'), admin, token)).toEqual(['untrusted', 'untrusted']);
 });
 
 test('an exposed cluster stays plain only with --unsafe-plain-http, and gets HTTPS with --rolling', async () => {
