@@ -36,6 +36,14 @@ it('the most urgent problem comes first', () => {
   ]);
 });
 
+it('paused agents are listed with the command that resumes them', () => {
+  const reason = 'the cluster is paused: "conclave restore --resume" lets it run';
+  const agents = ['a', 'b'].map((id) => agent(id, { status: 'paused', reason }));
+  expect(problems({ agents })).toMatchObject([
+    { title: 'a, b are paused', cause: expect.stringContaining('--resume') },
+  ]);
+});
+
 it('a lost majority names the voters to bring back', () => {
   const [first] = problems({ nodes: nodes({}, { reachable: false }, { reachable: false }), notReady: 'no leader' });
   expect(first).toMatchObject({ tone: 'bad', cause: '1 of 3 voters can be reached, and a majority needs 2.' });

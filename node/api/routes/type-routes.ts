@@ -154,7 +154,7 @@ export const typeRoutes: readonly Route[] = [
     errors: [
       'typeUnknown',
       'typeUpgrading',
-      'clusterPaused',
+      'agentPaused',
       'typeUnchanged',
       'versionUnknown',
       'versionsTooMany',

@@ -49,6 +49,7 @@ import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import { versionPlaced } from '../state-machine/version-rollback.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
+import { clearAbandonedRestore } from './abandoned-restore.ts';
 import { AgentDeletion } from './agent-deletion.ts';
 import { BrokenLinks } from './broken-links.ts';
 import { CrashLoopController, type PlacementDelay } from './crash-loop-controller.ts';
@@ -359,6 +360,7 @@ export class Manager {
     );
     this.plans.tick();
     this.drains.tick();
+    clearAbandonedRestore(this.#decisions);
     this.deletions.tick();
     this.rebalancer.tick();
   }

@@ -248,13 +248,13 @@ const definitions = {
   ),
   clusterPaused: define<{ reason: string }>(
     409,
-    'a restored cluster gets no new agents or code until it is resumed',
+    'a restored cluster gets no new agents until it is resumed',
     (d) => `The request is refused, because ${d.reason}. Nothing was changed.`,
   ),
   agentPaused: define<{ agent: string; reason: string }>(
     409,
     'a restored agent waits for its resumption, or for a secret',
-    (d) => `Agent "${d.agent}" takes no tasks, because ${d.reason}. Nothing was changed.`,
+    (d) => `Agent "${d.agent}" takes no tasks or new code, because ${d.reason}. Nothing was changed.`,
   ),
   restoreRefused: define<{ reason: string }>(
     409,

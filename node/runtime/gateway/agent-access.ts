@@ -1,10 +1,11 @@
+import { inboxType } from '../../core/hub/inbox-name.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
 import { instanceKey } from '../runner/runner-instances.ts';
 import type { Caller } from './agent-keys.ts';
 
-/** Undefined if an agent gets no variables. The promise never rejects. */
+/** Undefined if an agent gets no variables. The promise rejects with the reason why the agent must not start here. */
 export type VariablesOf = (caller: Caller) => Promise<Record<string, string>> | undefined;
 
 type Order = Omit<StartedInstance, 'epoch' | 'state'>;
@@ -51,7 +52,7 @@ export class AgentAccess {
     });
     return {
       ...runner,
-      start: (order) => this.#start(runner, order),
+      start: (order) => this.#start(runner, order, events),
       run: (agent, epoch, ...task) => this.#inTurn(agent, epoch, () => runner.run(agent, epoch, ...task)),
       recall: (agent, epoch) => this.#inTurn(agent, epoch, () => runner.recall(agent, epoch)),
       cancel: (agent, epoch, task) => this.#inTurn(agent, epoch, () => runner.cancel(agent, epoch, task)),
@@ -65,7 +66,7 @@ export class AgentAccess {
         if (instance !== undefined) this.#instances.set(instanceKey(agent, epoch), instance);
         this.#inTurn(agent, epoch, () => runner.renew(agent, from, epoch));
       },
-      prepare: (what) => this.#prepare(runner, what),
+      prepare: (what) => this.#prepare(runner, what, events),
       release: (agent, migration) => {
         if (this.#preparing.get(agent) === migration) this.#preparing.delete(agent);
         runner.release(agent, migration);
@@ -78,13 +79,14 @@ export class AgentAccess {
     };
   }
 
-  /** Containers and registrants do not share the node's loopback. Flows ask for their variables by themselves. */
+  /** Containers and registrants do not share the node's loopback. Flows ask for their variables by themselves, and inboxes need none. */
   #variablesFor(order: Order): ReturnType<VariablesOf> {
+    if (order.agentType === inboxType) return undefined;
     if (order.remote || order.container !== undefined || nodeCodeOf(order.source) !== undefined) return undefined;
     return this.#variablesOf({ ...callerOf(order), ...(order.isolation === 'type' && { agent: '' }) });
   }
 
-  #start(runner: Runner, order: StartedInstance): void {
+  #start(runner: Runner, order: StartedInstance, events: RunnerEvents): void {
     const { agent, epoch, agentType: type } = order;
     this.#forget(agent, epoch);
     const instance: Instance = { names: [nameOf(callerOf(order)), nameOf({ agent: '', type })], waiting: undefined };
@@ -96,22 +98,31 @@ export class AgentAccess {
     let variables: Record<string, string> = {};
     const waiting = [() => runner.start({ ...order, variables })];
     instance.waiting = waiting;
-    void coming.then((given) => {
-      variables = given;
-      instance.waiting = undefined;
-      for (const call of waiting) call();
-    });
+    void coming.then(
+      (given) => {
+        variables = given;
+        instance.waiting = undefined;
+        for (const call of waiting) call();
+      },
+      (error: Error) => {
+        // The node tries again after a pause, and then leaves the agent to a node that may have the key.
+        if (this.#instances.get(instanceKey(agent, epoch)) !== instance) return;
+        this.#forget(agent, epoch);
+        events.failed(agent, epoch, error.message, false, true);
+      },
+    );
   }
 
-  #prepare(runner: Runner, what: Parameters<Runner['prepare']>[0]): void {
+  #prepare(runner: Runner, what: Parameters<Runner['prepare']>[0], events: RunnerEvents): void {
     const coming = this.#variablesFor(what);
     if (coming === undefined) return runner.prepare(what);
     this.#preparing.set(what.agent, what.migration);
-    void coming.then((variables) => {
-      if (this.#preparing.get(what.agent) !== what.migration) return;
-      this.#preparing.delete(what.agent);
-      runner.prepare({ ...what, variables });
-    });
+    const { agent, migration } = what;
+    const isWanted = (): boolean => this.#preparing.get(agent) === migration && this.#preparing.delete(agent);
+    void coming.then(
+      (variables) => isWanted() && runner.prepare({ ...what, variables }),
+      (error: Error) => isWanted() && events.prepared(agent, migration, error.message),
+    );
   }
 
   #inTurn(agent: string, epoch: number, call: () => void): void {

@@ -22,11 +22,8 @@ export class GatewayOnDemand {
   }
 
   /** Rejects while a secret cannot be read: a run can wait, and would fail without it. */
-  readonly variablesOfFlows = async (agent: string, type: string): Promise<Record<string, string>> => {
-    const { variables, problem } = await (await this.#load()).variablesOf({ agent, type });
-    if (problem !== undefined) throw new Error(problem);
-    return variables;
-  };
+  readonly variablesOfFlows = (agent: string, type: string): Promise<Record<string, string>> =>
+    this.#forAgent({ agent, type });
 
   /** Changes when the secrets that are variables of a type change. */
   readonly variablesVersion = (type: string): string =>
@@ -52,12 +49,10 @@ export class GatewayOnDemand {
     return providers.length + secrets.length > 0;
   }
 
-  /** An agent starts even without its variables: it may not need them, and its state would be out of reach. */
+  /** Rejects if this node cannot read a secret of the agent, which would otherwise act without it. */
   async #forAgent(caller: Caller): Promise<Record<string, string>> {
-    const { variables, problem } = await this.#load()
-      .then((gateway) => gateway.variablesOf(caller))
-      .catch((error: Error) => ({ variables: {}, problem: `The model gateway does not work: ${error.message}` }));
-    if (problem !== undefined) this.#init.warn(`an agent of the type ${caller.type} lacks variables. ${problem}`);
+    const { variables, problem } = await (await this.#load()).variablesOf(caller);
+    if (problem !== undefined) throw new Error(problem);
     return variables;
   }
 

@@ -56,6 +56,16 @@ describe('addresses of messages', () => {
     expect(addressing({}, {}).to.resolve('x')).toEqual(['x']);
   });
 
+  test('a paused copy is addressed by its name only, and an agent that is paused under its own name as before', () => {
+    const { to, change, chosen } = addressing({ a: ['counter', 'n1', 'news'], copy: ['counter', 'n1', 'news'] }, {});
+    change('a', { pause: 'original' });
+    change('copy', { pause: 'copy' });
+    expect([to.resolve('copy'), to.resolve({ topic: 'news' }), chosen()]).toEqual([['copy'], ['a'], { a: 300 }]);
+    change('copy', { pause: undefined });
+    to.onApplied('restoreResumed');
+    expect([to.resolve({ topic: 'news' }), chosen()]).toEqual([['a', 'copy'], { copy: 300 }]);
+  });
+
   test('a topic addresses all agents that have it', () => {
     const { to } = addressing({ a: ['t', 'n1', 'prices', 'news'], b: ['u', 'n1', 'prices'], c: ['t', 'n1'] }, {});
     expect(to.resolve({ topic: 'prices' })).toEqual(['a', 'b']);

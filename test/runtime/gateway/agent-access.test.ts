@@ -38,6 +38,21 @@ test('calls for an agent that waits for its variables follow its start in their 
   ]);
 });
 
+test('an agent whose secret this node cannot read is neither started nor prepared, and the node is told why', async () => {
+  const told: unknown[][] = [];
+  const tell = (...event: unknown[]): number => told.push(event);
+  const access = new AgentAccess(() => Promise.reject(new Error('no key')), String);
+  const inner = { start: tell, prepare: tell, stop() {} } as unknown as Runner;
+  const runner = access.around({ failed: tell, prepared: tell } as unknown as RunnerEvents, () => inner);
+  runner.start(order);
+  runner.prepare({ ...order, migration: 5 });
+  await Promise.resolve();
+  expect(told).toEqual([
+    ['a-1', 1, 'no key', false, true],
+    ['a-1', 5, 'no key'],
+  ]);
+});
+
 test('an agent that was stopped or released meanwhile does not start', async () => {
   const { calls, runner } = stage();
   runner.start(order);

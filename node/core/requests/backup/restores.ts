@@ -15,7 +15,6 @@ import { needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
-import { abandonedAgents } from '../../state-machine/backup/pause-apply.ts';
 import {
   awaitsState,
   isHeld,
@@ -38,8 +37,6 @@ type OnRefusal = Parameters<typeof refuseInLog>[3];
 
 /** Maximum number of times that a step of a restore waits for proposed commands. */
 const waitsMax = 16;
-/** Deletions of an abandoned restore's agents that are on their way to the log at a time. */
-const deletionsMax = 64;
 /** Commands that give the owner an agent, group, type or site whose name a take-over may claim. */
 const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
 
@@ -175,17 +172,6 @@ export class Restores {
     // The code of all agents starts at once (ADR 47).
     if (name === undefined) this.#decisions.raft.expectLoad(this.#context.nowMs);
     if (this.#prepare(undefined, by, done)) this.#propose({ kind, id, name, created, by }, done);
-  }
-
-  /** Deletes the agents of an abandoned restore, and then the rest of it. A new leader goes on with what is left. */
-  tick(): void {
-    const log = this.#decisions;
-    const { restore } = log.state;
-    this.uploads.tick();
-    if (!restore?.isAbandoned || !log.isReady()) return;
-    const agents = abandonedAgents(log.state).take(deletionsMax).toArray();
-    for (const { id: agent } of agents) log.proposeOnce('abandon', agent, { kind: 'agentDelete', agent });
-    if (agents.length === 0) log.proposeOnce('abandon', '', { kind: 'restoreForget', id: restore.id });
   }
 
   addTies(operation: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {

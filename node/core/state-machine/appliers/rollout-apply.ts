@@ -6,7 +6,7 @@ import { runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
 import type { Command, CommandOf } from '../command.ts';
-import { whyClusterPaused } from '../pauses.ts';
+import { isPaused, whyPaused } from '../pauses.ts';
 import { codeOf, pruned, versionOf, whyNotKind, withCode, withPresent } from '../type-version.ts';
 import { asTarget, isLater } from '../version-order.ts';
 
@@ -30,9 +30,10 @@ export const rolloutAppliers: RolloutAppliers = {
     const type = state.types.get(name);
     if (type === undefined) return { ok: false, error: errors.typeUnknown({ type: name }) };
     if (type.rollout !== undefined) return { ok: false, error: errors.typeUpgrading({ type: name }) };
-    const paused = whyClusterPaused(state);
-    if (paused !== undefined) return { ok: false, error: errors.clusterPaused({ reason: paused }) };
-    // A sealed agent runs no code, so the rollout could not judge the new version by it.
+    // A paused or sealed agent runs no code, so the rollout could not judge the new version by it.
+    const paused = state.agents.ofType(name).find((agent) => isPaused(state, agent));
+    const reason = paused && whyPaused(state, paused);
+    if (paused && reason) return { ok: false, error: errors.agentPaused({ agent: paused.id, reason }) };
     const sealed = state.agents.ofType(name).find(({ sealedFor }) => sealedFor !== undefined);
     if (sealed !== undefined) return { ok: false, error: errors.agentSealed({ agent: sealed.id }) };
     const target = command.previous === true ? previousOf(type) : addVersion(state, type, command);
@@ -134,8 +135,7 @@ export function isDone(state: ClusterState, agent: AgentRecord, { since, to, pha
   const { upgrade, placement, active } = agent;
   const isOf = upgrade?.rollout === since;
   const isAnswering = placement !== undefined && active?.epoch === placement.epoch;
-  // A paused agent keeps the code of its backup, as if it had been restored after the rollout.
-  if (agent.pause !== undefined || (isOf && upgrade.left !== undefined && isAway(state, agent))) return true;
+  if (isOf && upgrade.left !== undefined && isAway(state, agent)) return true;
   if (phase === 'forward') return versionOf(agent) === to && (!isOf || upgrade.settled);
   if (!isOf) return agent.migration?.version === undefined;
   const answers = isAnswering && agent.migration?.version === undefined;

@@ -4,6 +4,18 @@ import { atNode } from '../../run.ts';
 
 const here = atNode();
 
+it.each([
+  [[], 'The backup is missing'],
+  [['--take-over'], 'The backup is missing'],
+  [['--resume', '--dry-run'], 'The backup is missing'],
+  [['--resume', '--abandon'], '"--abandon" takes neither'],
+  [['file', '--agent', 'a', '--unsafe-old-tokens'], 'is about a whole cluster'],
+  [['--resume'], 'is not restored from a backup'],
+  [['--abandon', '--agent', 'a'], 'There is no restored agent "a"'],
+])('conclave restore %j is refused: %s', async (words, text) => {
+  expect((await here.conclave('restore', ...words)).err).toContain(text);
+});
+
 it('conclave restore names a backup that does not exist', async () => {
   const path = join(here.directory, 'shop.bakup');
   expect(await here.conclave('restore', path)).toMatchObject({
