@@ -41,6 +41,7 @@ const orders = {
   'node/runtime': [
     'metrics',
     'runner',
+    'confinement',
     'registrants',
     'agent-api',
     'hub',

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { cpus, hostname } from 'node:os';
 import { isAbsolute } from 'node:path';
+import { type ConfinementSettings, readConfinement } from './confinement-settings.ts';
 import { type DiscoverySettings, placesOf } from './core/interface/discovery.ts';
 import { imagePattern } from './core/model/container-spec.ts';
 import { eventLevels } from './core/model/event-codes.ts';
@@ -84,6 +85,7 @@ export interface Environment extends AdminSettings {
   strategiesDirectory: string | undefined;
   /** Interpreters that may run `process` agents: name → absolute path. */
   interpreters: Map<string, string>;
+  confinement: ConfinementSettings;
   /** Settings for agents in containers: the engine's socket, and the allowed images. */
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
   discovery: DiscoverySettings | undefined;
@@ -309,6 +311,11 @@ export function readEnvironment(given: Variables): Environment {
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),
     machineCores: text('CONCLAVE_MACHINE', '') === '' ? cpus().length || undefined : undefined,
     ...readCapabilities(variables, text, list),
+    confinement: readConfinement(
+      variables,
+      list('CONCLAVE_GRANTS'),
+      oneOf('CONCLAVE_UNSAFE_UNCONFINED', ['off', 'on'], 'off') === 'on',
+    ),
     offer: readOffer(list),
     agentsMax: whole('CONCLAVE_AGENTS_MAX', 1_000, 1, 100_000),
     typesDirectory: variables['CONCLAVE_TYPES'],

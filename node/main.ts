@@ -16,8 +16,10 @@ import type { makeSelfSigned } from './api/self-signed.ts';
 import type { ServerInit } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
 import { openCertificate } from './api-certificate.ts';
+import { openConfinement } from './confinement-settings.ts';
 import { placesOf } from './core/interface/discovery.ts';
 import type { Operation } from './core/interface/operation.ts';
+import { gapsAdvice, gapsText } from './core/model/confinement.ts';
 import type { EventCode } from './core/model/event-codes.ts';
 import { nodeCodeOf } from './core/model/flows/node-code.ts';
 import { defaultSettings, type Settings } from './core/model/settings.ts';
@@ -41,6 +43,7 @@ import { BlobRunner } from './runtime/blobs/blob-runner.ts';
 import { createBlobs } from './runtime/blobs/blobs.ts';
 import { CodeFiles } from './runtime/blobs/code-files.ts';
 import { createShard } from './runtime/blobs/live-shard.ts';
+import type { Confinement } from './runtime/confinement/confinement.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { FlowsOnDemand } from './runtime/flows/flows-on-demand.ts';
@@ -80,7 +83,8 @@ import { isDiskFull, StoreBusy, StoreDamaged, StoreFull, storeExitCode } from '.
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { answerWithinMs, cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
-import { createWorkerProcessRunner, type WorkerProcessUse } from './runtime/worker-process/client.ts';
+import type { WorkerProcessUse } from './runtime/worker-process/client.ts';
+import { TypeProcesses } from './runtime/worker-process/type-processes.ts';
 import { sitePortRefused } from './site-settings.ts';
 import type { Loader } from './start/loader.ts';
 import { extraStopMs, stopSettingsOf } from './stop-settings.ts';
@@ -137,7 +141,7 @@ let codeFiles: CodeFiles;
 let flows: FlowsOnDemand;
 let gateway: GatewayOnDemand;
 let webhookSender: WebhookSender | undefined;
-/** Last reported resource usage of the process that runs the `worker` agents. */
+/** Last reported resource usage of the processes that run the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
 /** Whether the container engine has not answered for a while. */
 let isEngineDown = false;
@@ -196,6 +200,8 @@ async function openParts(environment: Environment) {
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
   const bypass = gatewayBypassIn(agentVariables);
   if (bypass !== undefined) throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', bypass.problem, bypass);
+  const launcher = fileURLToPath(new URL('./launcher.mjs', import.meta.url));
+  const confinement = openConfinement(environment.confinement, launcher, environment.interpreters, agentVariables);
   const { webhook } = environment;
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined)
@@ -240,6 +246,7 @@ async function openParts(environment: Environment) {
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     extension: await loadEarlierApi(environment),
     agentVariables,
+    confinement,
     receiver,
   };
 }
@@ -282,7 +289,7 @@ function createRunner(
   reportEvent: ReportEvent,
 ): Runner {
   const { dataDirectory, interpreters, containers } = environment;
-  const { transport, admission, agentVariables: variables } = parts;
+  const { transport, admission, confinement, agentVariables: variables } = parts;
   const log = (agent: string | undefined, text: string): void => {
     const line = gateway.mask(text);
     logger.info({ agent }, line);
@@ -296,10 +303,10 @@ function createRunner(
   const program = new URL('./agents-program.mjs', import.meta.url);
   const workerUrl = new URL('./worker.mjs', import.meta.url);
   return createRunnerByKind(events, (events) => ({
-    workers: createWorkerProcessRunner({
+    workers: new TypeProcesses({
       program,
       workerUrl,
-      directory: join(dataDirectory, 'types'),
+      confinement,
       environment: process.env,
       variables,
       events,
@@ -314,6 +321,7 @@ function createRunner(
     processes: createProcessRunner({
       directory: join(dataDirectory, 'processes'),
       interpreters,
+      confinement,
       variables,
       events,
       log,
@@ -538,6 +546,7 @@ function createFlows(
     },
     directory: join(dataDirectory, 'flows'),
     interpreters,
+    confinement: parts.confinement,
     variables: parts.agentVariables,
     tracer: tracing?.runs,
     gatewayVariables: gateway.variablesOfFlows,
@@ -575,6 +584,11 @@ function createWebhookSender(
 async function noteWhereItRuns({ name, dataDirectory }: Environment, transport: Transport, log: Logger): Promise<void> {
   const note = { node: transport.self, name, directory: resolve(dataDirectory), addresses: transport.addresses() };
   await writeRunningNote(note).catch((error: Error) => log.warn({ reason: error.message }, 'no note of where it runs'));
+}
+
+function logConfinement({ mechanism: { name, gaps } }: Confinement, log: Logger): void {
+  if (gaps.length === 0) log.info({ confinement: name }, `agents and flows are confined by ${name}`);
+  else log.warn({ confinement: name, gaps }, `${gapsText(name, gaps)}. ${gapsAdvice}`);
 }
 
 function warnOfEvenVoters({ voters }: Environment, log: Logger): void {
@@ -769,6 +783,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   isStarted = true;
   registrantCalls.start();
   await noteWhereItRuns(environment, transport, log);
+  logConfinement(parts.confinement, log);
   log.info({ id: transport.self, name: environment.name, addresses: transport.addresses() }, 'started');
   watchLoad(host);
   awaitAdmission(host, () => onAdmitted(environment, parts, reportEvent));

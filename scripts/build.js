@@ -191,6 +191,7 @@ function bundles() {
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
     { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
+    { ...shared, entryPoints: ['node/runtime/confinement/launcher.ts'], outfile: 'dist/launcher.mjs' },
     { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
     { ...shared, entryPoints: ['node/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs', ...compact },
     {

@@ -373,7 +373,7 @@ export class LiveHost {
       case 'releaseAgent':
         return this.#runner.release(effect.agent, effect.migration);
       case 'keepThreads':
-        return this.#runner.keep?.(effect.threads);
+        return this.#runner.keep?.(effect.threads, effect.weights);
       case 'runTask':
         return this.#runner.run(effect.agent, effect.epoch, effect.task, effect.payload, effect);
       case 'queryAgent':

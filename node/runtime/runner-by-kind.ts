@@ -82,8 +82,8 @@ export function createRunnerByKind(events: RunnerEvents, create: (events: Runner
     release(agent, migration) {
       for (const runner of all) runner.release(agent, migration);
     },
-    keep(threads) {
-      runners.workers.keep?.(threads);
+    keep(threads, weights) {
+      runners.workers.keep?.(threads, weights);
     },
     async stopAll() {
       await Promise.all(all.map((runner) => runner.stopAll()));

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { flushCompileCache } from 'node:module';
+import { enableCompileCache, flushCompileCache } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import type { FromExecutor, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
 import { attributeRequests } from './attribution.ts';
@@ -35,6 +35,9 @@ function onThrown(what: string, thrown: unknown): void {
 }
 
 async function load({ file, variables }: Extract<ToExecutor<string>, { type: 'load' }>): Promise<Executor> {
+  // The node has just moved this type's compiled code there, from a directory of another path.
+  const directory = process.env['CONCLAVE_COMPILED'];
+  if (directory !== undefined) enableCompileCache({ directory, portable: true });
   Object.assign(process.env, variables);
   const { OPENAI_BASE_URL: baseURL = '', OPENAI_API_KEY: apiKey = '' } = variables;
   if (baseURL) attributeRequests(baseURL, steps);

@@ -2,7 +2,7 @@ import { readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { agentTasksJson } from '../../node/api/json/views.ts';
 import { limits } from '../../node/core/model/settings.ts';
 import { Testbed } from './harness/testbed.ts';
@@ -50,6 +50,9 @@ async function answerTo(testbed: Testbed, id: string, payload: object): Promise<
 
 describe('a task that kills the process of every host', () => {
   test('the task is dead-lettered after a few nodes, and nothing else is lost', { timeout: 240_000 }, async () => {
+    // A confined agent cannot end its node, and this test needs one that does.
+    vi.stubEnv('CONCLAVE_UNSAFE_UNCONFINED', 'on');
+    onTestFinished(() => void vi.unstubAllEnvs());
     await Testbed.with('processes', async (testbed) => {
       await testbed.up(3);
       const begunFile = join(tmpdir(), `conclave-poison-${process.pid}`);

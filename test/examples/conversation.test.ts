@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { createProcessRunner } from '../../node/runtime/processes/process-runner.ts';
+import { createProcesses } from '../runtime/agents-kit.ts';
 import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const folder = fileURLToPath(new URL('../../examples/conversation', import.meta.url));
@@ -33,7 +33,7 @@ describe.skipIf(python === undefined)('the conversation agent, where there is py
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'conversation-'));
     const interpreters = new Map([['python3', python ?? '']]);
-    stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log }));
+    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
   });
 
   afterEach(async () => {

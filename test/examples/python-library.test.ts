@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { packPython } from '../../node/cli/packaging/python-pack.ts';
-import { createProcessRunner } from '../../node/runtime/processes/process-runner.ts';
 import { findPython } from '../python.ts';
+import { createProcesses } from '../runtime/agents-kit.ts';
 import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const python = findPython();
@@ -42,7 +42,7 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'python-library-'));
     const interpreters = new Map([['python3', python?.program ?? '']]);
-    stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log }));
+    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
     failure = stage.failure('a');
   });
 

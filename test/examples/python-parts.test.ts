@@ -7,9 +7,10 @@ import { lengthOfChunks, StateChunks } from '../../node/core/hosting/state-chunk
 import { whatIsTooLarge } from '../../node/core/hosting/state-size.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import { createProcessRunner, type ProcessLimits } from '../../node/runtime/processes/process-runner.ts';
+import { type ProcessLimits } from '../../node/runtime/processes/process-runner.ts';
 import type { Runner, StartedInstance } from '../../node/runtime/runner/ports.ts';
 import { findPython } from '../python.ts';
+import { createProcesses } from '../runtime/agents-kit.ts';
 
 const python = findPython();
 const copyIn = (example: string) =>
@@ -52,7 +53,7 @@ const nextOutcome = () => vi.waitUntil(() => outcomes.shift(), { interval: 2, ti
 
 function create(limits: Partial<ProcessLimits> = {}): void {
   const chunks = new StateChunks(defaultSettings.statePartBytes);
-  runner = createProcessRunner({
+  runner = createProcesses({
     directory,
     interpreters: new Map([['python3', python?.program ?? '']]),
     limits,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { createProcessRunner } from '../../node/runtime/processes/process-runner.ts';
 import { findPython } from '../python.ts';
+import { createProcesses } from '../runtime/agents-kit.ts';
 import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const protocol = fileURLToPath(new URL('../../examples/trading-python/conclave_agent.py', import.meta.url));
@@ -79,7 +79,7 @@ describe.skipIf(python === undefined)('versions of an agent in Python, where the
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'python-versions-'));
     const interpreters = new Map([['python3', python?.program ?? '']]);
-    stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log }));
+    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
   });
 
   afterEach(async () => {

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { createProcessRunner } from '../../node/runtime/processes/process-runner.ts';
 import { findPython } from '../python.ts';
+import { createProcesses } from '../runtime/agents-kit.ts';
 import { bytes, RunnerStage } from '../runtime/runner-stage.ts';
 import { bookAfter, differences, expectedStatistics, readTicks } from './reference.ts';
 
@@ -21,7 +21,7 @@ describe.skipIf(python === undefined)('the trading agent in Python, where there 
     directory = await mkdtemp(join(tmpdir(), 'trading-python-'));
     const interpreters = new Map([['python3', python?.program ?? '']]);
     const limits = { tasksWaitingMax: ticks.length };
-    stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log, limits }));
+    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log, limits }));
   });
 
   afterEach(async () => {

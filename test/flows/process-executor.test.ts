@@ -17,6 +17,7 @@ async function stage(put: Blobs['put'] = undefined as never) {
     start(events) {
       process = events;
       return {
+        file: 'code',
         send: (lines) => void sent.push(...lines.split('\n').map((line) => JSON.parse(line).type)),
         drained: () => new Promise((resolve) => readers.push(resolve)),
         end() {},

@@ -158,7 +158,7 @@ describe('blame for the end of the shared process', () => {
   test('a start that ended the process has failed', async () => {
     await begin('good');
     const source = `export default { init() { ${fillAtOnce} }, handle() {} };`;
-    stage.runner.start({ agent: 'bad', agentType: 'bad', epoch: 1, source, state: undefined });
+    stage.runner.start({ agent: 'bad', agentType: 'scripted', epoch: 1, source, state: undefined });
     await stage.failure('bad');
     expect(failures()).toMatchObject({ good: { innocent: true }, bad: { innocent: false } });
   });
@@ -181,7 +181,7 @@ describe('blame for the end of the shared process', () => {
   test('preparations fail when their process ends', async () => {
     await begin('a');
     const pid = await pidOf('a');
-    stage.runner.prepare({ agent: 'b', agentType: 'b', source: 'await new Promise(() => {})', migration: 7 });
+    stage.runner.prepare({ agent: 'b', agentType: 'scripted', source: 'await new Promise(() => {})', migration: 7 });
     process.kill(pid, 'SIGKILL');
     expect((await stage.first('prepared')).reason).toMatch(
       /the process that prepared it has ended: it was ended by SIGKILL/,

@@ -18,6 +18,7 @@ export default function bundleAgents(): () => void {
   buildSync({
     entryPoints: {
       program: join(runtime, 'worker-process', 'program.ts'),
+      launcher: join(runtime, 'confinement', 'launcher.ts'),
       worker: join(runtime, 'threads', 'worker.ts'),
     },
     outdir,

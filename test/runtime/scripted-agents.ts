@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach } from 'vitest';
 import type { AgentsLimits } from '../../node/runtime/worker-process/client.ts';
-import { createAgents } from './agents-kit.ts';
+import { createAgents, granting } from './agents-kit.ts';
 import { bytes, RunnerStage } from './runner-stage.ts';
 
 /** Its state counts its tasks; a task is JavaScript. */
@@ -28,6 +28,7 @@ export function create(limits: Partial<AgentsLimits> = {}): void {
   stage = new RunnerStage((events, log) =>
     createAgents({
       directory,
+      confinement: granting(directory),
       log,
       events,
       limits: { sparesMax: 0, heapMbMax: 48, ...limits },

@@ -6,11 +6,10 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { packPython } from '../../node/cli/packaging/python-pack.ts';
 import { cutText } from '../../node/core/primitives/text.ts';
 import { asLinePart } from '../../node/runtime/json-rpc/json-line.ts';
-import { createProcessRunner } from '../../node/runtime/processes/process-runner.ts';
 import { LineSplitter } from '../../sdk/flow/line-splitter.ts';
 import { findPython } from '../python.ts';
 import { anyText, cut, cutSizes, lineOf } from '../unicode.ts';
-import { createAgents } from './agents-kit.ts';
+import { createAgents, createProcesses } from './agents-kit.ts';
 import { RunnerStage } from './runner-stage.ts';
 
 const seeded = { seed: 99, numRuns: 20 };
@@ -69,7 +68,7 @@ test.skipIf(python === undefined)('any text passes an agent in Python (needs pyt
   await writeFile(join(directory, 'agent.py'), inPython);
   const source = await packPython(directory);
   const interpreters = new Map([['python3', python?.program ?? '']]);
-  stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log }));
+  stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
   stage.runner.start({ agent: 'a', agentType: 't', epoch: 1, source, interpreter: 'python3', state: undefined });
   await expectEchoes(stage);
 });

@@ -1,7 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { isThread } from '../model/type-capability.ts';
-import type { ClusterState } from '../state-machine/cluster-state.ts';
+import type { ClusterState, TypeRecord } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 
 /** Spare threads for agents that are started one by one. */
@@ -19,7 +19,8 @@ const firstMsMax = 60_000;
 export class ThreadReserve {
   readonly #context: Context;
   readonly #state: ClusterState;
-  #requestedThreads: number | undefined;
+  /** The last effect, as text. */
+  #requested: string | undefined;
   #lookMs = Number.NEGATIVE_INFINITY;
   #hasWaited = false;
   /** The log index at which the number of threads was last computed. */
@@ -41,9 +42,28 @@ export class ThreadReserve {
     this.#index = this.#state.index;
     // The look goes through all members, so a busy log causes it less often in a large cluster.
     this.#lookMs = nowMs + Math.max(lookEveryMs, this.#state.members.size * lookMsPerMember);
-    if (threads === this.#requestedThreads) return;
-    this.#requestedThreads = threads;
-    out.push({ type: 'keepThreads', threads });
+    const weights = this.#weights();
+    const request = JSON.stringify([threads, ...weights]);
+    if (request === this.#requested) return;
+    this.#requested = request;
+    out.push({ type: 'keepThreads', threads, weights });
+  }
+
+  #typesInThreads(): TypeRecord[] {
+    return [...this.#state.types.values()].filter((type) => isThread(type) && !nodeCodeOf(type.source));
+  }
+
+  /** The weight of a type is one more than the most agents that it has on another node; 0 if they share threads. */
+  #weights(): Map<string, number> {
+    const most = new Map<string, number>();
+    for (const { node } of this.#state.alive()) {
+      if (node === this.#context.self) continue;
+      for (const [type, agents] of this.#state.reservations.on(node).byType)
+        most.set(type, Math.max(agents, most.get(type) ?? 0));
+    }
+    return new Map(
+      this.#typesInThreads().map(({ type, isolation }) => [type, isolation === 'type' ? 0 : 1 + (most.get(type) ?? 0)]),
+    );
   }
 
   /**
@@ -64,7 +84,7 @@ export class ThreadReserve {
    * threads, or when this node is being drained.
    */
   #wanted(): number | undefined {
-    const inThreads = [...this.#state.types.values()].filter((type) => isThread(type) && !nodeCodeOf(type.source));
+    const inThreads = this.#typesInThreads();
     if (inThreads.length === 0) return undefined;
     const apart = inThreads.filter(({ isolation }) => isolation !== 'type');
     if (apart.length === 0) return 0;

@@ -82,10 +82,10 @@ export type Effect =
   /** Releases the environment that was prepared for a migration, unless the agent was started in it. */
   | { type: 'releaseAgent'; agent: string; migration: number }
   /**
-   * Number of idle threads to keep ready for agents that need a thread of their own. The effect also starts the process
-   * that hosts the threads, even with 0.
+   * Number of idle threads to keep ready for agents that need a thread of their own. `weights` has every type of
+   * `worker` agents, and divides the threads among their processes. The effect also starts a spare process, even with 0.
    */
-  | { type: 'keepThreads'; threads: number }
+  | { type: 'keepThreads'; threads: number; weights: ReadonlyMap<string, number> }
   /**
    * Runs a task on an agent that has started. The effect does not wait for writes: the task's result is answered only
    * when a majority of disks has it, and the next task continues from the new state meanwhile. A task that arrives

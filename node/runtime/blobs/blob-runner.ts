@@ -185,8 +185,8 @@ export class BlobRunner implements Runner {
     this.#inner.release(agent, migration);
   }
 
-  keep(threads: number): void {
-    this.#inner.keep?.(threads);
+  keep(threads: number, weights: ReadonlyMap<string, number>): void {
+    this.#inner.keep?.(threads, weights);
   }
 
   stopAll(): Promise<void> {

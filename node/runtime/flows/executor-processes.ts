@@ -1,6 +1,9 @@
-import { join } from 'node:path';
+import { createHash } from 'node:crypto';
+import { copyFileSync, mkdirSync, renameSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { flowLimits } from '../../flows/model/limits.ts';
 import type { Code } from '../../flows/model/manifest.ts';
+import type { Confinement } from '../confinement/confinement.ts';
 import { AgentProcess } from '../processes/agent-process.ts';
 import { defaultLineLimits } from '../runner/line-limits.ts';
 import { filesMaxOf, ProcessTable, usageBySession } from '../runner/process-table.ts';
@@ -12,6 +15,7 @@ export interface ExecutorProcessesInit {
   /** The files of the node's executors. The order `load` tells an executor the deployed code. */
   executorPrograms: Record<Code['runtime'], string>;
   interpreters: ReadonlyMap<string, string>;
+  confinement: Confinement;
   variables: Readonly<Record<string, string>> | undefined;
   warn(text: string): void;
 }
@@ -22,7 +26,16 @@ export interface ProcessEvents {
   broken(reason: string): void;
 }
 
+/** The code that an executor is started for. */
+export interface ExecutedCode {
+  type: string;
+  runtime: Code['runtime'];
+  file: string;
+}
+
 export interface ExecutorProcess {
+  /** The copy of the code that the process can read. */
+  file: string;
   send(lines: string): void;
   /** Resolves when the process has read its input, or has ended. */
   drained?(): Promise<void>;
@@ -31,10 +44,20 @@ export interface ExecutorProcess {
 
 interface Watched {
   process: AgentProcess;
+  /** Has the code and what Node has compiled of it. A spare process is confined to it before it knows its type. */
+  codeDirectory: string;
   /** Undefined for the spare process. */
   events: ProcessEvents | undefined;
   /** Rounds of the watch since its last line. */
   silentRounds: number;
+}
+
+interface Opening {
+  runtime: Code['runtime'];
+  interpreter: string;
+  /** Undefined for the spare process. */
+  type: string | undefined;
+  codeDirectory: string;
 }
 
 const memoryMbMax = 1_024;
@@ -55,7 +78,17 @@ const spareAfterMs = 1_000;
 const sameHashes = { PYTHONHASHSEED: '0' };
 const mb = 1024 * 1024;
 
-/** The processes in which users' flows run. They protect the node against accidents, not against attacks. */
+const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex');
+
+function moveIfPossible(from: string, to: string): void {
+  try {
+    renameSync(from, to);
+  } catch {
+    // There is no compiled code yet, or another executor of the type has it or has left its own.
+  }
+}
+
+/** The confined processes in which users' flows run. */
 export class ExecutorProcesses {
   readonly #init: ExecutorProcessesInit;
   readonly #table: ProcessTable;
@@ -70,30 +103,41 @@ export class ExecutorProcesses {
     this.#init = init;
     this.#table = new ProcessTable(join(init.directory, 'running'), (pid) => filesMaxOf(pid) === filesMax);
     this.#scratch = new Scratch({ directory: join(init.directory, 'scratch'), trouble: init.warn });
+    mkdirSync(join(init.directory, 'compiled'), { recursive: true, mode: 0o700 });
   }
 
   keepSpare(isWanted: boolean): void {
     if (!isWanted) {
-      void this.#spare?.process.end('killed');
+      if (this.#spare !== undefined) this.#end(this.#spare, 'killed');
       this.#spare = undefined;
-    } else if (performance.now() >= this.#spareFromMs) this.#spare ??= this.#spawnNode();
+    } else if (performance.now() >= this.#spareFromMs) this.#spare ??= this.#spawn('node', undefined);
   }
 
   /** Throws if the process cannot be started. */
-  start(runtime: Code['runtime'], events: ProcessEvents): ExecutorProcess {
-    const watched =
-      runtime === 'node'
-        ? this.#takeNode()
-        : this.#spawn(this.#interpreter(runtime), this.#init.executorPrograms[runtime], sameHashes);
+  start(code: ExecutedCode, events: ProcessEvents): ExecutorProcess {
+    const watched = this.#takeSpare(code) ?? this.#spawn(code.runtime, code.type);
+    const file = join(watched.codeDirectory, basename(code.file));
+    try {
+      copyFileSync(code.file, file);
+    } catch (error) {
+      this.#end(watched, 'killed');
+      throw error;
+    }
+    // Compiled code is as private as its source, and one type must not plant any for another.
+    const compiled = join(watched.codeDirectory, 'compiled');
+    const kept = join(this.#init.directory, 'compiled', hashOf(`${code.type} ${code.file}`));
+    moveIfPossible(kept, compiled);
     watched.events = events;
     this.#working.add(watched);
     this.#watch ??= setInterval(() => void this.#look(), roundMs).unref();
     return {
+      file,
       send: (lines) => watched.process.send(lines),
       drained: () => watched.process.drained(),
       end: () => {
         this.#working.delete(watched);
-        setTimeout(() => void watched.process.end('asked'), graceMs).unref();
+        moveIfPossible(compiled, kept);
+        setTimeout(() => this.#end(watched, 'asked'), graceMs).unref();
       },
     };
   }
@@ -104,45 +148,64 @@ export class ExecutorProcesses {
     return path;
   }
 
-  #takeNode(): Watched {
-    const watched = this.#spare ?? this.#spawnNode();
+  #takeSpare({ type, runtime }: ExecutedCode): Watched | undefined {
+    if (runtime !== 'node' || this.#init.confinement.hasGrants(type)) return undefined;
+    const watched = this.#spare;
     this.#spare = undefined;
     this.#spareFromMs = performance.now() + spareAfterMs;
     return watched;
   }
 
-  #spawnNode(): Watched {
-    const { executorPrograms, directory } = this.#init;
-    return this.#spawn(process.execPath, executorPrograms.node, { NODE_COMPILE_CACHE: join(directory, 'compiled') });
+  #end({ process, codeDirectory }: Watched, how: 'asked' | 'killed'): void {
+    void process.end(how).then(() => this.#scratch.remove(codeDirectory));
   }
 
-  #spawn(interpreter: string, file: string, variables?: Record<string, string>): Watched {
+  #spawn(runtime: Code['runtime'], type: string | undefined): Watched {
+    const interpreter = runtime === 'node' ? process.execPath : this.#interpreter(runtime);
+    const codeDirectory = this.#scratch.make((mbMax) =>
+      watched.events?.broken(`it has more than ${mbMax} MB of files beside its code`),
+    );
+    let watched: Watched;
+    try {
+      const process = this.#open({ runtime, interpreter, type, codeDirectory }, () => watched);
+      watched = { process, codeDirectory, events: undefined, silentRounds: 0 };
+    } catch (error) {
+      this.#scratch.remove(codeDirectory);
+      throw error;
+    }
+    return watched;
+  }
+
+  #open({ runtime, interpreter, type, codeDirectory }: Opening, watched: () => Watched): AgentProcess {
+    const { executorPrograms, confinement } = this.#init;
+    const variables = runtime === 'node' ? { CONCLAVE_COMPILED: join(codeDirectory, 'compiled') } : sameHashes;
     const { lineLengthMax, linesPerSMax } = defaultLineLimits;
-    const started = new AgentProcess({
+    return new AgentProcess({
       interpreter,
-      file,
+      file: executorPrograms[runtime],
+      confinement,
+      type,
+      writable: [codeDirectory],
       variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
       // Its runs go on in a process with an empty directory.
-      warn: (why) => watched.events?.broken(why),
+      warn: (why) => watched().events?.broken(why),
       table: this.#table,
       dataMbMax,
       filesMax,
       graceMs,
       // A value is JSON inside a JSON string, and Python escapes all but ASCII.
       lineBytesMax: 4 * flowLimits.valueBytesMax,
-      printed: { lineLengthMax, linesPerSMax, write: (line) => watched.events?.printed(line) },
+      printed: { lineLengthMax, linesPerSMax, write: (line) => watched().events?.printed(line) },
       onLine: (line) => {
-        watched.silentRounds = 0;
-        watched.events?.line(line);
+        watched().silentRounds = 0;
+        watched().events?.line(line);
       },
       onBroken: (reason) => {
-        if (this.#spare === watched) this.#spare = undefined;
-        watched.events?.broken(reason);
+        if (this.#spare === watched()) this.keepSpare(false);
+        watched().events?.broken(reason);
       },
     });
-    const watched: Watched = { process: started, events: undefined, silentRounds: 0 };
-    return watched;
   }
 
   /** Counts rounds and not time, so that a node which stood still accuses no process. */

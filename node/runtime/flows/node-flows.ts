@@ -134,7 +134,7 @@ export class NodeFlows {
             const [code, variables] = await Promise.all([blobs.get(blob), gatewayVariables(agent, type)]);
             return { file: this.#files[runtime].fileOf(fromBytes(code)), variables };
           },
-          start: (processEvents) => this.#processes.start(runtime, processEvents),
+          start: (processEvents, file) => this.#processes.start({ type, runtime, file }, processEvents),
           blobs,
           events,
           print,

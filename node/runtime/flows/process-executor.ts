@@ -11,7 +11,7 @@ import { readReport } from './reports.ts';
 export interface ProcessExecutorInit {
   /** Fetches the code, and returns the file that has it and the variables of the agent. May be called again. */
   prepare(): Promise<{ file: string; variables: Record<string, string> }>;
-  start(events: ProcessEvents): ExecutorProcess;
+  start(events: ProcessEvents, file: string): ExecutorProcess;
   blobs: Blobs;
   events: ExecutorEvents;
   print(line: string): void;
@@ -124,14 +124,16 @@ export class ProcessExecutor implements Executor {
   async #start(): Promise<void> {
     const prepared = await this.#persist('The code', this.#init.prepare);
     if (prepared === undefined || this.#isOver) return;
-    this.#process = this.#init.start({
+    const events: ProcessEvents = {
       line: (line) => this.#onLine(line),
       printed: this.#init.print,
       broken: (reason) => this.#break(reason),
-    });
+    };
+    this.#process = this.#init.start(events, prepared.file);
     const late = `its code was not loaded within ${loadedWithinMs / 1_000} s`;
     this.#loadTimer = setTimeout(() => this.#break(late), loadedWithinMs).unref();
-    this.#process.send(JSON.stringify({ type: 'load', protocol: 1, ...prepared } satisfies ToExecutor<string>));
+    const load: ToExecutor<string> = { type: 'load', protocol: 1, ...prepared, file: this.#process.file };
+    this.#process.send(JSON.stringify(load));
   }
 
   /** The store of blobs may be recovering, which is no fault of a run. Undefined once the executor is closed. */

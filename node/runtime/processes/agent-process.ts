@@ -1,5 +1,6 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
+import type { Confinement } from '../confinement/confinement.ts';
 import { localeOf } from '../runner/agent-locale.ts';
 import { AgentOutput, type AgentOutputInit } from '../runner/agent-output.ts';
 import { lowerPriority } from '../runner/precedence.ts';
@@ -10,6 +11,11 @@ import type { Scratch } from '../runner/scratch.ts';
 export interface AgentProcessInit extends AgentOutputInit {
   interpreter: string;
   file: string;
+  confinement: Confinement;
+  /** The type whose grants the process gets; undefined: those of every type. */
+  type: string | undefined;
+  /** Directories that the process may write beside its working directory. */
+  writable?: readonly string[];
   /** Additional environment variables. */
   variables: Readonly<Record<string, string>> | undefined;
   /** Creates the process's working directory. */
@@ -114,9 +120,20 @@ export class AgentProcess {
   }
 
   #spawn(): ChildProcessWithoutNullStreams {
-    const { interpreter, file, variables, scratch, dataMbMax, filesMax = openFilesMax } = this.#init;
+    const {
+      interpreter,
+      file,
+      confinement,
+      type,
+      writable = [],
+      variables,
+      scratch,
+      dataMbMax,
+      filesMax = openFilesMax,
+    } = this.#init;
     const own = {
       PATH: '/usr/local/bin:/usr/bin:/bin',
+      PWD: this.#directory,
       HOME: this.#directory,
       TMPDIR: this.#directory,
       ...localeOf(variables),
@@ -126,10 +143,14 @@ export class AgentProcess {
     // The limits also apply to children: no core dumps, few open files, no huge files, and a maximum of data.
     const limits = `ulimit -c 0; ulimit -n ${filesMax}; ulimit -f ${blocks}; ulimit -d ${dataMbMax * 1024}; exec "$@"`;
     const withNode = existsSync(setpriv) ? [setpriv, '--pdeathsig', 'KILL', '--'] : [];
-    return spawn(shell, ['-c', limits, 'agent', ...withNode, interpreter, file], {
+    // The node's own environment is not inherited.
+    const confined = confinement.confine({ command: [interpreter, file], variables: { ...variables, ...own } }, type, {
+      read: [file],
+      write: [this.#directory, ...writable],
+    });
+    return spawn(shell, ['-c', limits, 'agent', ...withNode, ...confined.command], {
       cwd: this.#directory,
-      // The node's own environment is not inherited.
-      env: { ...variables, ...own },
+      env: confined.variables,
       stdio: ['pipe', 'pipe', 'pipe'],
       detached: true,
     });

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import type { Confinement } from '../confinement/confinement.ts';
 import type { LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { type LineInstance, LineRunner } from '../json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
@@ -39,6 +40,7 @@ export interface ProcessRunnerInit {
   directory: string;
   /** The interpreters that the node's operator allows: name → absolute path. */
   interpreters: ReadonlyMap<string, string>;
+  confinement: Confinement;
   /** Additional environment variables of agents. */
   variables?: Readonly<Record<string, string>>;
   events: RunnerEvents;
@@ -75,10 +77,7 @@ export function createProcessRunner(init: ProcessRunnerInit): Runner {
   return runner;
 }
 
-/**
- * Runs each agent in a process of its own. Apart from the limits, the process has the rights of the node's user: this
- * protects against accidents, not against attacks.
- */
+/** Runs each agent in a confined process of its own. */
 class Processes {
   readonly #init: ProcessRunnerInit;
   readonly #limits: ProcessLimits;
@@ -103,14 +102,16 @@ class Processes {
   }
 
   open(order: StartedInstance, { line, broken }: LineChannelEvents, runner: LineRunner<AgentProcess>): AgentProcess {
-    const { agent, source, file, interpreter = '', variables } = order;
-    const { interpreters, log } = this.#init;
+    const { agent, agentType: type, source, file, interpreter = '', variables } = order;
+    const { interpreters, confinement, log } = this.#init;
     const path = interpreters.get(interpreter);
     if (path === undefined) throw new Error(`this node has no interpreter "${interpreter}"`);
     const { memoryMbMax, partsMemoryMb, lineBytesMax, graceMs, lineLengthMax, linesPerSMax } = this.#limits;
     const opened: AgentProcess = new AgentProcess({
       interpreter: path,
       file: file ?? this.#files.fileOf(source),
+      confinement,
+      type,
       variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
       warn(why) {

@@ -148,7 +148,7 @@ export interface Runner {
   release(agent: string, migration: number): void;
   /** Asks the code a question. Only code of the node's program answers questions. */
   query?(agent: string, epoch: number, request: string, question: string): void;
-  /** Keeps this many idle threads ready for new agents. Runners that use no threads do not have this method. */
-  keep?(threads: number): void;
+  /** Keeps this many idle threads ready, divided among the types by `weights`. Only for runners that use threads. */
+  keep?(threads: number, weights: ReadonlyMap<string, number>): void;
   stopAll(): Promise<void>;
 }

@@ -1,10 +1,11 @@
 import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
-import { chmod, lstat, opendir, readdir, rmdir, unlink } from 'node:fs/promises';
+import { chmod, lstat, mkdir, opendir, readdir, rename, rmdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
 /** Programs of an agent may still write for a moment after they were killed. */
 const pauseMs = 200;
+const trashSuffix = '.removed';
 const mb = 1024 * 1024;
 const mbMaxDefault = 1_024;
 /** Disk space that each file takes at least, however small it is. */
@@ -100,9 +101,9 @@ export class Scratch {
   remove(path: string, isDirectory = true): void {
     this.#callbacks.delete(path);
     this.#lastRemoval = this.#lastRemoval.then(async () => {
-      if ((await removeTree(path, isDirectory)) === undefined) return;
+      if ((await removeScratch(path, isDirectory)) === undefined) return;
       await delay(pauseMs);
-      const reason = await removeTree(path, isDirectory);
+      const reason = await removeScratch(path, isDirectory);
       if (reason === undefined || this.#isTold) return;
       this.#isTold = true;
       this.#trouble(reason);
@@ -139,6 +140,29 @@ async function holdsMore(directory: string, bytesMax: number): Promise<boolean> 
   return false;
 }
 
+/**
+ * A program of the agent may have outlived it, and could replace a folder by a link to the node's data while the removal
+ * descends into it. So the entries are first moved to where no confined process can change them. Never rejects.
+ */
+async function removeScratch(path: string, isDirectory: boolean): Promise<string | undefined> {
+  if (!isDirectory || path.endsWith(trashSuffix)) return removeTree(path, isDirectory);
+  const trash = path + trashSuffix;
+  let reason: string | undefined;
+  try {
+    await chmod(path, 0o700);
+    for (const entry of await readdir(path, { withFileTypes: true })) {
+      await mkdir(trash, { recursive: true });
+      // Moving a directory needs the permission to write it.
+      if (entry.isDirectory()) await chmod(join(path, entry.name), 0o700);
+      await rename(join(path, entry.name), join(trash, entry.name));
+    }
+    await rmdir(path);
+  } catch (error) {
+    reason = reasonOf(error);
+  }
+  return (await removeTree(trash, true)) ?? reason;
+}
+
 /** Removes as much as possible, and returns the reason if something is left. Never rejects. */
 async function removeTree(path: string, isDirectory: boolean): Promise<string | undefined> {
   try {
@@ -156,7 +180,12 @@ async function removeTree(path: string, isDirectory: boolean): Promise<string | 
     if (reason === undefined) await rmdir(path);
     return reason;
   } catch (error) {
-    const { code, message } = error as NodeJS.ErrnoException;
-    return code === 'ENOENT' ? undefined : message;
+    return reasonOf(error);
   }
+}
+
+/** Undefined if the file has gone by itself. */
+function reasonOf(error: unknown): string | undefined {
+  const { code, message } = error as NodeJS.ErrnoException;
+  return code === 'ENOENT' ? undefined : message;
 }

@@ -1,4 +1,3 @@
-import { totalmem } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import type { Worker } from 'node:worker_threads';
 import { isRollback } from '../../core/model/version-change.ts';
@@ -9,6 +8,7 @@ import { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import { PreparedThreads } from './prepared-threads.ts';
 import { ResidentLimit } from './resident-limit.ts';
+import { spareMb, sparesMax } from './spares-max.ts';
 import { AgentThread, type AgentThreadLimits } from './thread.ts';
 import { ThreadPool } from './thread-pool.ts';
 import type { SlotEvents, ThreadSlot } from './thread-slot.ts';
@@ -35,13 +35,6 @@ export interface WorkerLimits extends AgentThreadLimits {
 }
 
 const mb = 1024 * 1024;
-/** Memory of a thread without an agent. */
-const spareMb = 12;
-/**
- * Share of the memory that idle threads may use. A memory limit set from outside, as for a container, counts as well.
- */
-const sparesShare = 0.04;
-const machineMb = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / mb;
 
 export const defaultWorkerLimits: WorkerLimits = {
   heapMbMax: 128,
@@ -56,7 +49,7 @@ export const defaultWorkerLimits: WorkerLimits = {
   taskCpuMsMax: 20_000,
   measureRestTurns: 8,
   tasksWaitingMax: 256,
-  sparesMax: Math.min(32, Math.max(2, Math.floor((sparesShare * machineMb) / spareMb))),
+  sparesMax,
   surplusMs: 10_000,
   endMsMax: 10_000,
   modulesMax: 512,
@@ -99,14 +92,16 @@ const atOnce = (next: () => void): void => next();
 const measureIntervalMs = 250;
 
 /** Creates a runner of `worker` agents. Throws the file system's error when the directory cannot be created. */
-export function createWorkerRunner(init: WorkerRunnerInit): Runner & Pick<WorkerRunner, 'warnAll'> {
+export function createWorkerRunner(
+  init: WorkerRunnerInit,
+): Omit<Runner, 'keep'> & Pick<WorkerRunner, 'keep' | 'warnAll'> {
   return new WorkerRunner(init);
 }
 
 /**
  * Runs each agent in its own thread, or the agents of one type together in a few threads. A crash, a hang or excessive
  * memory use ends only that thread or, in rare cases, the process of all threads. Threads protect agents from each
- * other's faults, not from attacks: their code runs with the rights of the node's user.
+ * other's faults, not from attacks, so a node gives each type a process of its own.
  */
 class WorkerRunner implements Runner {
   readonly #init: WorkerRunnerInit;

@@ -1,11 +1,10 @@
-import { mkdirSync } from 'node:fs';
 import type { ReturnCause } from '../../core/interface/event.ts';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { localeOf } from '../runner/agent-locale.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
-import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
+import type { CodeFile, Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
 import { instanceKey } from '../runner/runner-instances.ts';
-import { SeparatedAgents } from '../runner/separated-agents.ts';
+import type { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import { toMachineMs } from '../threads/machine-clock.ts';
 import type { WorkerLimits } from '../threads/worker-runner.ts';
@@ -28,12 +27,11 @@ export interface WorkerProcessUse {
 }
 
 export interface WorkerProcessRunnerInit
-  extends Pick<WorkerProcessInit, 'program' | 'environment' | 'table' | 'scratch'> {
+  extends Pick<WorkerProcessInit, 'program' | 'confinement' | 'type' | 'environment' | 'table' | 'scratch'> {
   /** Program of the threads: `worker.ts` or its build. */
   workerUrl: URL;
-  /** Directory in which agent modules are kept as files. */
-  directory: string;
-  /** Environment variables of the agents. Apart from these, agents see only their time zone and locale. */
+  separatedAgents: SeparatedAgents;
+  /** Environment variables of the agents. Apart from these, agents see only their time zone, locale and home. */
   variables?: Readonly<Record<string, string>>;
   events: RunnerEvents;
   limits?: Partial<AgentsLimits>;
@@ -56,7 +54,7 @@ interface Resident {
   readonly id: number;
   readonly agent: string;
   epoch: number;
-  readonly order: Omit<StartedInstance, 'state' | 'more'>;
+  order: Omit<StartedInstance, 'state' | 'more'>;
   isStarting: boolean;
   readonly tasks: Map<string, GivenTask>;
   thread: number | undefined;
@@ -70,14 +68,8 @@ const defaults = { pingIntervalMs: 1_000, pingsMax: 10, unreadBytesMax: 256 * 10
 /** Two processes may read the machine's clock with a difference of less than this. */
 const clocksApartMs = 1;
 
-/** Creates a runner of `worker` agents. Throws the file system's error when the directory cannot be created. */
-export function createWorkerProcessRunner(init: WorkerProcessRunnerInit): WorkerProcessRunner {
-  mkdirSync(init.directory, { recursive: true, mode: 0o700 });
-  return new WorkerProcessRunner(init);
-}
-
 /**
- * Runs the threads of agents in a child process. An agent can fill a thread's memory in ways that end the whole
+ * Runs the threads of one type's agents in a child process. An agent can fill a thread's memory in ways that end the whole
  * process, whatever limit the thread has, and the node must survive that. The process starts with the first agent, or
  * earlier if `keep` is called. When it ends, another one takes its place.
  */
@@ -88,7 +80,6 @@ export class WorkerProcessRunner implements Runner {
   readonly #byKey = new Map<string, Resident>();
   /** Migrations for which agents are being prepared, by agent. */
   readonly #preparingMigrations = new Map<string, number>();
-  readonly #separatedAgents = new SeparatedAgents();
   readonly #uploads: Resident[] = [];
   #isUploading = false;
   #process: WorkerProcess | undefined;
@@ -128,7 +119,10 @@ export class WorkerProcessRunner implements Runner {
     this.#residents.set(resident.id, resident);
     this.#byKey.set(instanceKey(agent, epoch), resident);
     try {
-      this.#ready();
+      const process = this.#ready();
+      const { change } = order;
+      const newer = change?.newer && withOwnFile(change.newer, process);
+      resident.order = { ...withOwnFile(order, process), change: change && { ...change, newer } };
     } catch (error) {
       setImmediate(() => this.#fail(resident, `it cannot be started: ${thrownText(error)}`, false));
       return;
@@ -187,7 +181,8 @@ export class WorkerProcessRunner implements Runner {
     const { agent, migration } = what;
     this.#preparingMigrations.set(agent, migration);
     try {
-      this.#ready().send({ type: 'prepare', what: { ...what, isolation: this.#isolationOf(what) } });
+      const process = this.#ready();
+      process.send({ type: 'prepare', what: { ...withOwnFile(what, process), isolation: this.#isolationOf(what) } });
     } catch (error) {
       setImmediate(() => this.#onPrepared(agent, migration, `it cannot be started: ${thrownText(error)}`));
     }
@@ -211,7 +206,7 @@ export class WorkerProcessRunner implements Runner {
   /** Returns the process, started if there is none. Throws the system's error when no more processes can be started. */
   #ready(): WorkerProcess {
     if (this.#process !== undefined) return this.#process;
-    const { workerUrl, directory, variables } = this.#init;
+    const { workerUrl, variables } = this.#init;
     const locale = localeOf(variables);
     const { pingIntervalMs, pingsMax, unreadBytesMax, ...limits } = this.#limits;
     // If the constructor throws, the caller gets the error, and the end of that process is not reported as well.
@@ -228,7 +223,8 @@ export class WorkerProcessRunner implements Runner {
     });
     made.process = begun;
     this.#process = begun;
-    const inThreads = { ...variables, ...locale };
+    const inThreads = { ...variables, ...locale, ...begun.home };
+    const directory = begun.codeDirectory;
     begun.send({ type: 'open', workerUrl: workerUrl.href, directory, variables: inThreads, limits, unreadBytesMax });
     if (this.#sparesWanted !== undefined) begun.send({ type: 'keep', threads: this.#sparesWanted });
     return begun;
@@ -273,7 +269,7 @@ export class WorkerProcessRunner implements Runner {
   }
 
   #isolationOf({ agent, isolation }: Pick<StartedInstance, 'agent' | 'isolation'>): StartedInstance['isolation'] {
-    return this.#separatedAgents.has(agent) ? 'agent' : isolation;
+    return this.#init.separatedAgents.has(agent) ? 'agent' : isolation;
   }
 
   // ---- messages from the process ----
@@ -358,7 +354,7 @@ export class WorkerProcessRunner implements Runner {
     // With several suspects, a thread for each would cost more than it is worth.
     const known = thread === undefined && guilty.size > 1 ? [] : guilty;
     for (const { agent, order, thread: of } of known)
-      if (order.isolation === 'type' && (of === thread || thread === undefined)) this.#separatedAgents.add(agent);
+      if (order.isolation === 'type' && (of === thread || thread === undefined)) this.#init.separatedAgents.add(agent);
     // The next process starts now, so that it is ready when the agents restart. If this one ended before its first
     // answer, no other is started.
     if (ended.hasAnswered && (this.#sparesWanted !== undefined || residents.length > 0)) this.#beginAnew();
@@ -378,6 +374,11 @@ export class WorkerProcessRunner implements Runner {
       // The next start of an agent tries again and reports the error.
     }
   }
+}
+
+/** Large code is a file of the node, which the process cannot read. */
+function withOwnFile<C extends CodeFile>(code: C, process: WorkerProcess): C {
+  return code.file === undefined ? code : { ...code, file: process.copyIn(code.file) };
 }
 
 function pieces(view: Uint8Array): Uint8Array | Uint8Array[] {

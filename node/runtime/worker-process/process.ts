@@ -1,7 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { constants, copyFileSync, existsSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import type { Confinement } from '../confinement/confinement.ts';
 import { lowerPriority } from '../runner/precedence.ts';
 import type { ProcessTable } from '../runner/process-table.ts';
 import type { Scratch } from '../runner/scratch.ts';
@@ -21,10 +23,11 @@ export interface WorkerProcessEnd {
 export interface WorkerProcessInit {
   /** The program to run: `program.ts` or its build. */
   program: URL;
-  /** Working directory of the agents, if there is no `scratch`. */
-  directory: string;
-  /** Provides the working directory of the process, which is removed when the process ends. */
-  scratch?: Scratch | undefined;
+  confinement: Confinement;
+  /** The type whose grants the process gets; undefined: those of every type. */
+  type: string | undefined;
+  /** Provides the working directory of the process and that for its code, which are removed when the process ends. */
+  scratch: Scratch;
   /** Environment of the node. Only the variables that name certificates are passed on. */
   environment: Readonly<Record<string, string | undefined>>;
   /**
@@ -68,14 +71,25 @@ const bootMsMax = 15_000;
 /** Time after the exit of the process in which its last output is still read. */
 const lastWordsMs = 500;
 
+/** The system's out-of-memory killer takes this process before the node. A confined process cannot ask for that. */
+function makeFirstToGo(pid: number): void {
+  try {
+    writeFileSync(`/proc/${pid}/oom_score_adj`, '1000');
+  } catch {
+    // This system has no such setting.
+  }
+}
+
 /**
- * The node's side of the process in which all `worker` agents run. The process never outlives the node. Programs that
+ * The node's side of a process in which `worker` agents run. The process never outlives the node. Programs that
  * agents started may run on until the node's next start.
  */
 export class WorkerProcess {
+  /** Where the process keeps its agents' modules. */
+  readonly codeDirectory: string;
   readonly #init: WorkerProcessInit;
   readonly #child: ChildProcess;
-  readonly #directory: string | undefined;
+  readonly #directory: string;
   readonly #channel: WorkerProcessChannel;
   readonly #exited: Promise<void>;
   readonly #pings: NodeJS.Timeout;
@@ -89,12 +103,10 @@ export class WorkerProcess {
   /** Throws the system's error when there are no more processes or files. */
   constructor(init: WorkerProcessInit) {
     this.#init = init;
-    this.#directory = init.scratch?.make(
-      (mbMax) => {
-        this.end(`its agents have more than ${mbMax} MB of files in the directory that they share`);
-      },
-      (why) => this.send({ type: 'warn', why }),
-    );
+    const tooMuch = (mbMax: number): void =>
+      this.end(`its agents have more than ${mbMax} MB of files in the directory that they share`);
+    this.#directory = init.scratch.make(tooMuch, (why) => this.send({ type: 'warn', why }));
+    this.codeDirectory = init.scratch.make(tooMuch);
     try {
       this.#child = this.#spawn();
     } catch (error) {
@@ -102,7 +114,10 @@ export class WorkerProcess {
       throw error;
     }
     const child = this.#child;
-    if (child.pid !== undefined) lowerPriority(child.pid);
+    if (child.pid !== undefined) {
+      lowerPriority(child.pid);
+      makeFirstToGo(child.pid);
+    }
     this.#record();
     this.#exited = new Promise((resolve) => {
       child.once('error', (error) => {
@@ -138,6 +153,11 @@ export class WorkerProcess {
     this.#pings.unref();
   }
 
+  /** The variables by which programs find the only directory that they can write. */
+  get home(): Record<string, string> {
+    return { HOME: this.#directory, TMPDIR: this.#directory };
+  }
+
   /** Whether the process has sent any message yet. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;
@@ -155,6 +175,18 @@ export class WorkerProcess {
     if (this.#channel.unreadBytes > unreadBytesMax) {
       this.end(`it left more than ${Math.round(unreadBytesMax / mb)} MB of its input unread`);
     }
+  }
+
+  /** Returns the path of a copy of a file of code, which the process can read. Throws the file system's error. */
+  copyIn(file: string): string {
+    const copy = join(this.codeDirectory, basename(file));
+    try {
+      // Agents can write there, and an exclusive copy follows no link that they have put in its place.
+      copyFileSync(file, copy, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    }
+    return copy;
   }
 
   /** Calls back when all earlier messages are written or can no longer be written. */
@@ -177,26 +209,35 @@ export class WorkerProcess {
   }
 
   #spawn(): ChildProcess {
-    const { program, environment, locale } = this.#init;
-    const env = Object.fromEntries(passedOn.map((name) => [name, environment[name]]));
+    const { program, confinement, type, environment, locale } = this.#init;
+    const certificates = passedOn.flatMap((name) => (environment[name] ? [[name, environment[name]]] : []));
+    const confined = confinement.confine(
+      {
+        command: [process.execPath, ...options, fileURLToPath(program)],
+        variables: { ...Object.fromEntries(certificates), ...locale, ...this.home, UV_THREADPOOL_SIZE: poolThreads },
+        inherited: [3],
+      },
+      type,
+      { read: [fileURLToPath(program)], write: [this.#directory, this.codeDirectory] },
+    );
     const withNode = existsSync(setpriv) ? [setpriv, '--pdeathsig', 'KILL', '--'] : [];
-    const line = [...withNode, process.execPath, ...options, fileURLToPath(program)];
+    const line = [...withNode, ...confined.command];
     // Without `ulimit -c 0`, each crash on a full heap would leave a core dump of the heap's size.
     const [command = '', ...args] = existsSync(shell)
       ? [shell, '-c', 'ulimit -c 0; exec "$@"', 'agents', ...line]
       : line;
     // The process gets its own session, so that signals from the node's terminal do not reach it.
     return spawn(command, args, {
-      cwd: this.#directory ?? this.#init.directory,
-      env: { ...env, ...locale, UV_THREADPOOL_SIZE: poolThreads },
+      cwd: this.#directory,
+      env: confined.variables,
       stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
       detached: true,
     });
   }
 
-  /** Removes the working directory of the process. */
+  /** Removes the directories of the process. */
   #clear(): void {
-    if (this.#directory !== undefined) this.#init.scratch?.remove(this.#directory);
+    for (const directory of [this.#directory, this.codeDirectory]) this.#init.scratch.remove(directory);
   }
 
   #record(): void {

@@ -1,4 +1,4 @@
-import { writeFileSync, writeSync } from 'node:fs';
+import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { StateUpdate } from '../../core/model/state-change.ts';
 import { noBytes } from '../../core/primitives/bytes.ts';
@@ -32,7 +32,7 @@ interface Known {
 }
 
 /**
- * Runs the threads of a node's agents in a process that may crash without the node. The node sends its commands over
+ * Runs the threads of one type's agents in a process that may crash without the node. The node sends its commands over
  * one stream.
  */
 class WorkerProcessProgram {
@@ -99,7 +99,7 @@ class WorkerProcessProgram {
       case 'release':
         return this.#runner?.release(message.agent, message.migration);
       case 'keep':
-        return this.#runner?.keep?.(message.threads);
+        return this.#runner?.keep(message.threads);
       case 'warn':
         return this.#runner?.warnAll(message.why);
       case 'ping':
@@ -262,12 +262,6 @@ function end(): void {
   }
 }
 
-try {
-  // The system's out-of-memory killer takes this process before the node.
-  writeFileSync('/proc/self/oom_score_adj', '1000');
-} catch {
-  // This system has no such setting.
-}
 const fd = 3;
 const buffer = Buffer.alloc(heardBytes);
 const stream = new Socket({

@@ -59,7 +59,7 @@ export class PythonCluster extends SmallCluster {
           child.stdin.on('error', () => {});
           child.on('close', () => this.processes.delete(child) && broken('it has ended'));
           const end = (): void => void this.grace.then(() => child.stdin.end());
-          return { send: (lines) => child.stdin.write(`${lines}\n`), end };
+          return { file, send: (lines) => child.stdin.write(`${lines}\n`), end };
         },
         blobs: undefined as never,
         events,

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ExecutorProcesses } from '../../../node/runtime/flows/executor-processes.ts';
 import { directoryId } from '../../../node/runtime/runner/directory-id.ts';
+import { createConfinement } from '../agents-kit.ts';
 
 /** A killed process may remain as a zombie, since its parent has ended. */
 function runs(pid: number): boolean {
@@ -34,12 +35,19 @@ test.runIf(process.platform === 'linux')(
     const interpreters = new Map([['python3', '/bin/sh']]);
     const file = join(directory, 'limit.sh');
     const executorPrograms = { node: '', python3: file };
-    const init = { directory, executorPrograms, interpreters, variables: undefined, warn() {} };
+    const init = {
+      directory,
+      executorPrograms,
+      interpreters,
+      confinement: createConfinement(),
+      variables: undefined,
+      warn() {},
+    };
     writeFileSync(file, 'ulimit -Hn');
     const limit = Promise.withResolvers<string>();
     const ended = Promise.withResolvers<string>();
     const events = { line: limit.resolve, printed() {}, broken: ended.resolve };
-    const executor = new ExecutorProcesses(init).start('python3', events);
+    const executor = new ExecutorProcesses(init).start({ type: 'limit', runtime: 'python3', file }, events);
     await ended.promise;
     executor.end();
 

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ExecutorProcesses } from '../../../node/runtime/flows/executor-processes.ts';
+import { createConfinement } from '../agents-kit.ts';
 
 /** A flow whose description is the hour that its executor's clock shows at noon in UTC. */
 const code = `const description = String(new Date('2027-01-04T12:00Z').getHours());
@@ -23,16 +24,20 @@ test.each([
     directory,
     executorPrograms,
     interpreters: new Map(),
+    confinement: createConfinement(),
     variables,
     warn() {},
   });
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const executor = processes.start('node', { line: resolve, printed() {}, broken: reject });
+  const executor = processes.start(
+    { type: 'clock', runtime: 'node', file },
+    { line: resolve, printed() {}, broken: reject },
+  );
   onTestFinished(() => {
     vi.unstubAllEnvs();
     executor.end();
     rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
   });
-  executor.send(JSON.stringify({ type: 'load', protocol: 1, file, variables: {} }));
+  executor.send(JSON.stringify({ type: 'load', protocol: 1, file: executor.file, variables: {} }));
   expect(JSON.parse(await promise)).toEqual({ type: 'loaded', flows: [{ name: 'clock', description: hour }] });
 });

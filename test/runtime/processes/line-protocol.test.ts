@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { createProcessRunner } from '../../../node/runtime/processes/process-runner.ts';
+import { createProcesses } from '../agents-kit.ts';
 import { processCounter } from '../process-agents.ts';
 import { bytes, RunnerStage } from '../runner-stage.ts';
 
@@ -12,7 +12,7 @@ let stage: RunnerStage;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'lines-'));
   const interpreters = new Map([['node', process.execPath]]);
-  stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log }));
+  stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
   const order = { agent: 'a', agentType: 'counter', epoch: 1, source: processCounter, interpreter: 'node' };
   stage.runner.start({ ...order, state: undefined });
   await stage.first('started');

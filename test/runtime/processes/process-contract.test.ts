@@ -1,5 +1,5 @@
 import { describe } from 'vitest';
-import { createProcessRunner } from '../../../node/runtime/processes/process-runner.ts';
+import { createProcesses } from '../agents-kit.ts';
 import { contract, restLimits } from '../contract.ts';
 import { processCents, processCounter } from '../process-agents.ts';
 import { RunnerStage } from '../runner-stage.ts';
@@ -13,7 +13,7 @@ describe('the runtime process', () => {
     slow: 'for (;;) {}',
     create: (directory, { memoryMb, restMsMax, ...limits }) =>
       new RunnerStage((events, log) =>
-        createProcessRunner({
+        createProcesses({
           directory,
           events,
           log,

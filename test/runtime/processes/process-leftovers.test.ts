@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { createProcessRunner } from '../../../node/runtime/processes/process-runner.ts';
+import { createProcesses } from '../agents-kit.ts';
 import { processCounter } from '../process-agents.ts';
 import { RunnerStage } from '../runner-stage.ts';
 
-const runnerUrl = new URL('../../../node/runtime/processes/process-runner.ts', import.meta.url).href;
+const runnerUrl = new URL('../agents-kit.ts', import.meta.url).href;
 let directory: string;
 
 beforeEach(async () => {
@@ -21,11 +21,11 @@ afterEach(() => void execFileSync('rm', ['-rf', directory]));
 async function said(shell: string, script: string): Promise<string[]> {
   const program = `
     import fs from 'node:fs';
-    import { createProcessRunner } from ${JSON.stringify(runnerUrl)};
+    import { createProcesses } from ${JSON.stringify(runnerUrl)};
     let onFailed, onStarted;
     const failed = () => new Promise((resolve) => { onFailed = resolve; });
     const started = () => new Promise((resolve) => { onStarted = resolve; });
-    const runner = createProcessRunner({
+    const runner = createProcesses({
       directory: ${JSON.stringify(directory)}, interpreters: new Map([['node', process.execPath]]),
       events: { started: (agent) => onStarted?.(agent), failed: (agent, epoch, reason) => onFailed?.(reason) },
     });
@@ -65,7 +65,7 @@ describe('files in the directory of an agent', () => {
       const troubles: string[] = [];
       const interpreters = new Map([['node', process.execPath]]);
       const trouble = (reason: string) => void troubles.push(reason);
-      const stage = new RunnerStage((events) => createProcessRunner({ directory, interpreters, events, trouble }));
+      const stage = new RunnerStage((events) => createProcesses({ directory, interpreters, events, trouble }));
       const begin = (agent: string, text: string) =>
         stage.runner.start({
           agent,

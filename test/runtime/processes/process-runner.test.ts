@@ -4,9 +4,10 @@ import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { getPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { createProcessRunner, type ProcessLimits } from '../../../node/runtime/processes/process-runner.ts';
+import { type ProcessLimits } from '../../../node/runtime/processes/process-runner.ts';
 import { directoryId } from '../../../node/runtime/runner/directory-id.ts';
 import { ProcessTable } from '../../../node/runtime/runner/process-table.ts';
+import { createProcesses } from '../agents-kit.ts';
 import { processBytes, processCents, processCounter, processStubborn } from '../process-agents.ts';
 import { bytes, RunnerStage } from '../runner-stage.ts';
 
@@ -15,7 +16,7 @@ let stage: RunnerStage;
 
 const create = (limits: Partial<ProcessLimits> = {}): void => {
   const interpreters = new Map([['node', process.execPath]]);
-  stage = new RunnerStage((events, log) => createProcessRunner({ directory, interpreters, events, log, limits }));
+  stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log, limits }));
 };
 
 const begin = (agent: string, source = processCounter, state?: Uint8Array, interpreter = 'node'): void =>
@@ -142,7 +143,7 @@ describe('an agent as a process', () => {
     await stage.runner.stopAll();
     const variables = { MODEL_KEY: 'abc', HOME: '/root' };
     const interpreters = new Map([['node', process.execPath]]);
-    stage = new RunnerStage((events) => createProcessRunner({ directory, interpreters, variables, events }));
+    stage = new RunnerStage((events) => createProcesses({ directory, interpreters, variables, events }));
     await start('a');
     const { value } = await stage.run('a', 't', { environment: true });
     expect(value).toMatchObject({ MODEL_KEY: 'abc', HOME: expect.stringContaining(directory) });
@@ -156,7 +157,7 @@ describe('an agent as a process', () => {
     await stage.runner.stopAll();
     const variables = { TZ: 'Asia/Kolkata', LC_ALL: 'de_DE.UTF-8' };
     const interpreters = new Map([['node', process.execPath]]);
-    stage = new RunnerStage((events) => createProcessRunner({ directory, interpreters, variables, events }));
+    stage = new RunnerStage((events) => createProcesses({ directory, interpreters, variables, events }));
     await start('a');
     const { value: chosen } = await stage.run('a', 't', { environment: true });
     expect(chosen).toMatchObject({ ...variables, LANG: 'C.UTF-8' });
@@ -255,9 +256,9 @@ describe('processes of a killed node', () => {
   /** A node that has reported its agent's answer, after it was killed. */
   const killed = async (task: object): Promise<unknown> => {
     const program = `
-      import { createProcessRunner } from ${JSON.stringify(new URL('../../../node/runtime/processes/process-runner.ts', import.meta.url).href)};
+      import { createProcesses } from ${JSON.stringify(new URL('../agents-kit.ts', import.meta.url).href)};
       const events = { started() {}, ran: (a, e, t, ok, value) => console.log(String(Buffer.from(value))), failed: (a, e, reason) => console.log(reason) };
-      const runner = createProcessRunner({ directory: ${JSON.stringify(directory)}, interpreters: new Map([['node', process.execPath]]), events });
+      const runner = createProcesses({ directory: ${JSON.stringify(directory)}, interpreters: new Map([['node', process.execPath]]), events });
       runner.start({ agent: 'a', agentType: 'c', epoch: 1, source: ${JSON.stringify(processCounter)}, interpreter: 'node', state: undefined });
       runner.run('a', 1, 't', Buffer.from(${JSON.stringify(JSON.stringify(task))}));
       setInterval(() => {}, 1000);`;

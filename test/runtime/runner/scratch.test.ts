@@ -3,9 +3,8 @@ import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { createProcessRunner } from '../../../node/runtime/processes/process-runner.ts';
 import { Scratch } from '../../../node/runtime/runner/scratch.ts';
-import { createAgents } from '../agents-kit.ts';
+import { createAgents, createProcesses } from '../agents-kit.ts';
 import { bytes, RunnerStage } from '../runner-stage.ts';
 
 const mb = 1024 * 1024;
@@ -50,7 +49,7 @@ test('a process that fills the disk is ended, and its files are deleted', async 
     setInterval(() => {}, 1_000);`;
   const interpreters = new Map([['node', process.execPath]]);
   const limits = { scratchMbMax: 2, scratchRoundMs: 20 };
-  const stage = new RunnerStage((events) => createProcessRunner({ directory, interpreters, events, limits }));
+  const stage = new RunnerStage((events) => createProcesses({ directory, interpreters, events, limits }));
   stage.runner.start({ agent: 'a', agentType: 'c', epoch: 1, source, interpreter: 'node', state: undefined });
   expect((await stage.failure('a')).reason).toMatch(/more than the 2 MB of files/);
   await stage.runner.stopAll();

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { WorkerLimits } from '../../../node/runtime/threads/worker-runner.ts';
-import { createAgents } from '../agents-kit.ts';
+import { createAgents, granting } from '../agents-kit.ts';
 import { bytes, type Happened, RunnerStage } from '../runner-stage.ts';
 
 /** Its state counts its tasks; a task is JavaScript. */
@@ -32,7 +32,7 @@ let stage: RunnerStage;
 
 function create(limits: Partial<WorkerLimits> = {}): void {
   stage = new RunnerStage((events, log) =>
-    createAgents({ directory, limits: { sparesMax: 0, ...limits }, log, events }),
+    createAgents({ directory, confinement: granting(directory), limits: { sparesMax: 0, ...limits }, log, events }),
   );
 }
 

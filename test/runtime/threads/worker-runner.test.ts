@@ -1,9 +1,10 @@
+import { globSync } from 'node:fs';
 import { mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { WorkerLimits } from '../../../node/runtime/threads/worker-runner.ts';
-import { createAgents } from '../agents-kit.ts';
+import { createAgents, granting } from '../agents-kit.ts';
 import { bytes, RunnerStage } from '../runner-stage.ts';
 import { counter } from './unruly-agent.ts';
 
@@ -14,6 +15,7 @@ function create(limits: Partial<WorkerLimits> = {}): void {
   stage = new RunnerStage((events, log) =>
     createAgents({
       directory: join(directory, 'types'),
+      confinement: granting(directory),
       limits: { sparesMax: 0, ...limits },
       log,
       events,
@@ -327,7 +329,7 @@ describe('what reaches an agent, and what it leaves', () => {
     try {
       const { state } = await start('a', 1, source);
       expect(JSON.parse(state)).toEqual({
-        env: { TZ: 'UTC', LANG: 'C.UTF-8' },
+        env: { TZ: 'UTC', LANG: 'C.UTF-8', HOME: expect.any(String), TMPDIR: expect.any(String) },
         argv: [],
         execArgv: [],
         workerData: null,
@@ -342,7 +344,8 @@ describe('what reaches an agent, and what it leaves', () => {
     const variables = { MODEL_KEY: 'abc' };
     stage = new RunnerStage((events) => createAgents({ directory: join(directory, 'types'), variables, events }));
     const { state } = await start('a', 1, 'export default { init: () => ({ ...process.env }), handle() {} };');
-    expect(JSON.parse(state)).toEqual({ ...variables, TZ: 'UTC', LANG: 'C.UTF-8' });
+    const HOME = expect.stringContaining(directory);
+    expect(JSON.parse(state)).toEqual({ ...variables, TZ: 'UTC', LANG: 'C.UTF-8', HOME, TMPDIR: HOME });
   });
 
   test('the agent has one time zone and one locale, whatever those of its machine are', async () => {
@@ -384,9 +387,9 @@ describe('what reaches an agent, and what it leaves', () => {
 
   test('the module is in one file of the owner alone, repaired if damaged, and the oldest are deleted', async () => {
     create({ modulesMax: 2 });
-    const types = join(directory, 'types');
     await start('a');
     await start('b');
+    const [types = ''] = globSync(join(directory, 'types/files/*/*.mjs')).map((file) => dirname(file));
     const [file = ''] = await readdir(types);
     expect(await readdir(types)).toHaveLength(1);
     expect((await stat(join(types, file))).mode & 0o777).toBe(0o600);

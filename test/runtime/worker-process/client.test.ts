@@ -72,7 +72,7 @@ describe('the process that worker agents share', () => {
 
   test('the process has spare threads, and so has its successor', async () => {
     create({ sparesMax: 3 });
-    stage.runner.keep?.(2);
+    stage.runner.keep?.(2, new Map([['scripted', 1]]));
     for (const epoch of [1, 2]) {
       await begin('a', epoch);
       const pid = await pidOf('a', epoch);

@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { Scratch } from '../../../node/runtime/runner/scratch.ts';
 import { WorkerProcess } from '../../../node/runtime/worker-process/process.ts';
+import { createConfinement } from '../agents-kit.ts';
 
 /** Answers each ping with a printed line, as if its pongs were still behind other messages. */
 const program = `
@@ -22,7 +24,9 @@ test('a process whose other messages arrive is not ended for its missing pongs',
   let report = (_what: string): void => {};
   const child = new WorkerProcess({
     program: pathToFileURL(file),
-    directory,
+    confinement: createConfinement(),
+    type: undefined,
+    scratch: new Scratch({ directory: join(directory, 'files'), trouble() {} }),
     environment: {},
     locale: {},
     pingIntervalMs: 1_000,
@@ -35,7 +39,7 @@ test('a process whose other messages arrive is not ended for its missing pongs',
   onTestFinished(async () => {
     await child.close();
     vi.useRealTimers();
-    rmSync(directory, { recursive: true });
+    rmSync(directory, { recursive: true, force: true });
   });
   for (let pings = 0; pings < 4; pings++) {
     const next = new Promise((resolve) => (report = resolve));

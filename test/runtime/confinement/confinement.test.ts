@@ -1,0 +1,182 @@
+import { execFileSync, type StdioOptions, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import type { Gap } from '../../../node/core/model/confinement.ts';
+import type { Confinement } from '../../../node/runtime/confinement/confinement.ts';
+import { firstAbi, landlockAbi } from '../../../node/runtime/confinement/landlock.ts';
+import { openLibc } from '../../../node/runtime/confinement/libc.ts';
+import { bubblewrap, landlock, seccomp, unconfined } from '../../../node/runtime/confinement/mechanisms.ts';
+import { findPython } from '../../python.ts';
+import { createConfinement, launcher } from '../agents-kit.ts';
+import { type Attempt, inJavaScript, inPython, type Outcomes } from './attempts.ts';
+
+const abi = process.platform === 'linux' ? landlockAbi(openLibc()) : 0;
+const python = findPython()?.program;
+const hasBubblewrap = spawnSync('/usr/bin/bwrap', ['--unshare-user', '--ro-bind', '/', '/', 'true']).status === 0;
+
+let directory: string;
+let scratch: string;
+
+beforeEach(() => {
+  directory = mkdtempSync(join(tmpdir(), 'confinement-'));
+  scratch = join(directory, 'scratch');
+  mkdirSync(scratch);
+});
+
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
+
+function file(path: string, content = ''): string {
+  const whole = join(directory, path);
+  mkdirSync(dirname(whole), { recursive: true });
+  writeFileSync(whole, content);
+  return whole;
+}
+
+interface RunOptions {
+  type?: string;
+  variables?: Record<string, string>;
+  /** A file that the node has open. */
+  open?: number;
+}
+
+/** Runs a confined program, and returns what it has printed on both streams. */
+async function run(confinement: Confinement, command: string[], options: RunOptions = {}): Promise<string> {
+  const { type, variables = {}, open = 'ignore' } = options;
+  const launch = confinement.confine({ command, variables }, type, { read: [], write: [scratch] });
+  const [program = '', ...args] = launch.command;
+  const stdio: StdioOptions = ['ignore', 'pipe', 'pipe', ...Array<'ignore'>(30).fill('ignore'), open];
+  const { stdout, stderr } = spawn(program, args, { cwd: scratch, env: launch.variables, stdio });
+  return (await Promise.all([stdout, stderr].map((stream) => (stream ? text(stream) : '')))).join('');
+}
+
+async function attempt(confinement: Confinement, attempts: Record<string, Attempt>, type?: string): Promise<Outcomes> {
+  const script = `${inJavaScript(attempts)}.then((outcomes) => console.log(JSON.stringify(outcomes)))`;
+  return JSON.parse(await run(confinement, [process.execPath, '-e', script], { ...(type && { type }) }));
+}
+
+const reachedIn = (outcomes: Outcomes): string[] =>
+  Object.keys(outcomes).filter((name) => outcomes[name] === 'reached');
+
+describe.runIf(process.platform === 'linux')('the mechanisms of Linux', () => {
+  const older = [1, 3, firstAbi.signals, firstAbi.unixSockets].filter((version) => version < abi);
+  const mechanisms = [
+    ...[...older, ...(abi > 0 ? [abi] : [])].map((version) => landlock(launcher, version)),
+    ...(hasBubblewrap ? [bubblewrap(launcher)] : []),
+    seccomp(launcher),
+    unconfined,
+  ];
+
+  test.for(mechanisms)('$name leaves nothing open but what it declares', async (mechanism) => {
+    const sockets = [join(directory, 'engine.sock'), `\0${directory}`];
+    for (const path of sockets) {
+      const server = createServer((socket) => socket.destroy()).listen(path);
+      onTestFinished(() => void server.close());
+      await once(server, 'listening');
+    }
+    const byGap: Record<Gap, Attempt[]> = {
+      files: [
+        ['read', file('data/key')],
+        ['list', join(directory, 'data')],
+        ['write', join(directory, 'planted')],
+      ],
+      processes: [['read', `/proc/${process.pid}/environ`]],
+      sockets: sockets.map((path) => ['connect', path]),
+      signals: [['signal', process.pid]],
+    };
+    const named = Object.entries(byGap).flatMap(([gap, all]) => all.map((one, at) => [`${gap} ${at}`, one] as const));
+    const attempts: Record<string, Attempt> = { ...Object.fromEntries(named), own: ['write', 'own'] };
+    const reached = reachedIn(await attempt(createConfinement({ mechanism }), attempts));
+    const isDeclared = (name: string): boolean => mechanism.gaps.some((gap) => name.startsWith(gap));
+    expect(reached.filter((name) => !isDeclared(name))).toEqual(['own']);
+    // Only without any confinement does everything work, even a plain signal.
+    expect(reached.includes('signals 0')).toBe(mechanism === unconfined);
+    expect(reached.length === named.length + 1).toBe(mechanism === unconfined);
+  });
+});
+
+describe.runIf(abi > 0)('a confined process', () => {
+  test('a hidden path stays hidden inside a grant, also behind a link, and its neighbours do not', async () => {
+    const [key, paper, report] = [file('project/deep/key'), file('project/deep/paper'), file('out/report')];
+    const signing = file('project/.conclave/signing-key');
+    symlinkSync(key, join(directory, 'project/link'));
+    symlinkSync(key, join(directory, 'named'));
+    const confinement = createConfinement({
+      hidden: [join(directory, 'named'), dirname(signing)],
+      grants: [
+        { type: 'reader', path: join(directory, 'project'), isWritable: false },
+        { type: '*', path: dirname(report), isWritable: true },
+      ],
+    });
+    const attempts: Record<string, Attempt> = {
+      key: ['read', key],
+      link: ['read', join(directory, 'project/link')],
+      signing: ['read', signing],
+      paper: ['read', paper],
+      'change the paper': ['write', paper],
+      report: ['write', report],
+    };
+    expect(reachedIn(await attempt(confinement, attempts, 'reader'))).toEqual(['paper', 'report']);
+    expect(reachedIn(await attempt(confinement, attempts, 'other'))).toEqual(['report']);
+  });
+
+  test('a grant that an agent has replaced by a link opens nothing', async () => {
+    const [key, inbox] = [file('data/key'), dirname(file('out/inbox/letter'))];
+    const confinement = createConfinement({ grants: [{ type: '*', path: inbox, isWritable: false }] });
+    rmSync(inbox, { recursive: true });
+    symlinkSync(dirname(key), inbox);
+    expect(await attempt(confinement, { key: ['read', key] })).toEqual({ key: 'EACCES' });
+  });
+
+  test("the system's programs, name resolution and time zones work, and the rest of /etc is closed", async () => {
+    const script = `
+      const { execSync } = require('node:child_process');
+      console.log(String(execSync('TZ=Asia/Tokyo date -d @0 +%H; cat /etc/shadow 2>/dev/null || echo closed')).trim());
+      require('node:dns').lookup('localhost', 4, (error, address) => console.log(error ?? address));`;
+    const hour = execFileSync('date', ['-d', '@0', '+%H'], { env: { ...process.env, TZ: 'Asia/Tokyo' } });
+    expect(await run(createConfinement(), [process.execPath, '-e', script])).toBe(`${hour}closed\n127.0.0.1\n`);
+  });
+
+  test('the variables of an agent run no code before the process is confined', async () => {
+    const key = file('data/key', 'secret');
+    writeFileSync(
+      join(scratch, 'early.cjs'),
+      `try { require('fs').readFileSync('${key}') } catch (e) { console.log(e.code) }`,
+    );
+    const variables = { NODE_OPTIONS: `--require ${scratch}/early.cjs`, LARGE: 'ä'.repeat(60_000) };
+    const command = [process.execPath, '-p', 'process.env.LARGE.length'];
+    expect(await run(createConfinement(), command, { variables })).toBe('EACCES\n60000\n');
+  });
+
+  test('a file that the node has open is not inherited', async () => {
+    const open = openSync(file('data/key', 'secret'), 'r');
+    onTestFinished(() => closeSync(open));
+    const command = [
+      process.execPath,
+      '-e',
+      `require('fs').read(33, (error, length) => console.log(error?.code ?? length))`,
+    ];
+    expect(await run(createConfinement({ mechanism: unconfined }), command, { open })).toBe('6\n');
+    expect(await run(createConfinement(), command, { open })).toBe('EBADF\n');
+  });
+
+  test('a program that cannot be executed ends with the reason', async () => {
+    expect(await run(createConfinement(), [join(directory, 'missing')])).toMatch(/was not started.*ENOENT/);
+  });
+
+  test.runIf(python)('an interpreter in a venv has its packages, and not the project around them', async () => {
+    const project = join(directory, 'project');
+    execFileSync(python ?? '', ['-m', 'venv', '--without-pip', '--copies', project]);
+    const interpreter = join(project, 'bin', 'python');
+    const packages = execFileSync(interpreter, ['-c', 'import site; print(site.getsitepackages()[0], end="")']);
+    writeFileSync(join(String(packages), 'installed.py'), '');
+    const attempts = inPython({ project: ['read', file('project/.env')], limit: ['limit', process.pid] });
+    const program = `import installed, ssl\n${attempts}\nprint(json.dumps(outcomes))`;
+    const printed = await run(createConfinement({ interpreters: [interpreter] }), [interpreter, '-c', program]);
+    expect(printed).toBe('{"project": "EACCES", "limit": "EPERM"}\n');
+  });
+});
