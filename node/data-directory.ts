@@ -1,6 +1,7 @@
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { originOf } from './runtime/network/key-files.ts';
 
 /** Thrown when the data directory cannot be used; the directory is unchanged. */
 export class DataDirectoryError extends Error {
@@ -49,7 +50,7 @@ function unusable(what: string, error: unknown): unknown {
 
 /**
  * Makes sure that the directory exists and belongs to this cluster's network: the directory keeps a fingerprint of the
- * cluster's first network key, which the later ones name. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
+ * cluster's first network key, which the later ones name. A directory that had no network key takes one. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
  */
 export async function claimDataDirectory(directory: string, fingerprint: string): Promise<void> {
   try {
@@ -67,13 +68,13 @@ export async function claimDataDirectory(directory: string, fingerprint: string)
         'the others.',
     );
   }
-  if (known !== undefined) {
+  if (known !== undefined && known !== seal(originOf(undefined))) {
     throw new DataDirectoryError(
       `The data directory ${directory} belongs to a node of another cluster: its network key is not this one. ` +
         "Nothing was changed. Point CONCLAVE_DATA to this cluster's directory, or to an empty one for a new node.",
     );
   }
-  if ((await readdir(directory)).length > 0 && (await readdir(directory)).includes('store')) {
+  if (known === undefined && (await readdir(directory)).includes('store')) {
     throw new DataDirectoryError(
       `The data directory ${directory} has a store but no network fingerprint: a file was removed. ` +
         'Nothing was changed. Restore the file "network", or start with an empty directory as a new node.',

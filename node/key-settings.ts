@@ -1,6 +1,12 @@
+import type { KeyObject } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Environment } from './environment.ts';
-import { EnvironmentError } from './environment-error.ts';
+import { EnvironmentError, quoted } from './environment-error.ts';
+import { readJoinKey } from './runtime/keys/proofs.ts';
+import { isLoopback } from './runtime/network/member-addresses.ts';
+import { names } from './store/quarantine.ts';
 
 /** Throws when a file is not of its kind. */
 type Check = (bytes: Buffer) => unknown;
@@ -23,6 +29,12 @@ const tokenKeyKind: KeyFileKind = {
   example: '/secrets/token-public.pem',
 };
 
+const joinKeyKind: KeyFileKind = {
+  name: 'CONCLAVE_JOIN_KEY_FILE',
+  kind: 'a join key, such as "conclave keys make" writes',
+  example: '/secrets/join.key',
+};
+
 async function readKey(file: string, { name, kind, example }: KeyFileKind, check: Check): Promise<Buffer> {
   let bytes: Buffer;
   try {
@@ -39,12 +51,32 @@ async function readKey(file: string, { name, kind, example }: KeyFileKind, check
   return bytes;
 }
 
-/** Reads the two key files of a node. Throws `EnvironmentError`. */
+/** Refuses the settings with which strangers could become members. Throws `EnvironmentError`. */
+function checkGuarded({ networkKeyFile, joinKeyFile, listen, expect, dataDirectory }: Environment): void {
+  const exposed = listen.find((address) => !isLoopback(address));
+  if (networkKeyFile === undefined && exposed !== undefined) {
+    throw new EnvironmentError(networkKeyKind.name, `is missing, and anybody could connect to ${quoted(exposed)}`, {
+      advice: 'Set the variables that "conclave keys make" prints, or CONCLAVE_LISTEN=/ip4/127.0.0.1/tcp/7000.',
+    });
+  }
+  const founds = expect > 0 && !existsSync(join(dataDirectory, names.store));
+  if (founds && networkKeyFile !== undefined && joinKeyFile === undefined) {
+    throw new EnvironmentError(joinKeyKind.name, 'is missing, and the founders of a cluster need a join key', {
+      advice: 'Set it to the join.key of "conclave keys make".',
+    });
+  }
+}
+
+/** Reads the key files of a node. Throws `EnvironmentError`. */
 export async function readKeyFiles(
-  { networkKeyFile: file, tokenPublicKeyFile }: Environment,
+  environment: Environment,
   checks: { networkKey: Check; publicKeys(pem: string): void },
-): Promise<{ networkKey: Uint8Array | undefined; tokenPublicKeysPem: string }> {
+): Promise<{ networkKey: Uint8Array | undefined; tokenPublicKeysPem: string; joinKey: KeyObject | undefined }> {
+  checkGuarded(environment);
+  const { networkKeyFile: file, tokenPublicKeyFile, joinKeyFile } = environment;
   const networkKey = file === undefined ? undefined : await readKey(file, networkKeyKind, checks.networkKey);
   const pem = await readKey(tokenPublicKeyFile, tokenKeyKind, (bytes) => checks.publicKeys(bytes.toString('utf8')));
-  return { networkKey, tokenPublicKeysPem: pem.toString('utf8') };
+  const joinKey =
+    joinKeyFile === undefined ? undefined : readJoinKey(await readKey(joinKeyFile, joinKeyKind, readJoinKey));
+  return { networkKey, tokenPublicKeysPem: pem.toString('utf8'), joinKey };
 }

@@ -52,6 +52,7 @@ import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
 import { KeyStore } from './runtime/keys/key-store.ts';
+import { proofsOf } from './runtime/keys/proofs.ts';
 import { warnOfRefusedKey } from './runtime/keys/refusal-log.ts';
 import { KeyRingDamaged } from './runtime/keys/ring-file.ts';
 import { LiveHost } from './runtime/live-host.ts';
@@ -78,7 +79,7 @@ import { Scratch } from './runtime/runner/scratch.ts';
 import { thrownText } from './runtime/runner/thrown-text.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
-import { noteRefusal, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
+import { noteRefusal, noteRefusedKey, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
 import { isDiskFull, StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
 import { answerWithinMs, cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
@@ -195,7 +196,10 @@ const loadAndMakeSelfSigned: typeof makeSelfSigned = async (...request) => {
 /** Opens what a node needs before it is created: its keys, identity, disk and network. */
 async function openParts(environment: Environment) {
   const { dataDirectory, onDamage, join: joinAddresses } = environment;
-  const keyFiles = await readKeyFiles(environment, { networkKey: readNetworkKey, publicKeys: checkPublicKeys });
+  const { joinKey, ...keyFiles } = await readKeyFiles(environment, {
+    networkKey: readNetworkKey,
+    publicKeys: checkPublicKeys,
+  });
   const builtinTypes = await readTypes(environment.typesDirectory);
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
   const bypass = gatewayBypassIn(agentVariables);
@@ -211,7 +215,7 @@ async function openParts(environment: Environment) {
   const certificate = await openCertificate(environment, loadAndMakeSelfSigned, log);
   const rejoins = onDamage === 'rejoin';
   const invitedIn = environment.invitation?.files.directory;
-  const { identity, store, rejoin } = await openDisk({
+  const { identity, hostKey, store, rejoin } = await openDisk({
     dataDirectory,
     rejoins,
     canJoin: joinAddresses.length > 0,
@@ -242,6 +246,7 @@ async function openParts(environment: Environment) {
     admission: Promise.withResolvers<void>(),
     certificate,
     keys,
+    proofs: await proofsOf(transport.self, hostKey, joinKey),
     builtinTypes,
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     extension: await loadEarlierApi(environment),
@@ -434,7 +439,7 @@ function createHost(
         expect: rejoin === undefined ? expect : 0,
         growsTo,
         random: () => randomInt(2 ** 47) / 2 ** 47,
-        keys: keys.forNode,
+        keys: { ...keys.forNode, proofs: parts.proofs },
         at,
         settings: settingsOf(environment, parts),
       });
@@ -447,6 +452,7 @@ function createHost(
       webhookSender?.onReport(report);
       backups.look();
       if (report.kind === 'stopUndone') undoStop(environment);
+      if (report.kind === 'joinDenied') noteRefusedKey(environment.dataDirectory).catch((error) => fail(error, log));
       logReport(report, log);
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),

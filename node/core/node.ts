@@ -18,6 +18,7 @@ import { type DecisionEvents, Decisions } from './log/decisions.ts';
 import type { StoredLog } from './log/log-records.ts';
 import { keys, writeJson } from './log/records.ts';
 import { Connections } from './membership/connections.ts';
+import { Credentials } from './membership/credentials.ts';
 import { Detector, type DetectorEvents } from './membership/detector.ts';
 import { DiskWatchdog } from './membership/disk-watchdog.ts';
 import { ExitReasons } from './membership/exit-reasons.ts';
@@ -31,6 +32,7 @@ import { Membership } from './membership/membership.ts';
 import { type PeerFacts, Peers } from './membership/peers.ts';
 import { RegistrantProbes } from './membership/registrant-probes.ts';
 import { RemovedNodes } from './membership/removed-nodes.ts';
+import { filterStranger } from './membership/strangers.ts';
 import type { ScheduledBackups } from './model/backup/schedule.ts';
 import { errors, refusal } from './model/errors.ts';
 import { exitReasonLengthMax } from './model/exit-reason.ts';
@@ -198,6 +200,7 @@ export class Node {
   readonly #timeouts: TimeoutsController;
   readonly #probes: RegistrantProbes;
   readonly #keys: KeyRotation;
+  readonly #credentials: Credentials;
   readonly #sites: Sites;
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
@@ -232,6 +235,7 @@ export class Node {
     this.#fitness = new Fitness(context, decisions, loads, peers);
     this.#exits = new ExitReasons(context, decisions, peers);
     this.#keys = new KeyRotation(context, decisions, init.keys);
+    this.#credentials = new Credentials(context, decisions, init.keys);
 
     // The agents that run on this node, and the replicas that it holds.
     const { state } = decisions;
@@ -622,7 +626,8 @@ export class Node {
   // ---- messages ----
 
   #onMessage({ from, cluster, message: received, disk }: EventOf<'message'>): void {
-    const message = this.#removed.filterMessage(from, received);
+    const ofPresent = this.#removed.filterMessage(from, received);
+    const message = ofPresent && filterStranger(this.#decisions, from, ofPresent);
     if (message === undefined) return;
     if (message.type === 'removed') {
       if (this.#cluster === '') this.#founding.onRemoved(message.body.node);
@@ -648,7 +653,8 @@ export class Node {
   }
 
   #onHello(from: NodeId, cluster: string, hello: MessageOf<'hello'>): void {
-    this.#peers.onHello(from, cluster, hello);
+    const isOutsider = this.#cluster === '' && cluster === '' && !this.#credentials.provesFounder(from, hello);
+    this.#peers.onHello(from, cluster, isOutsider ? { ...hello, joinsOnly: true } : hello);
     this.#detector.onIntroduced(from, hello.boot, hello.incarnation);
     if (this.#cluster === '' && cluster !== '') {
       if (this.#founding.mayJoin(cluster, from)) this.#adopt(cluster);
@@ -662,13 +668,16 @@ export class Node {
   }
 
   readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {
-    foundAsk: (from, body) => this.#cluster === '' && this.#founding.onAsk(from, body),
+    foundAsk: (from, body) =>
+      this.#cluster === '' && this.#credentials.mayFound(from) && this.#founding.onAsk(from, body),
     foundPledge: (from, body) =>
-      this.#cluster === '' ? this.#founding.onPledge(from, body) : this.#tellAboutFounder(from, body.pledgedTo),
+      this.#cluster === ''
+        ? this.#founding.onPledge(from, { ...body, granted: body.granted && this.#credentials.mayFound(from) })
+        : this.#tellAboutFounder(from, body.pledgedTo),
     foundRelease: (from, body) => this.#cluster === '' && this.#founding.onRelease(from, body),
     join: (from, body) =>
       !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#keys.vouch(from, body)),
-    joinDenied: () => {},
+    joinDenied: (from, body) => this.#membership.onDenied(from, body),
     keysHeld: (from, body) => this.#keys.onHeld(from, body),
     leave: (from, body) => this.#membership.onLeave(from, body),
     ended: (from, body) => this.#exits.onEnded(from, body),
@@ -730,7 +739,11 @@ export class Node {
   readonly #ask = (operation: Operation, done: Done): void => this.#requests.ask(operation, done);
 
   readonly #peerFacts: PeerFacts = {
-    introduction: (to) => ({ incarnation: this.#detector.incarnation, ...this.#disks.introduction(to) }),
+    introduction: (to) => ({
+      incarnation: this.#detector.incarnation,
+      ...this.#disks.introduction(to),
+      ...this.#credentials.inHello(),
+    }),
     isSuspected: (node) => this.#detector.accusers(node).length > 0,
   };
 
@@ -800,6 +813,7 @@ export class Node {
       return this.#manager.drains.progress([self]).get(self)?.waitsFor ?? [];
     },
     disks: () => this.#disks,
+    credentials: () => this.#credentials,
   };
 
   /** Number of tasks that wait for an agent, as far as this node knows. */

@@ -2,10 +2,12 @@
 export const names = {
   store: 'store',
   identity: 'identity.key',
+  /** A copy of the directory's first identity, which signs the later ones. */
+  hostKey: 'host.key',
   note: 'rejoining',
   /** Written by a node whose disk the cluster has refused as an older copy. */
   refused: 'refused',
-  /** Written by a node whose network key the others refuse. */
+  /** Written by a node whose network key the others refuse, or that the leader denies. */
   keyRefused: 'key-refused',
   /** Written by `conclave rejoin`. */
   rejoinRequest: 'rejoin',

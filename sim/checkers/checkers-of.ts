@@ -14,6 +14,7 @@ import { storedWorkOf } from '../oracle/stored-work.ts';
 import { entryOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';
 import { AsInvited } from './anytime/access/as-invited.ts';
+import { Entitled } from './anytime/access/entitled.ts';
 import { ShutOut } from './anytime/access/shut-out.ts';
 import { SoundKeys } from './anytime/access/sound-keys.ts';
 import type { AcknowledgedByMajority } from './anytime/acknowledged-by-majority.ts';
@@ -110,7 +111,7 @@ export function checkersOf(judged: Judged): Checker[] {
   world.watch(proposals);
   const times = { nowMs: () => world.nowMs, proposedMs: (index: number) => proposals.of(index) };
   const leader = (): NodeId | undefined => leaders.leader?.node;
-  const asInvited = new AsInvited();
+  const asInvited = new AsInvited((node) => world.credentials.of(node).host);
   return [
     leaders,
     new ElectedByMajority(read),
@@ -125,7 +126,7 @@ export function checkersOf(judged: Judged): Checker[] {
         return found && joinsIn([entryOf(found)]).find(({ node }) => node === joiner)?.start;
       },
     }),
-    ...(plan.isKeyless ? [] : [new SoundKeys(world.keys)]),
+    ...(plan.isKeyless ? [] : [new SoundKeys(world.keys), new Entitled((node) => world.credentials.of(node))]),
     ...logCheckers(plan),
     new SoundRelay(),
     new MatchedReply(),

@@ -88,6 +88,7 @@ import { Losses } from '../oracle/losses.ts';
 import { LoweredLimits } from '../oracle/lowered-limits.ts';
 import { chooseMajority } from '../oracle/majority.ts';
 import type { SimNode } from '../world/host.ts';
+import { Intruder } from '../world/intruder.ts';
 import { StolenNode } from '../world/stolen-node.ts';
 import { type SharedTime, World } from '../world/world.ts';
 import { Disaster } from './disaster/disaster.ts';
@@ -275,7 +276,10 @@ export class Simulation {
     const init = { ...given, settings: logVersionMax === undefined ? settings : { ...settings, logVersionMax } };
     const { workload, ledger, plan } = this;
     const agentOn = (node: NodeId) => workload.agents.find((id) => ledger.agents.get(id)?.active?.host === node);
-    const create = (own: NodeInit): Node => (plan.admissions?.areStolen ? new StolenNode(own, agentOn) : new Node(own));
+    const create = (own: NodeInit): Node => {
+      if (this.world.credentials.of(own.id).intruder) return new Intruder(own);
+      return plan.admissions?.areStolen ? new StolenNode(own, agentOn) : new Node(own);
+    };
     const node = this.aroundNode(init, create);
     const hasStrategies = plan.extensions && installedOn(plan.extensions, this.world, given.id).hasStrategies;
     return hasStrategies ? withCustomStrategies(node) : node;

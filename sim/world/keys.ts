@@ -1,6 +1,7 @@
 import type { EffectOf, Report } from '../../node/core/interface/effect.ts';
 import type { KeysInit } from '../../node/core/membership/key-rotation.ts';
 import { type KeyRing, mayConnect, newestOf, ringOfFile, withKeyFile } from '../../node/core/model/access/keys.ts';
+import type { Proofs } from '../../node/core/model/access/proof.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Network } from '../engine/network.ts';
@@ -33,6 +34,7 @@ export class WorldKeys implements Observer {
   readonly outlastsCluster = true;
   readonly #network: Network;
   readonly #timeline: Timeline;
+  readonly #proofsOf: (node: NodeId) => Proofs;
   readonly #machines = new Map<NodeId, Machine>();
   /** The key of the last connection between two nodes. */
   readonly #connections = new Map<string, string>();
@@ -46,7 +48,8 @@ export class WorldKeys implements Observer {
   #reportedIndex = 0;
 
   /** `isKeyless`: the machines have no file with a network key. */
-  constructor(network: Network, timeline: Timeline, isKeyless = false) {
+  constructor(network: Network, timeline: Timeline, proofsOf: (node: NodeId) => Proofs, isKeyless = false) {
+    this.#proofsOf = proofsOf;
     this.#newest = ringOfFile(isKeyless ? undefined : { origin: 'origin', generation: 1, key: networkKey(0) });
     this.#network = network;
     this.#timeline = timeline;
@@ -88,7 +91,7 @@ export class WorldKeys implements Observer {
   start(node: NodeId): KeysInit {
     const ring = this.onDisk(node);
     this.#machine(node).inUse = ring;
-    return { ring, fileKeys: [signingKey(0)], newKey: () => networkKey(++this.#made) };
+    return { ring, fileKeys: [signingKey(0)], newKey: () => networkKey(++this.#made), proofs: this.#proofsOf(node) };
   }
 
   use(node: NodeId, { ring, members }: EffectOf<'keepKeys'>): void {

@@ -17,6 +17,7 @@ import { between, type Cut } from '../engine/reach.ts';
 import { Timeline } from '../engine/timeline.ts';
 import { Trace } from '../engine/trace.ts';
 import { defaultRunner, type RunnerSettings } from './agents.ts';
+import { WorldCredentials } from './credentials.ts';
 import { Host, type HostEvents, type NodeFactory } from './host.ts';
 import { WorldKeys } from './keys.ts';
 import type { LinkTransport } from './links.ts';
@@ -116,6 +117,7 @@ export class World {
   readonly trace: Trace;
   readonly network: Network;
   readonly keys: WorldKeys;
+  readonly credentials: WorldCredentials;
   /** The links to this cluster's home or sites; without them a dial gets no answer. */
   links: LinkTransport | undefined;
   #isFounded = false;
@@ -143,8 +145,10 @@ export class World {
     this.trace = options.shared?.trace ?? new Trace();
     this.network = new Network(this.timeline, this.random.fork('network'), { ...defaultNetwork, ...options.network });
     this.#programs = new Map(Object.entries(options.programs ?? {}));
-    this.keys = new WorldKeys(this.network, this.timeline, options.isKeyless);
-    this.#observers = new Observers([this.keys, ...(options.checkers ?? [])]);
+    this.credentials = new WorldCredentials(this.timeline, options.isKeyless);
+    const proofsOf = (node: NodeId) => this.credentials.proofsOf(node);
+    this.keys = new WorldKeys(this.network, this.timeline, proofsOf, options.isKeyless);
+    this.#observers = new Observers([this.keys, this.credentials, ...(options.checkers ?? [])]);
     this.#hostEvents = this.#listen();
     const starts = this.random.fork('starts');
     for (let i = 0; i < options.nodes; i++) this.addNode(starts.between(0, options.startSpreadMs ?? 0));
@@ -376,6 +380,7 @@ export class World {
     this.gone.add(node);
     const heir = this.addNode(0, addressIndexOf(profile), disk.isRejoining ? 0 : undefined);
     this.keys.inherit(heir, node);
+    this.credentials.inherit(heir, node);
     this.act('mend', node, `its damaged store is set aside, and it goes on as ${heir}`);
   }
 

@@ -82,6 +82,7 @@ describe('a node that cannot start says why, what is unchanged, and what to do',
       ['CONCLAVE_TOKEN_PUBLIC_KEY_FILE', rsa.export({ type: 'spki', format: 'pem' }), /that is not an Ed25519 public/],
       ['CONCLAVE_TOKEN_PUBLIC_KEY_FILE', privateKey.export({ type: 'pkcs8', format: 'pem' }), /that is not an Ed25519/],
       ['CONCLAVE_NETWORK_KEY_FILE', 'no key', /that is not a network key/],
+      ['CONCLAVE_JOIN_KEY_FILE', 'no key', /that is not a join key/],
     ] as const;
     for (const [name, content, reason] of files) {
       const file = join(directory, 'bad.key');
@@ -189,6 +190,7 @@ describe('a node that cannot start says why, what is unchanged, and what to do',
         const { code, text } = await start(second).ended;
         expect([code, text]).toEqual([73, expect.stringMatching(/in use: another node runs on it/)]);
         expect((await readdir(data)).sort()).toEqual([
+          'host.key',
           'identity.key',
           'network',
           'processes',

@@ -17,7 +17,7 @@ import { fileText, withLineFeeds } from '../../core/primitives/file-text.ts';
 import { gatewayBypassIn } from '../../flows/model/gateway-bypass.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
-import { refreshNetworkKey } from './home-keys.ts';
+import { checkJoinKey, refreshNetworkKey } from './home-keys.ts';
 import { openRequest, probe, readText } from './http-request.ts';
 import { describeUnmoved, takeJoinAddress } from './join-settings.ts';
 import { signToken } from './token.ts';
@@ -96,6 +96,7 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
       await home.checkKeys();
       await home.checkKeysAreOwn();
     }
+    await home.addJoinKey();
     const woken = founded ? await fetchNetworkKey(options) : [];
     const findLeader: FindLeader = async (asked) => {
       const token = await signToken(home).catch(() => undefined);
@@ -154,7 +155,9 @@ async function fetchNetworkKey({ fleet, home, count, signal }: BringUpOptions): 
   const revived = mustWake ? (await fleet.up(highest, undefined, signal, isHealthy)).revived : [];
   if (mustWake) await waitForMembers({ fleet, home, ...(signal && { signal }) });
   await dismissRemoved(fleet, home);
-  await refreshNetworkKey(home, await fleet.list());
+  const listed = await fleet.list();
+  await refreshNetworkKey(home, listed);
+  if (count > nodes.length) await checkJoinKey(home, listed);
   return revived;
 }
 

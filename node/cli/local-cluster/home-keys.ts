@@ -1,6 +1,7 @@
 import { createPublicKey } from 'node:crypto';
+import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { FleetNode } from '../../../docker/fleet.ts';
+import { FleetError, type FleetNode } from '../../../docker/fleet.ts';
 import type { KeyFilesAnswer, KeysAnswer } from '../../api/routes/access/key-routes.ts';
 import { type Home, keyFiles } from './home.ts';
 import { openRequest, readText } from './http-request.ts';
@@ -22,13 +23,10 @@ export async function keepNetworkKey(home: Home, files: KeyFilesAnswer): Promise
     await home.writeSecret(keyFiles.networkKey, Buffer.from(files.network_key, 'base64'));
 }
 
-/**
- * Fetches the newest network key from the running nodes, since the cluster replaces it by itself after a removal. Nodes
- * that do not answer, or are too old to have the route, leave the home as it is.
- */
-export async function refreshNetworkKey(home: Home, nodes: readonly FleetNode[]): Promise<void> {
+/** Returns a few running nodes and a way to call them; undefined without such nodes or without the signing key. */
+async function askerOf(home: Home, nodes: readonly FleetNode[]) {
   const running = nodes.filter(({ state }) => state === 'running').slice(0, askedMax);
-  if (running.length === 0 || (await home.tokenPrivateKey()) === undefined) return;
+  if (running.length === 0 || (await home.tokenPrivateKey()) === undefined) return undefined;
   const headers = { authorization: `Bearer ${await signToken(home)}` };
   const get = async <T>(admin: string, path: string): Promise<T> => {
     const signal = AbortSignal.timeout(requestTimeoutMs);
@@ -37,6 +35,30 @@ export async function refreshNetworkKey(home: Home, nodes: readonly FleetNode[])
     if (answer.statusCode !== 200) throw new Error(text);
     return JSON.parse(text) as T;
   };
+  return { running, get };
+}
+
+/** Throws `FleetError` if the running cluster would deny a new node with the home's join key. */
+export async function checkJoinKey(home: Home, nodes: readonly FleetNode[]): Promise<void> {
+  const asker = await askerOf(home, nodes);
+  const asked = asker?.running.map(({ admin }) => asker.get<KeysAnswer>(admin, '/keys')) ?? [];
+  const { join } = (await Promise.any(asked).catch(() => undefined)) ?? {};
+  const own = await home.readSecret(keyFiles.joinKey);
+  if (join === undefined || (own !== undefined && join?.public_key === publicHalfOf(own))) return;
+  throw new FleetError(
+    `The cluster admits no new node with the join key in ${home.directory}. No node was added. Run ` +
+      `"conclave keys rotate join --name ${basename(home.directory)}", and then this command again.`,
+  );
+}
+
+/**
+ * Fetches the newest network key from the running nodes, since the cluster replaces it by itself after a removal. Nodes
+ * that do not answer, or are too old to have the route, leave the home as it is.
+ */
+export async function refreshNetworkKey(home: Home, nodes: readonly FleetNode[]): Promise<void> {
+  const asker = await askerOf(home, nodes);
+  if (asker === undefined) return;
+  const { running, get } = asker;
   const deadline = performance.now() + newKeyWithinMs;
   do {
     const keys = await Promise.any(running.map(({ admin }) => get<KeysAnswer>(admin, '/keys'))).catch(() => undefined);

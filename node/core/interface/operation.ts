@@ -151,7 +151,7 @@ export type Operation =
   | GatewayOperation
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
-  | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing'; publicKey: string }))
+  | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing' | 'join'; publicKey: string }))
   /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
   | { type: 'retireKeys'; kind: KeyKind; spares?: string }
   | { type: 'tokens'; consistency: 'leader' }

@@ -1,6 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type KeyRing, newestOf, removedInRingMax, ringOfFile, verifyingKeys } from '../model/access/keys.ts';
+import type { Proofs } from '../model/access/proof.ts';
 import { hasUnusedKeys, isKeyHolder, keyHolders, lackingNetworkKey } from '../state-machine/access/key-apply.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
@@ -11,6 +12,8 @@ export interface KeysInit {
   fileKeys: readonly string[];
   /** Makes a network key. The node's own generator is not good enough for secrets. */
   newKey(): string;
+  /** Omitted for a node that proves nothing, and accepts no proof. */
+  proofs?: Proofs;
 }
 
 const withoutKeys: KeysInit = { ring: ringOfFile(), fileKeys: [], newKey: () => '' };

@@ -11,6 +11,7 @@ import { type Draft, type Joiner, joinsIn } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
+import type { Credentials, Denial } from './credentials.ts';
 import type { Detector } from './detector.ts';
 import type { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin, type KnownDisks } from './known-disks.ts';
@@ -54,6 +55,9 @@ export class Membership {
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
   readonly #disks: () => DisksForJoin;
+  readonly #credentials: Credentials;
+  /** The leader's last reason not to admit this start. */
+  #denial: string | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
   #joinAskedMs = Number.NEGATIVE_INFINITY;
   #lookMs = Number.NEGATIVE_INFINITY;
@@ -82,11 +86,17 @@ export class Membership {
     hosting: Hosting,
     logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
     goneMembers: GoneMembers,
-    of: { cluster: () => string; waitsFor: () => readonly string[]; disks: () => DisksForJoin },
+    of: {
+      cluster: () => string;
+      waitsFor: () => readonly string[];
+      disks: () => DisksForJoin;
+      credentials: () => Credentials;
+    },
   ) {
     this.#context = context;
     this.#decisions = decisions;
     this.#goneMembers = goneMembers;
+    this.#credentials = of.credentials();
     this.#changes = decisions.state.members.watch();
     this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
@@ -105,6 +115,7 @@ export class Membership {
 
   tick(): void {
     this.#peers.isMember = this.isMember();
+    if (this.#peers.isMember) this.#denial = undefined;
     if (this.#isOver()) return;
     if (this.#cluster() === '') {
       if (this.#leavingSinceMs !== undefined) this.#exit('it was no member of a cluster');
@@ -214,27 +225,50 @@ export class Membership {
       start,
       profile: { ...profile, logVersion: logVersionOf(settings) },
       ...this.#disks().inJoin(),
+      ...this.#credentials.inJoin(),
       ...(growsTo > 0 && { growsTo }),
     };
   }
 
   onJoin(from: NodeId, join: MessageOf<'join'>): void {
     const { leader } = this.#decisions;
-    if (this.#decisions.mayLead()) this.#onJoinAsLeader(join);
+    if (this.#decisions.mayLead()) this.#onJoinAsLeader(from, join);
     // A join request is forwarded only once: when it comes from the joining node itself.
     else if (join.node === from && leader !== '' && leader !== this.#context.self && this.#peers.canReach(leader)) {
       this.#context.out.send(leader, { type: 'join', body: join });
     }
   }
 
-  #onJoinAsLeader(join: MessageOf<'join'>): void {
+  #onJoinAsLeader(from: NodeId, join: MessageOf<'join'>): void {
     const { node, start, growsTo } = join;
+    // Before the request takes a place in a batch, and while the way back is known.
+    const verdict = this.#credentials.judge(join);
+    if ('reason' in verdict) return this.#deny(from, join, verdict);
     if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit([join]);
     // A node repeats its request until it has read its admission.
     const isAdmitted = this.#decisions.state.sessionOf(node, start) !== undefined;
     if (isAdmitted || this.#decisions.isProposed('memberJoin', nameOfJoin(join))) return;
     this.#batches.add(join);
     this.#admitBatch();
+  }
+
+  #deny(via: NodeId, { node, start, boot, profile }: MessageOf<'join'>, denial: Denial): void {
+    this.#context.out.send(via, { type: 'joinDenied', body: { node, start, ...denial } });
+    if (!denial.isTransient) this.#turnAway(node, profile?.name ?? node, boot, denial.reason);
+  }
+
+  /** A denied node goes on asking: the leader may be a deposed one, and an operator may change the cluster's join key. */
+  onDenied(from: NodeId, denied: MessageOf<'joinDenied'>): void {
+    const { self, start, profile, out } = this.#context;
+    const { node, reason, isTransient } = denied;
+    if (node !== self) {
+      if (from === this.#decisions.leader && this.#peers.isConnected(node))
+        out.send(node, { type: 'joinDenied', body: denied });
+      return;
+    }
+    if (denied.start !== start || this.isMember() || reason === this.#denial) return;
+    this.#denial = reason;
+    if (!isTransient) reportLocally(this.#context, 'joinDenied', `${profile.name} is not admitted: ${reason}`);
   }
 
   #admitBatch(): void {
@@ -289,7 +323,8 @@ export class Membership {
   }
 
   /** The node of a request, unless it is a member already or may not become one. */
-  #checked({ node, boot, start, profile, keyGeneration = 1 }: MessageOf<'join'>): Joiner | undefined {
+  #checked(join: MessageOf<'join'>): Joiner | undefined {
+    const { node, boot, start, profile, keyGeneration = 1 } = join;
     const { state } = this.#decisions;
     if (profile === undefined || start === '' || start.length > startLengthMax) return undefined;
     if (state.isOutdated(node, boot, start)) return this.#turnAway(node, profile.name, boot, whyOutdated(profile.name));
@@ -297,7 +332,9 @@ export class Membership {
     // The node asks again, and is admitted once it has come with the newest key.
     if (!hasNetworkKey(state, node, keyGeneration)) return undefined;
     const refused = whyNoMember(state, profile, !state.members.has(node));
-    return refused === undefined ? { node, boot, start, profile } : this.#turnAway(node, profile.name, boot, refused);
+    if (refused !== undefined) return this.#turnAway(node, profile.name, boot, refused);
+    const verdict = this.#credentials.judge(join);
+    return 'reason' in verdict ? undefined : { node, boot, start, profile, ...verdict };
   }
 
   /**
@@ -305,8 +342,8 @@ export class Membership {
    * so it must not come back as the same node.
    */
   #turnAway(node: NodeId, name: string, boot: number, why: string): undefined {
-    if (this.#turnedAway.has(node)) return;
-    if (this.#turnedAway.size < limits.contactsMax) this.#turnedAway.add(node);
+    if (this.#turnedAway.has(node) || this.#turnedAway.size >= limits.contactsMax) return;
+    this.#turnedAway.add(node);
     const text = `${name} is not admitted: ${why}`;
     reportLocally(this.#context, 'joinRefused', text, { node, name, boot });
   }
@@ -329,7 +366,7 @@ export class Membership {
   /** Why this node cannot serve users; undefined when it can. */
   whyNotReady(): string | undefined {
     if (this.#cluster() === '') return 'it has not met a cluster yet';
-    if (!this.isMember()) return 'the cluster has not admitted it yet';
+    if (!this.isMember()) return `the cluster has not admitted it yet${this.#denial ? `: ${this.#denial}` : ''}`;
     if (this.isLeaving) return 'it was asked to stop';
     return this.#decisions.hearsQuorum() ? undefined : 'it hears no leader with a majority';
   }
@@ -337,6 +374,7 @@ export class Membership {
   /** What a node that knows its cluster lacks to serve users, for its log; undefined when it is ready or stops. */
   awaited(): string | undefined {
     if (this.isLeaving) return undefined;
+    if (this.#denial !== undefined) return `the leader to admit it, but ${this.#denial}`;
     if (this.#decisions.hearsQuorum()) {
       if (this.isMember()) return undefined;
       return this.#holdsJoin ? 'a majority of the voters to check its data directory' : 'the leader to admit it';

@@ -55,7 +55,7 @@ const dialFailureTexts: Record<DialFailure, (address: string) => string> = {
 /** What a node tells a peer about its incarnation and about the disks of both. */
 export type Introduction = Pick<
   MessageOf<'hello'>,
-  'incarnation' | 'start' | 'votes' | 'knownDisk' | 'firstFound' | 'unconfirmed'
+  'incarnation' | 'start' | 'votes' | 'knownDisk' | 'firstFound' | 'unconfirmed' | 'joinKey'
 >;
 
 /** What other parts of this node know about its peers. */

@@ -308,6 +308,9 @@ const appliers: Appliers = {
       if (member.membership !== 'alive' || survivors.includes(member.node)) continue;
       state.changeMembership(member, 'dead', index);
     }
+    // The operator's choice counts, also of a snapshot from before its host rejoined.
+    for (const node of survivors)
+      if (state.admissions.isSuperseded(node)) state.admissions.succeed(node, node, (one) => state.members.has(one));
     const [first = ''] = survivors;
     state.voterNote = { node: first, votes: true, reason: 'the cluster was recovered from its log' };
     const older = olderState ? goOnWith(state, survivors) : [];

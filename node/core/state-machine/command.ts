@@ -51,6 +51,10 @@ export interface Joiner {
   boot: number;
   start: string;
   profile: Profile;
+  /** An earlier id of the node's host, whose key has signed this one. */
+  host?: NodeId;
+  /** The public half of the join key that has signed this id. */
+  joinKey?: string;
 }
 
 /**

@@ -12,6 +12,16 @@ export class IdentityDamaged extends Error {
 /** Name of the key file in the data directory. */
 export const identityFileName = names.identity;
 
+/** Undefined for a damaged key. No error tells the cause, which may contain key material. */
+export function parseIdentity(bytes: Uint8Array): Ed25519PrivateKey | undefined {
+  try {
+    const key = privateKeyFromProtobuf(bytes);
+    return key.type === 'Ed25519' ? key : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Loads the node's Ed25519 key from the data directory. The first start generates it, readable by its owner only. */
 export async function loadIdentity(directory: string): Promise<Ed25519PrivateKey> {
   const file = join(directory, identityFileName);
@@ -26,12 +36,8 @@ export async function loadIdentity(directory: string): Promise<Ed25519PrivateKey
     await rename(fresh, file);
     return key;
   }
-  try {
-    const key = privateKeyFromProtobuf(bytes);
-    if (key.type === 'Ed25519') return key;
-  } catch {
-    // The error below does not include the cause, which may contain key material.
-  }
+  const key = parseIdentity(bytes);
+  if (key !== undefined) return key;
   throw new IdentityDamaged(
     `The identity of this node, ${file}, is damaged. Nothing was changed. Restore it, or start with an empty data ` +
       'directory: the node joins as a new member and gets its state from the others.',

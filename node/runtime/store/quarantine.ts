@@ -2,7 +2,7 @@ import { mkdir, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { names, type Step, stepsAside, whyMissing } from '../../store/quarantine.ts';
-import { loadIdentity } from '../network/identity.ts';
+import { loadIdentity, parseIdentity } from '../network/identity.ts';
 import type { Store } from '../runner/ports.ts';
 import { syncDirectory, writeDurably } from './durable-file.ts';
 import { isUnmade } from './level-files.ts';
@@ -39,6 +39,8 @@ export interface Rejoin {
 export interface Disk {
   store: Store;
   identity: Ed25519PrivateKey;
+  /** Proves to the cluster that a new identity has the host, and so the rights, of a former one. */
+  hostKey: Ed25519PrivateKey;
   rejoin: Rejoin | undefined;
 }
 
@@ -76,18 +78,31 @@ export async function openDisk(init: DiskInit): Promise<Disk> {
     const identity = await loadIdentity(dataDirectory);
     // Before the first batch, because a written store without an identity means that the identity was lost.
     if (store.batch === 0) await syncDirectory(dataDirectory);
-    return { store, identity, rejoin: await readNote(dataDirectory) };
+    const hostKey = (await keepHostKey(dataDirectory)) ?? identity;
+    return { store, identity, hostKey, rejoin: await readNote(dataDirectory) };
   } catch (error) {
     await store.close();
     throw error;
   }
 }
 
+/** Returns the host key. One that is missing or damaged is replaced by the present identity, if there is one. */
+async function keepHostKey(dataDirectory: string): Promise<Ed25519PrivateKey | undefined> {
+  const read = async (name: string): Promise<Uint8Array> =>
+    (await has(dataDirectory, name)) ? readFile(join(dataDirectory, name)) : new Uint8Array();
+  const kept = parseIdentity(await read(names.hostKey));
+  if (kept !== undefined) return kept;
+  const bytes = await read(names.identity);
+  const identity = parseIdentity(bytes);
+  if (identity !== undefined) await writeDurably(join(dataDirectory, names.hostKey), bytes);
+  return identity;
+}
+
 /** Notes that the cluster has refused this disk, which `conclave rejoin` demands before it gives up a disk. */
 export const noteRefusal = (dataDirectory: string, reason: string): Promise<void> =>
   writeDurably(join(dataDirectory, names.refused), `${reason}\n`);
 
-/** Notes that other nodes refuse the network key, so that the next start redeems a new invitation. */
+/** Notes that other nodes refuse the network key or deny this node, so that the next start redeems a new invitation. */
 export const noteRefusedKey = (dataDirectory: string): Promise<void> =>
   writeDurably(join(dataDirectory, names.keyRefused), '');
 
@@ -135,6 +150,7 @@ async function setAside(dataDirectory: string, what: string, seen: number | unde
     // Another process may have moved the store already and created a new one in its place.
     if ((await inodeOf(directory)) !== seen) return false;
     await mkdir(directory, { recursive: true, mode: 0o700 });
+    await keepHostKey(dataDirectory);
     for (const step of stepsAside(`${JSON.stringify(note)}\n`, aside)) await carryOut(dataDirectory, step);
     return true;
   }).catch((error: Error) => {

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Observer } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Losses } from '../../oracle/losses.ts';
+import { joinKeys } from '../../world/credentials.ts';
 import type { World } from '../../world/world.ts';
 
 export interface AdmissionSettings {
@@ -18,6 +19,8 @@ export interface AdmissionSettings {
   areStolen: boolean;
   /** Whether the operator removes only a voter without which those that the leader hears are no majority. */
   aimsAtMajority?: boolean;
+  /** Number of machines that have the network key and try to join without being wanted. */
+  intruders?: number;
 }
 
 /** Draws the operator; undefined in most runs. */
@@ -29,11 +32,13 @@ export function drawAdmissions(random: Random): AdmissionSettings | undefined {
     removalsMax: random.pick([1, 1, 2]),
     areStolen: random.chance(0.6),
     aimsAtMajority: random.chance(0.4),
+    intruders: random.pick([0, 1, 3]),
   };
 }
 
 const candidatesMax = 30;
 const restartMs = 1_500;
+const intrusionMs = 3_000;
 /** A majority is bare only for moments, so the operator looks for one more often than it acts, ms. */
 const aimEveryMs = 100;
 const secretHashOf = (number: number): string => number.toString(16).padStart(64, '0');
@@ -71,6 +76,24 @@ export class Admissions implements Observer {
     this.#untilMs = untilMs;
     this.#actLater();
     if (this.#settings.aimsAtMajority) this.#aimLater();
+    const random = this.#world.random.fork('intruders');
+    for (let left = this.#settings.intruders ?? 0; left > 0; left--)
+      this.#world.timeline.after(random.between(0, untilMs - this.#world.nowMs), () => this.#intrude(random));
+  }
+
+  /** Starts a machine with no join key, with a wrong one, or with the signatures of another node. */
+  #intrude(random: Random): void {
+    const world = this.#world;
+    const replays = random.pick(world.nodes);
+    // A cluster without keys is open to all.
+    if (world.keys.onDisk(replays).network.length === 0) return;
+    const node = world.addNode(0, undefined, 0);
+    const holdings = random.pick([{ joinKeys: [] }, { joinKeys: [joinKeys.wrong] }, { intruder: { replays } }]);
+    Object.assign(world.credentials.of(node), { joinKeys: [], intruder: {} }, holdings);
+    world.act('fault', node, 'an intruder with the network key');
+    world.restart(node);
+    world.gone.add(node);
+    world.timeline.after(intrusionMs, () => world.crash(node));
   }
 
   #aimLater(): void {
@@ -113,6 +136,7 @@ export class Admissions implements Observer {
 
   reported(_node: NodeId, { kind, details }: Report): void {
     const node = String(details.node);
+    if (kind === 'memberJoined' && this.nonVoters.has(this.#world.credentials.of(node).host)) this.nonVoters.add(node);
     if (kind !== 'memberRemoved' || this.removed.has(node)) return;
     this.removed.add(node);
     if (this.#isHealed || this.#doomed.has(node)) this.#losses.damage(node);
@@ -158,6 +182,7 @@ export class Admissions implements Observer {
     if (++this.#candidateCount > candidatesMax) return;
     const node = world.addNode(0, undefined, 0);
     world.gone.add(node);
+    world.credentials.of(node).joinKeys = [];
     const secretHash = this.#random.chance(0.15) ? secretHashOf(0) : invitation.secretHash;
     const operation: Operation = { type: 'redeemInvitation', id: invitation.id, secretHash, node, name: node };
     let hasStarted = false;

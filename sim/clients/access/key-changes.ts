@@ -1,6 +1,7 @@
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
+import { joinKeys } from '../../world/credentials.ts';
 import { signingKey } from '../../world/keys.ts';
 import type { World } from '../../world/world.ts';
 import type { Participant } from '../participant.ts';
@@ -10,12 +11,18 @@ export interface KeyChangeSettings {
   everyMsMax: number;
   /** Whether the operator also retires network keys, which locks out the members that are away. */
   retiresNetwork?: boolean;
+  /** Whether the operator also replaces the join key. */
+  replacesJoinKey?: boolean;
 }
 
 /** A third of the runs change keys. */
 export function drawKeyChanges(random: Random): KeyChangeSettings | undefined {
   if (!random.chance(1 / 3)) return undefined;
-  return { everyMsMax: random.pick([300, 2_000, 6_000]), retiresNetwork: random.chance(1 / 3) };
+  return {
+    everyMsMax: random.pick([300, 2_000, 6_000]),
+    retiresNetwork: random.chance(1 / 3),
+    replacesJoinKey: random.chance(0.5),
+  };
 }
 
 /**
@@ -45,6 +52,8 @@ export class KeyChanges implements Participant {
   }
 
   #next(): Operation {
+    if (this.#settings.replacesJoinKey && this.#random.chance(0.2) && this.#world.credentials.hasJoinKey)
+      return { type: 'rotateKey', kind: 'join', publicKey: joinKeys.second };
     if (this.#settings.retiresNetwork && this.#random.chance(0.3)) {
       this.#world.keys.restartMember = (node) => this.#restart(node);
       return { type: 'retireKeys', kind: 'network' };

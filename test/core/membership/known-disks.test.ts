@@ -51,6 +51,12 @@ function meeting(log: Write[] = []) {
   return handle;
 }
 
+/** A log in which `n3` is a member, so that its messages count. */
+const withMember = [
+  writeJson(keys.hardState, { term: 1, vote: '' }),
+  ...Raft.bootstrapEntries({ voters: ['n3'], learners: [] }).map(writeEntry),
+];
+
 const kindsOf = (effects: Effect[]) =>
   effects.flatMap((effect) => (effect.type === 'report' ? [effect.report.kind] : []));
 const exitsOf = (effects: Effect[]) => effects.filter((effect) => effect.type === 'exit');
@@ -78,7 +84,7 @@ describe('a node that comes back', () => {
   });
 
   test('a forwarded join request is refused when the disk has fewer writes than known', () => {
-    const handle = meeting();
+    const handle = meeting(withMember);
     handle(saying('a', 0, 12));
     handle({ type: 'disconnected', node: 'n2' });
     const forwarded = (foundBatch: number): string[] => {
@@ -97,7 +103,7 @@ describe('a node that comes back', () => {
     const join = { node: 'n2', boot: 2, start: 'b', profile: profileOf('n2'), foundBatch: 20, firstFound };
     const forwarded: Event = { type: 'message', from: 'n3', cluster, message: { type: 'join', body: join } };
     for (const event of [saying('b', 20, 21, { firstFound }), forwarded]) {
-      const handle = meeting();
+      const handle = meeting(withMember);
       handle(saying('a', 8, 12, knownFrom === undefined ? {} : { firstFound: knownFrom, unconfirmed: true }));
       handle({ type: 'disconnected', node: 'n2' });
       if (event !== forwarded) handle({ type: 'connected', node: 'n2' });
@@ -202,7 +208,7 @@ test('a restarted node confirms states of agents only after voters have compared
   // The machine is so busy that no voter was heard for seconds.
   for (const agent of ['fenced', 'loose~b1']) {
     const message = { type: 'seal' as const, body: { agent, epoch: 7 } };
-    handle({ type: 'message', from: 'n9', cluster, message }, 10_000);
+    handle({ type: 'message', from: 'n3', cluster, message }, 10_000);
   }
   expect(promised(handle({ type: 'persisted', id: 99 }, 10_000))).toEqual(['loose~b1']);
   for (const nowMs of [10_400, 10_800, 11_200]) expect(promised(handle({ type: 'wake' }, nowMs))).toEqual([]);

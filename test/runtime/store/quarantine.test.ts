@@ -40,13 +40,29 @@ async function damage(dataDirectory: string): Promise<void> {
 const asideIn = async (directory: string): Promise<string[]> =>
   (await readdir(directory)).filter((name) => name.startsWith('store.damaged-')).sort();
 
+test.each<[string, (directory: string) => Promise<unknown>]>([
+  ['the loss of the store', (directory) => rm(join(directory, 'store'), { recursive: true })],
+  ['the loss of the identity', (directory) => rm(join(directory, 'identity.key'))],
+  [
+    'damage in a directory that has none yet',
+    (directory) => rm(join(directory, 'host.key')).then(() => damage(directory)),
+  ],
+])('the first identity is the host key after %s', async (_, harm) => {
+  const dataDirectory = await newDirectory();
+  const { id } = await start(dataDirectory);
+  await harm(dataDirectory);
+  const { store, identity, hostKey } = await openDisk({ dataDirectory, rejoins: true, canJoin: true });
+  await store.close();
+  expect([identity, hostKey].map(({ publicKey }) => publicKey.toString() === id)).toEqual([false, true]);
+});
+
 describe('a node whose store is intact', () => {
   test('the node keeps its identity', async () => {
     const directory = await newDirectory();
     const first = await start(directory);
     expect(first.rejoin).toBeUndefined();
     expect(await start(directory)).toEqual({ id: first.id, keys: ['meta/boot'], rejoin: undefined });
-    expect((await readdir(directory)).sort()).toEqual(['identity.key', 'store']);
+    expect((await readdir(directory)).sort()).toEqual(['host.key', 'identity.key', 'store']);
   });
 });
 
@@ -75,7 +91,7 @@ describe('a node whose store is damaged', () => {
     const [aside = ''] = await asideIn(directory);
     expect(after.rejoin?.aside).toBe(join(directory, aside));
     expect(await readdir(join(directory, aside))).toEqual(expect.arrayContaining(['CURRENT', 'identity.key']));
-    expect((await readdir(directory)).sort()).toEqual(['identity.key', 'rejoining', 'store', aside].sort());
+    expect((await readdir(directory)).sort()).toEqual(['host.key', 'identity.key', 'rejoining', 'store', aside].sort());
   });
 
   test('the node remembers that across starts until it is a member again', async () => {

@@ -16,6 +16,10 @@ const KeysAnswer = Type.Object({
       public_key: text('SPKI in base 64'),
     }),
   ),
+  join: orNull(
+    Type.Object({ generation: number(), made_ms: madeMs, public_key: text('SPKI in base 64') }),
+    'null while only invitations admit nodes',
+  ),
   network_key_due: orNull(text(), 'why the leader is about to replace the network key'),
   behind: list(
     Type.Object({
@@ -38,18 +42,22 @@ export type KeyFilesAnswer = Static<typeof KeyFilesAnswer>;
 
 const Kind = Type.Enum([...keyKinds]);
 const RotateBody = Type.Object(
-  { kind: Kind, public_key: Type.Optional(Type.String({ pattern: publicKeyPattern.source })) },
+  {
+    kind: Type.Enum([...keyKinds, 'join']),
+    public_key: Type.Optional(Type.String({ pattern: publicKeyPattern.source })),
+  },
   { additionalProperties: false },
 );
 const RetireBody = Type.Object({ kind: Kind }, { additionalProperties: false });
 
-const keysJson = ({ network, signing, due, behind }: KeysView): KeysAnswer => ({
+const keysJson = ({ network, signing, join, due, behind }: KeysView): KeysAnswer => ({
   network: network.map(({ generation, madeMs }) => ({ generation, made_ms: madeMs || null })),
   signing: signing.map(({ generation, madeMs, publicKey }) => ({
     generation,
     made_ms: madeMs || null,
     public_key: publicKey,
   })),
+  join: join === undefined ? null : { generation: join.generation, made_ms: join.madeMs || null, public_key: join.key },
   network_key_due: due ?? null,
   behind: behind.map(({ node, name, isAlive, lacks }) => ({ id: node, name, alive: isAlive, lacks })),
 });
@@ -95,17 +103,20 @@ export const keyRoutes: readonly Route[] = [
     method: 'POST',
     url: `${base}/keys/rotate`,
     role: 'admin',
-    summary: 'Adds a generation of the network key or the signing key',
+    summary: 'Adds a generation of the network key or the signing key, or replaces the join key',
     description:
       'The leader makes the network key a moment after the answer. For a signing key, `public_key` is the public half ' +
-      '(Ed25519, SPKI in base 64); use the private half when `GET keys` lists no living node as `behind`.',
+      '(Ed25519, SPKI in base 64); use the private half when `GET keys` lists no living node as `behind`. A join key ' +
+      'is given in the same way, and the one before it ends at once.',
     body: RotateBody,
     answer: KeysAnswer,
     async handle(api, request) {
       const { kind, public_key: publicKey } = request.body as Static<typeof RotateBody>;
-      if ((kind === 'signing') !== (publicKey !== undefined))
-        throw errors.bodyMalformed({ reason: 'the kind "signing" needs "public_key", and "network" takes none' });
-      const key = publicKey === undefined ? { kind: 'network' as const } : { kind: 'signing' as const, publicKey };
+      if ((kind === 'network') !== (publicKey === undefined))
+        throw errors.bodyMalformed({
+          reason: 'the kinds "signing" and "join" need "public_key", and "network" takes none',
+        });
+      const key = kind === 'network' || publicKey === undefined ? { kind: 'network' as const } : { kind, publicKey };
       return keysJson(await perform(api, { type: 'rotateKey', ...key }));
     },
   },

@@ -66,6 +66,19 @@ export class KeyChanges {
     if (await this.#isHomeOfCluster()) await keepNetworkKey(this.#home, await this.files());
   }
 
+  /** No node needs the key that ends, so an interrupted change is simply repeated with another key. */
+  async replaceJoinKey(): Promise<void> {
+    const { privateKey } = newSigningKey();
+    await this.#client.post('/keys/rotate', { kind: 'join', public_key: publicHalfOf(privateKey) });
+    await this.#home.writeSecret(keyFiles.joinKey, privateKey);
+  }
+
+  /** The home's join key, if the cluster accepts it. */
+  async joinKey(): Promise<string | undefined> {
+    const own = await this.#home.readSecret(keyFiles.joinKey);
+    return own !== undefined && publicHalfOf(own) === (await this.view()).join?.public_key ? own : undefined;
+  }
+
   /** The private key is on disk before the cluster hears of it, and signs only when every living member accepts it. */
   async #rotateSigningKey(): Promise<void> {
     const next = (await this.#home.readSecret(keyFiles.nextPrivateKey)) ?? newSigningKey().privateKey;

@@ -19,6 +19,9 @@ const kinds: readonly KeyKind[] = ['network', 'signing'];
 const timeoutSDefault = 15;
 const namesShownMax = 10;
 
+const madeText = (madeMs: number | null): string =>
+  madeMs === null ? 'from a file' : `${new Date(madeMs).toISOString().slice(0, 16)}Z`;
+
 function keysText(keys: KeysAnswer): string {
   const rows = kinds.flatMap((kind) =>
     keys[kind].toReversed().map(({ generation, made_ms: madeMs }, age) => {
@@ -26,13 +29,14 @@ function keysText(keys: KeysAnswer): string {
         .filter(({ lacks }) => age === 0 && lacks.includes(kind))
         .map(({ name, alive }) => (alive ? name : `${name} (away)`));
       const more = names.length > namesShownMax ? ` and ${names.length - namesShownMax} more` : '';
-      const made = madeMs === null ? 'from a file' : `${new Date(madeMs).toISOString().slice(0, 16)}Z`;
       const lacking = names.slice(0, namesShownMax).join(', ') + more || '-';
-      return [kind, String(generation || '-'), made, age === 0 ? 'newest' : 'accepted', lacking];
+      return [kind, String(generation || '-'), madeText(madeMs), age === 0 ? 'newest' : 'accepted', lacking];
     }),
   );
+  if (keys.join !== null) rows.push(['join', String(keys.join.generation), madeText(keys.join.made_ms), 'newest', '-']);
   const notes = [
-    keys.network.length === 0 && 'The cluster has no network key: any node may connect.',
+    keys.join === null && keys.network.length > 0 && 'Only invitations admit nodes until "conclave keys rotate join".',
+    keys.network.length === 0 && 'The cluster has no network key: any program on its machine may connect.',
     keys.network_key_due !== null && `The network key is about to be replaced: ${keys.network_key_due}.`,
     keys.network.length > 1 && 'Older network keys are retired when every member has the newest.',
     keys.signing.length > 1 && 'Tokens of older signing keys are valid until "conclave keys retire signing".',
@@ -42,10 +46,11 @@ function keysText(keys: KeysAnswer): string {
 
 const homeOf = ({ name }: Globals): Home => openHome(homeDirectory(name));
 
-function printFiles(session: Session, directory: string, hasNetworkKey = true): void {
+function printFiles(session: Session, directory: string, { hasNetworkKey = true, hasJoinKey = true } = {}): void {
   printVariables(session, {
     ...(hasNetworkKey && { CONCLAVE_NETWORK_KEY_FILE: join(directory, keyFiles.networkKey) }),
     CONCLAVE_TOKEN_PUBLIC_KEY_FILE: join(directory, keyFiles.tokenPublicKey),
+    ...(hasJoinKey && { CONCLAVE_JOIN_KEY_FILE: join(directory, keyFiles.joinKey) }),
   });
 }
 
@@ -55,6 +60,7 @@ function printVariables(session: Session, variables: Record<string, string>): vo
 }
 
 async function make(home: Home): Promise<void> {
+  if (await home.addJoinKey()) return;
   const found = await Promise.all(Object.values(keyFiles).map((file) => home.readSecret(file)));
   if (found.some((text) => text !== undefined)) {
     throw new FleetError(
@@ -65,8 +71,8 @@ async function make(home: Home): Promise<void> {
   await home.makeSecrets('operator');
 }
 
-/** Writes the two files. Throws `FleetError` if the directory has the network key of another cluster. */
-async function exportTo(directory: string, files: KeyFilesAnswer): Promise<void> {
+/** Writes the files of a node. Throws `FleetError` if the directory has the network key of another cluster. */
+async function exportTo(directory: string, files: KeyFilesAnswer, joinKey: string | undefined): Promise<void> {
   const file = join(directory, keyFiles.networkKey);
   const there = await readFile(file).catch(() => undefined);
   const isOwn = (key: Buffer): boolean =>
@@ -77,6 +83,7 @@ async function exportTo(directory: string, files: KeyFilesAnswer): Promise<void>
     await mkdir(directory, { recursive: true, mode: 0o700 });
     if (files.network_key !== null) await writePrivately(file, Buffer.from(files.network_key, 'base64'));
     await writePrivately(join(directory, keyFiles.tokenPublicKey), files.token_public_keys);
+    if (joinKey !== undefined) await writePrivately(join(directory, keyFiles.joinKey), joinKey);
   } catch (error) {
     throw new FleetError(`${directory} cannot be written: ${(error as Error).message}. Choose another directory.`);
   }
@@ -84,13 +91,13 @@ async function exportTo(directory: string, files: KeyFilesAnswer): Promise<void>
 
 const rotateHelp = `
 The command returns when every living member has the new keys, and is safe to
-repeat. The new signing key replaces the one in this state directory. The first
-rotation raises the cluster's log to version 3: nodes with an older program
-cannot join after that.
+repeat. The new signing key replaces the one in this state directory. So does a
+new join key, which only new nodes need; the old one ends at once.
 
 Examples:
   conclave keys rotate
-  conclave keys rotate signing --retire   # the signing key was stolen`;
+  conclave keys rotate signing --retire   # the signing key was stolen
+  conclave keys rotate join`;
 
 const retireHelp = `
 Tokens of a retired signing key are refused. Older network keys are retired by
@@ -101,8 +108,9 @@ Example:
   conclave keys retire signing`;
 
 const makeHelp = `
-Give the nodes the two files that the command prints. The private signing key
-stays in the state directory, where commands with --admin find it.
+Give the nodes the three files that the command prints. The private signing key
+stays in the state directory, where commands with --admin find it. A directory
+that lacks only the join key gets one.
 
 Example:
   conclave keys make --name production`;
@@ -118,25 +126,25 @@ function withChanges(session: Session, work: (changes: KeyChanges, home: Home) =
 
 export function registerKeys(program: Command, session: Session): void {
   const show = (keys: KeysAnswer): void => print(session.console, session.globals.json, keys, () => keysText(keys));
-  const keys = program.command('keys').description('show, make, rotate or retire the network key and the signing key');
+  const keys = program.command('keys').description('show, make, rotate or retire the network, signing and join keys');
   defaultCommand(keys, 'list')
     .description('show the generations, and the nodes that lack the newest')
     .addHelpText('after', '\nExample:\n  conclave keys list')
     .action(() => session.withClient(async (client) => show(await client.get('/keys'))));
   keys
     .command('rotate')
-    .addArgument(new Argument('[key]', 'the key to change (default: both)').choices(kinds))
+    .addArgument(new Argument('[key]', 'the key to change (default: network and signing)').choices([...kinds, 'join']))
     .description('change keys in the running cluster')
     .option('--retire', 'retire the older generations at once')
     .addHelpText('after', rotateHelp)
-    .action((kind: KeyKind | undefined, { retire }: { retire?: boolean }) =>
+    .action((kind: KeyKind | 'join' | undefined, { retire }: { retire?: boolean }) =>
       withChanges(session, async (changes) => {
         const { network } = await changes.view();
         const chosen = kind === undefined ? kinds.filter((one) => one === 'signing' || network.length > 0) : [kind];
-        if (chosen.includes('signing')) await changes.checkHome();
+        if (kind !== 'network') await changes.checkHome();
         for (const one of chosen) {
-          await changes.rotate(one);
-          if (retire) await changes.retire(one);
+          await (one === 'join' ? changes.replaceJoinKey() : changes.rotate(one));
+          if (retire && one !== 'join') await changes.retire(one);
         }
         show(await changes.view());
       }),
@@ -176,12 +184,16 @@ function registerKeyFiles(keys: Command, session: Session): void {
     .action((directory: string | undefined) =>
       withChanges(session, async (changes, home) => {
         const files = await changes.files();
-        if (directory !== undefined) await exportTo(directory, files);
+        const joinKey = await changes.joinKey();
+        if (directory !== undefined) await exportTo(directory, files, joinKey);
         else {
           await changes.checkHome();
           await changes.keepFiles();
         }
-        printFiles(session, resolve(directory ?? join(home.directory, 'secrets')), files.network_key !== null);
+        printFiles(session, resolve(directory ?? join(home.directory, 'secrets')), {
+          hasNetworkKey: files.network_key !== null,
+          hasJoinKey: joinKey !== undefined,
+        });
       }),
     );
 }

@@ -25,6 +25,9 @@ export interface Key {
   readonly madeMs: number;
 }
 
+/** The public half of the key that admits nodes without an invitation. Only one generation is valid. */
+export type JoinKey = Omit<Key, 'revision'>;
+
 /** The keys of a cluster, each kind oldest first. */
 export interface KeySet {
   /** Counts the rotations and retirements. */
@@ -87,7 +90,7 @@ export const newestOf = (keys: readonly Key[]): number => keys.at(-1)?.generatio
 export function withKeyFile(stored: KeyRing | undefined, file: KeyRing): KeyRing {
   if (stored === undefined) return file;
   if (newestOf(file.network) <= newestOf(stored.network)) return stored;
-  return { ...stored, network: [...stored.network, ...file.network] };
+  return { ...stored, origin: stored.origin || file.origin, network: [...stored.network, ...file.network] };
 }
 
 /** Whether a node with this ring accepts a connection that a peer has made with this network key. */
@@ -116,6 +119,8 @@ export type KeyCommand =
   | { kind: 'networkKeyReplace'; due: number; key?: string; first?: { origin: string; key: Key } }
   /** `inUse`: the keys that verify tokens on the leader, which may come from its file. */
   | { kind: 'signingKeyAdd'; key: string; inUse: string[] }
+  /** Replaces the join key. `key`: the public half. */
+  | { kind: 'joinKeySet'; key: string }
   | { kind: 'keysRetire'; keys: KeyKind; inUse: string[] }
   /** These nodes have that revision on their disks. */
   | { kind: 'keysConfirm'; revision: number; nodes: NodeId[] };
@@ -125,6 +130,7 @@ export interface KeysView {
   network: { generation: number; madeMs: number }[];
   /** `generation` is 0 for a key that only the leader's file has. */
   signing: { generation: number; madeMs: number; publicKey: string }[];
+  join?: JoinKey | undefined;
   /** Why the network key is about to be replaced. */
   due: string | undefined;
   /** The nodes that have not confirmed the last change, with the kinds whose newest key they may lack. */

@@ -19,4 +19,10 @@ export interface RemovalOrder {
 }
 
 export type RemovalOperation = { type: 'removeNode' } & RemovalOrder;
-export type RemovalCommand = { kind: 'memberRemove' } & RemovalOrder;
+export type RemovalCommand = {
+  kind: 'memberRemove';
+  /**
+   * The earlier ids of the node's host, which this entry ousts. Absent in the entries that then remove those, and in older logs.
+   */
+  formers?: NodeId[];
+} & RemovalOrder;

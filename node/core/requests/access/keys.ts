@@ -18,9 +18,10 @@ interface KeyParts {
 }
 
 export const checkRotateKey: Check = ({ kind, publicKey }) =>
-  kind === 'network' || (kind === 'signing' && typeof publicKey === 'string' && publicKeyPattern.test(publicKey))
+  kind === 'network' ||
+  ((kind === 'signing' || kind === 'join') && typeof publicKey === 'string' && publicKeyPattern.test(publicKey))
     ? undefined
-    : 'kind: network, or signing with an Ed25519 public key';
+    : 'kind: network, or signing or join with an Ed25519 public key';
 
 export const checkRetireKeys: Check = ({ kind, spares }) => {
   if (!keyKinds.includes(kind as KeyKind)) return 'kind';
@@ -37,6 +38,7 @@ export function keysView({ decisions: { state }, keys: { inUse } }: KeyParts): K
       madeMs,
       publicKey: key,
     })),
+    join: state.admissions.joinKey,
     due: keys.due?.reason,
     behind: holdersBelow(state, keys.revision).map((node) => ({
       node,
@@ -59,8 +61,10 @@ function propose(
 export function rotateKey(at: KeyParts, asked: OperationOf<'rotateKey'>, by: Serial, done: Done<'rotateKey'>): void {
   const { ring, verifying: inUse } = at.keys.inUse;
   // The repetition of an interrupted rotation finds its key in place.
-  if (asked.kind === 'signing' && at.decisions.state.keys.signing.at(-1)?.key === asked.publicKey)
-    return done({ ok: true, result: keysView(at) });
+  const { keys, admissions } = at.decisions.state;
+  const newest = asked.kind === 'join' ? admissions.joinKey : keys.signing.at(-1);
+  if (asked.kind !== 'network' && newest?.key === asked.publicKey) return done({ ok: true, result: keysView(at) });
+  if (asked.kind === 'join') return propose(at, { kind: 'joinKeySet', key: asked.publicKey }, by, done);
   const reason =
     asked.kind === 'network' && ring.network.length === 0
       ? 'the cluster runs without a network key, so there is none to replace'

@@ -4,11 +4,9 @@ import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import type { Fitness } from '../../membership/fitness.ts';
-import type { RemovalOrder } from '../../model/access/removal.ts';
+import type { RemovalCommand, RemovalOrder } from '../../model/access/removal.ts';
 import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
-import { isAtSamePlace } from '../../state-machine/access/invitation-apply.ts';
-import { whyNotRemove } from '../../state-machine/access/removal-apply.ts';
-import type { ClusterState } from '../../state-machine/cluster-state.ts';
+import { formerIdsOf, whyNotRemove } from '../../state-machine/access/removal-apply.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import type { NodeId } from '../../wire/message.ts';
@@ -22,34 +20,13 @@ interface Asked {
   isProposed: boolean;
   /** Set when the holders that have to stay have answered; the node keeps its vote until then. */
   isBegun?: boolean;
-  /** Set when the node itself is removed. */
-  formers?: Formers;
-}
-
-/** The former identities of a removed node, and the answer that waits for their removal. */
-interface Formers {
-  nodes: NodeId[];
-  outcome: Outcome<'removeNode'>;
+  /** Set when the node itself is removed. The answer waits a moment for its former ids. */
+  outcome?: Outcome<'removeNode'>;
 }
 
 /** Time for holders to answer, and again for the node to lose its vote, ms. A late answer causes no refusal. */
 const stepWithinMs = 3_000;
 const askedMax = 64;
-
-/**
- * The identities that a node had before it rejoined: members that are not alive, and have its name and address. Members are
- * listed in the order of their first join, and a later one is the host's present identity, even if that is dead. An identity
- * that an agent needs is left out: the operator has to accept that loss by its id.
- */
-function formerIdentities(state: ClusterState, node: NodeId): NodeId[] {
-  const profile = state.members.get(node)?.profile;
-  if (profile === undefined) return [];
-  const members = [...state.members.keys()];
-  return members
-    .slice(0, members.indexOf(node))
-    .filter((one) => !state.isAlive(one) && !state.admissions.removals.has(one) && isAtSamePlace(state, one, profile))
-    .filter((one) => whyNotRemove(state, { node: one, removedBy: '' }) === undefined);
-}
 
 /**
  * Removes nodes on the leader. A voter becomes a learner first, and a leader transfers the leadership before that; the
@@ -72,37 +49,42 @@ export class Removals {
 
   remove({ node, removedBy, force }: OperationOf<'removeNode'>, by: Serial, done: Done<'removeNode'>): void {
     const earlier = this.#outcomeOf(node);
-    // The leader that removed the node may have failed before it removed the former identities.
-    if (earlier !== undefined && formerIdentities(this.#decisions.state, node).length === 0) return done(earlier);
+    if (earlier !== undefined && this.#decisions.state.admissions.ousted.size === 0) return done(earlier);
     if (this.#asked.size >= askedMax) return done(refusal(errors.backlogFull({ what: 'removals', max: askedMax })));
     const order = { node, removedBy, force };
     // A repetition with a later deadline could begin the removal after the first attempt was refused.
     const first = this.#asked.values().find((one) => one.by.session === by.session && one.by.serial === by.serial);
     const deadlineMs = first?.deadlineMs ?? this.#context.nowMs + stepWithinMs;
     const asked = { order, by, done, deadlineMs, isProposed: false };
-    if (earlier !== undefined) return this.#beginFormers(asked, earlier);
+    if (earlier !== undefined) return this.#awaitOusted(asked, earlier);
     // The log has refused an earlier copy, and answers this one the same way.
     if (this.#decisions.state.isDecided(by)) return this.#refuse(asked, errors.outcomeUnknown({ what: 'removal' }));
     // A removal that cannot follow must not cost the node its vote.
     const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
     const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);
     const error =
-      reason === undefined ? whyNotRemove(this.#decisions.state, order, isSilent) : errors.commandInvalid({ reason });
+      reason === undefined
+        ? whyNotRemove(this.#decisions.state, this.#commandFor(order), isSilent)
+        : errors.commandInvalid({ reason });
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
     this.#advance(asked);
   }
 
   tick(): void {
+    this.#removeOusted();
     for (const asked of this.#asked) if (!asked.isProposed) this.#advance(asked);
   }
 
   #advance(asked: Asked): void {
     const { leader } = this.#decisions;
     if (!this.#decisions.mayLead()) return this.#end(asked, refusal(errors.notLeader({ leader })));
-    if (asked.formers !== undefined) return this.#advanceFormers(asked, asked.formers);
+    if (asked.outcome !== undefined) {
+      const isDone = this.#decisions.state.admissions.ousted.size === 0 || this.#context.nowMs >= asked.deadlineMs;
+      return isDone ? this.#end(asked, asked.outcome) : undefined;
+    }
     const obstacle = this.#begin(asked) ?? this.#prepare(asked.order.node);
-    if (obstacle === undefined) this.#propose(asked, { kind: 'memberRemove', ...asked.order });
+    if (obstacle === undefined) this.#propose(asked, this.#commandFor(asked.order));
     else if (this.#context.nowMs >= asked.deadlineMs) this.#refuse(asked, obstacle());
   }
 
@@ -112,7 +94,8 @@ export class Removals {
    */
   #begin(asked: Asked): (() => ConclaveError) | undefined {
     if (asked.isBegun) return undefined;
-    const error = whyNotRemove(this.#decisions.state, asked.order, (node) => this.#manager.mayBeSilent(node));
+    const command = this.#commandFor(asked.order);
+    const error = whyNotRemove(this.#decisions.state, command, (node) => this.#manager.mayBeSilent(node));
     if (error !== undefined) return () => error;
     asked.isBegun = true;
     asked.deadlineMs = this.#context.nowMs + stepWithinMs;
@@ -146,38 +129,30 @@ export class Removals {
       const failure = result.ok ? refusal(errors.outcomeUnknown({ what: 'removal' })) : result;
       const removed = this.#outcomeOf(asked.order.node);
       if (removed === undefined) this.#end(asked, failure);
-      else this.#beginFormers(asked, removed);
+      else this.#awaitOusted(asked, removed);
     });
   }
 
-  /** Goes on with the former identities of a removed node, with which its host would get the next network key. */
-  #beginFormers(asked: Asked, outcome: Outcome<'removeNode'>): void {
-    const nodes = formerIdentities(this.#decisions.state, asked.order.node);
-    if (nodes.length === 0) return this.#end(asked, outcome);
-    asked.formers = { nodes, outcome };
+  #awaitOusted(asked: Asked, outcome: Outcome<'removeNode'>): void {
+    if (this.#decisions.state.admissions.ousted.size === 0) return this.#end(asked, outcome);
+    asked.outcome = outcome;
     asked.isProposed = false;
     asked.deadlineMs = this.#context.nowMs + stepWithinMs;
     this.#asked.add(asked);
-    this.#onChanged();
   }
 
-  /** The node itself is removed, so the answer is a success even if a former identity has to stay. */
-  #advanceFormers(asked: Asked, { nodes, outcome }: Formers): void {
-    const open = nodes.filter((node) => !this.#decisions.state.admissions.removals.has(node));
-    const ready = open.filter((node) => !this.#votes(node));
-    if (ready.length < open.length && this.#context.nowMs < asked.deadlineMs) return;
-    if (ready.length === 0) return this.#end(asked, outcome);
-    asked.isProposed = true;
-    let left = ready.length;
-    const onResult = (): void => {
-      left -= 1;
-      if (left > 0) return;
-      // After a change of the leader, the entry node repeats the request.
-      const { leader } = this.#decisions;
-      this.#end(asked, this.#decisions.mayLead() ? outcome : refusal(errors.notLeader({ leader })));
-    };
-    const { removedBy } = asked.order;
-    for (const node of ready) this.#decisions.propose({ kind: 'memberRemove', node, removedBy }, onResult);
+  /** Removes the former ids of removed nodes once they have lost their votes. The log names them, so any leader goes on. */
+  #removeOusted(): void {
+    const decisions = this.#decisions;
+    for (const [node, removedBy] of decisions.state.admissions.ousted) {
+      if (!decisions.isReady() || this.#votes(node)) continue;
+      // The entry that ousted the node has weighed the loss of its replicas.
+      decisions.proposeOnce('ousted', node, { kind: 'memberRemove', node, removedBy, force: true });
+    }
+  }
+
+  #commandFor(order: RemovalOrder): RemovalCommand {
+    return { kind: 'memberRemove', ...order, formers: formerIdsOf(this.#decisions.state, order.node) };
   }
 
   #votes(node: NodeId): boolean {
@@ -193,7 +168,7 @@ export class Removals {
   /** A node gets no vote until its removal is decided: a configuration after that entry must not have it as a voter. */
   #onChanged(): void {
     this.#manager.voters.beingRemoved = new Set(
-      [...this.#asked].flatMap(({ order, formers, isBegun }) => formers?.nodes ?? (isBegun ? order.node : [])),
+      [...this.#asked].flatMap(({ order, isBegun }) => (isBegun ? order.node : [])),
     );
     this.#manager.touch();
   }

@@ -65,7 +65,8 @@ export function whyNotRedeem(
   const invitation = state.admissions.invitations.get(id);
   // Without the secret, a caller learns nothing of an invitation. The time of the comparison reveals only the hash.
   if (invitation?.secretHash !== secretHash) return errors.invitationUnknown({ id });
-  if (state.admissions.removals.has(node)) return errors.nodeRemoved({ node: name });
+  // A former id would get the newest network key for an invitation that it has used.
+  if (state.admissions.isOusted(node) || state.admissions.isSuperseded(node)) return errors.nodeRemoved({ node: name });
   const status = statusAt(invitation, atMs);
   if (status === 'withdrawn') return errors.invitationWithdrawn({ id });
   if (status === 'usedUp' && !invitation.admitted.includes(node))
@@ -76,11 +77,14 @@ export function whyNotRedeem(
   return isTaken ? errors.nodeNameTaken({ name }) : undefined;
 }
 
-/** Withdraws the open invitations whose secret a node knows, since it could use them under a new id. Returns their ids. */
-export function withdrawKnownTo({ admissions }: ClusterState, node: NodeId, atMs: number): string[] {
+/**
+ * Withdraws the open invitations that a node could use under a new id, and returns their ids. A node knows the secrets of those
+ * that it used. `hadLog`: it has the keys of all others, with which it could pose as the cluster and be told their secrets.
+ */
+export function withdrawKnownTo({ admissions }: ClusterState, node: NodeId, hadLog: boolean, atMs: number): string[] {
   const { invitations, grants } = admissions;
   const known = [...invitations.values()]
-    .filter(({ id, admitted }) => admitted.includes(node) || grants.get(node)?.invitation === id)
+    .filter(({ id, admitted }) => hadLog || admitted.includes(node) || grants.get(node)?.invitation === id)
     .filter((invitation) => statusAt(invitation, atMs) === 'open');
   for (const invitation of known) invitations.set(invitation.id, { ...invitation, withdrawnMs: Math.floor(atMs) });
   return known.map(({ id }) => id);
@@ -94,8 +98,8 @@ function bind({ admissions, members }: ClusterState, node: NodeId, grant: Grant)
 }
 
 /**
- * The profile under which a joining node is listed: its own, with the site and the labels of its grant. A node whose
- * store was damaged returns with a new id under its name and address, and inherits the grant of its former id.
+ * The profile under which a joining node is listed: its own, with the site and the labels of its grant. A new id with
+ * the name and an address of an invited member gets the limits of that member.
  */
 export function admitProfile(state: ClusterState, node: NodeId, profile: Profile): Profile {
   const { grants } = state.admissions;

@@ -140,6 +140,13 @@ export const keyAppliers = {
     return accepted('keyRotated', `the signing key has generation ${generation}`, { key: 'signing', generation });
   },
 
+  joinKeySet({ admissions }: ClusterState, { key, atMs }: Of<'joinKeySet'>): Applied {
+    if (admissions.joinKey?.key === key) return refuse('the cluster has this join key already');
+    const generation = (admissions.joinKey?.generation ?? 0) + 1;
+    admissions.joinKey = { generation, key, madeMs: atMs };
+    return accepted('keyRotated', `the join key has generation ${generation}`, { key: 'join', generation });
+  },
+
   keysRetire(state: ClusterState, { keys: kind, inUse }: Of<'keysRetire'>): Applied {
     const { keys } = state;
     const newest = keys[kind].at(-1);

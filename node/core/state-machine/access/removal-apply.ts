@@ -1,4 +1,4 @@
-import type { RemovalCommand, RemovalOrder } from '../../model/access/removal.ts';
+import type { RemovalCommand } from '../../model/access/removal.ts';
 import { isFork, isOpen } from '../../model/branch.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import type { NodeId } from '../../wire/message.ts';
@@ -6,7 +6,7 @@ import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { nameOf } from '../member-name.ts';
 import { hasRecoveryQuorum } from '../sealing.ts';
-import { withdrawKnownTo } from './invitation-apply.ts';
+import { isAtSamePlace, withdrawKnownTo } from './invitation-apply.ts';
 import { requireNetworkKey } from './key-apply.ts';
 
 const agentsNamedMax = 8;
@@ -14,7 +14,7 @@ const agentsNamedMax = 8;
 /** Applies the removal of a node. Deterministic, like `apply`. */
 export const removalAppliers = {
   memberRemove(state: ClusterState, command: RemovalCommand & { atMs: number }, index: number): Applied {
-    const { node, removedBy, atMs } = command;
+    const { node, removedBy, formers, atMs } = command;
     const { admissions } = state;
     const member = state.members.get(node);
     const name = member?.profile.name ?? admissions.grants.get(node)?.name ?? nameOf(state, node);
@@ -24,7 +24,9 @@ export const removalAppliers = {
     const error = whyNotRemove(state, command);
     if (error !== undefined) return { ok: false, error };
     const { agents, count } = agentsThatNeed(state, node);
-    const withdrawn = withdrawKnownTo(state, node, atMs);
+    const withdrawn = withdrawKnownTo(state, node, formers !== undefined && member !== undefined, atMs);
+    for (const former of formers ?? [])
+      if (!state.isAlive(former) && !admissions.removals.has(former)) admissions.ousted.set(former, removedBy);
     admissions.remove(node, { name, removedBy, removedMs: Math.max(0, Math.floor(atMs)) });
     if (member !== undefined) {
       // The member stays listed as long as placements name it, like one that left.
@@ -48,12 +50,31 @@ export const removalAppliers = {
  */
 export function whyNotRemove(
   state: ClusterState,
-  { node, force }: RemovalOrder,
+  { node, force, formers = [] }: Omit<RemovalCommand, 'kind'>,
   isSilent?: (node: NodeId) => boolean,
 ): ConclaveError | undefined {
   if (force === true) return undefined;
-  const { agents, count } = agentsThatNeed(state, node, isSilent);
-  return count === 0 ? undefined : errors.removalLosesState({ node: nameOf(state, node), agents, count });
+  // A superseded id cannot come back with its replicas, so its removal loses nothing.
+  for (const id of [node, ...formers.filter((former) => !state.admissions.isSuperseded(former))]) {
+    const { agents, count } = agentsThatNeed(state, id, isSilent);
+    if (count > 0) return errors.removalLosesState({ node: nameOf(state, id), agents, count });
+  }
+  return undefined;
+}
+
+/**
+ * The listed ids that a node's host had before: those that the node has superseded, and members that are not alive and have
+ * its name and an address of it. Members are listed in the order of their first join, and a later one is the host's present
+ * id, even if that is dead.
+ */
+export function formerIdsOf(state: ClusterState, node: NodeId): NodeId[] {
+  const { members, admissions } = state;
+  const profile = members.get(node)?.profile;
+  const ids = [...members.keys()];
+  const place = ids.indexOf(node);
+  const isFormer = (one: NodeId, at: number): boolean =>
+    admissions.presentIdOf(one) === node || (profile !== undefined && at < place && isAtSamePlace(state, one, profile));
+  return ids.filter((one, at) => one !== node && !state.isAlive(one) && !admissions.isOusted(one) && isFormer(one, at));
 }
 
 /** The agents whose state the other living members cannot recover: the first few, and their number. */

@@ -6,11 +6,24 @@ import type { ClusterState } from '../cluster-state.ts';
 import type { Command, CommandOf, Joiner } from '../command.ts';
 import { drainOfNextStart } from './drain-apply.ts';
 
-function whyNotAdmitted(state: ClusterState, { node, boot, start, profile }: Joiner): string | undefined {
+/** The leader has checked the signatures of a node, but an entry before this one may have ended what they proved. */
+function whyProofsEnded(state: ClusterState, { node, host, joinKey }: Joiner): string | undefined {
+  const { admissions, members, voters } = state;
+  if (admissions.isSuperseded(node)) return 'its host has a later id';
+  if (members.has(node) || voters.has(node)) return undefined;
+  if (joinKey !== undefined && joinKey !== (admissions.joinKey?.key ?? joinKey)) return 'the join key was replaced';
+  if (host === undefined) return undefined;
+  const predecessor = admissions.presentIdOf(host);
+  if (admissions.isOusted(predecessor)) return 'its host was removed';
+  return state.isAlive(predecessor) ? 'its host has a living member' : undefined;
+}
+
+function whyNotAdmitted(state: ClusterState, joiner: Joiner): string | undefined {
+  const { node, boot, start, profile } = joiner;
   const known = state.members.get(node);
-  if (state.admissions.removals.has(node)) return `node ${profile.name} was removed`;
+  if (state.admissions.isOusted(node)) return `node ${profile.name} was removed`;
   if (state.isOutdated(node, boot, start)) return `node ${profile.name} asked to join from an older disk`;
-  const refused = whyNoMember(state, profile, known === undefined);
+  const refused = whyProofsEnded(state, joiner) ?? whyNoMember(state, profile, known === undefined);
   if (refused !== undefined) return refused;
   if (state.keys.due?.isExposed && !isKeyHolder(state, node)) return 'the network key is being replaced';
   return known?.start === start && known.membership === 'alive'
@@ -21,8 +34,10 @@ function whyNotAdmitted(state: ClusterState, { node, boot, start, profile }: Joi
 export function applyJoin(state: ClusterState, command: CommandOf<'memberJoin'>, index: number): Applied {
   const refused = whyNotAdmitted(state, command);
   if (refused !== undefined) return refuse(refused);
-  const { node, boot, start, profile, skipped } = command;
+  const { node, boot, start, profile, host, joinKey, skipped } = command;
   const known = state.members.get(node);
+  if (joinKey !== undefined) state.admissions.joinKey ??= { generation: 1, key: joinKey, madeMs: 0 };
+  if (host !== undefined && known === undefined) state.admissions.succeed(host, node, (one) => state.members.has(one));
   if (known !== undefined) state.changeMembership(known, 'alive', index);
   const drain = drainOfNextStart(known, index);
   const admitted = admitProfile(state, node, profile);

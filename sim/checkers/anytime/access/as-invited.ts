@@ -22,9 +22,20 @@ export class AsInvited implements Checker {
   /** The hosts that have tried an invitation, and those of them that showed its secret. */
   readonly #candidates = new Map<NodeId, { invitation: Followed | undefined; hasSecret: boolean }>();
 
+  readonly #hostOf: (node: NodeId) => NodeId;
+
+  /** `hostOf`: the first id of a node's host. The rights of an invitation bind all later ids. */
+  constructor(hostOf = (node: NodeId): NodeId => node) {
+    this.#hostOf = hostOf;
+  }
+
+  #rightsOf(node: NodeId): Followed['invitation'] | undefined {
+    return this.#candidates.get(this.#hostOf(node))?.invitation?.invitation;
+  }
+
   /** The site that an invitation gave to a newcomer, in place of its own. */
   siteOf(node: NodeId): string | undefined {
-    return this.#candidates.get(node)?.invitation?.invitation.site;
+    return this.#rightsOf(node)?.site;
   }
 
   asked(_node: NodeId, _request: string, operation: Operation): void {
@@ -41,7 +52,7 @@ export class AsInvited implements Checker {
     if (operation.type === 'redeemInvitation' && operation.checksOnly !== true) this.#admit(operation.node);
     if (operation.type !== 'status') return;
     for (const { id, site, labels } of (outcome.result as StatusView).nodes) {
-      const { invitation: rights } = this.#candidates.get(id)?.invitation ?? {};
+      const rights = this.#rightsOf(id);
       const shown = Object.entries(labels).map((label) => label.join('='));
       if (site !== (rights?.site ?? site) || shown.join() !== (rights?.labels ?? shown).join())
         this.#fail(`${node} lists ${id} on ${site} with the labels "${shown.join()}", against its invitation`);
@@ -62,7 +73,7 @@ export class AsInvited implements Checker {
     if (kind === 'memberJoined' && this.#candidates.get(node)?.invitation?.admitted.has(node) === false)
       this.#fail(`${node} is a member, although its invitation did not admit it`);
     if (kind !== 'votersChanged') return;
-    const mayNotVote = (voter: NodeId) => this.#candidates.get(voter)?.invitation?.invitation.mayVote === false;
+    const mayNotVote = (voter: NodeId) => this.#rightsOf(voter)?.mayVote === false;
     const voter = (details.voters as NodeId[]).find(mayNotVote);
     if (voter !== undefined) this.#fail(`entry ${index} makes ${voter} a voter, against its invitation`);
   }

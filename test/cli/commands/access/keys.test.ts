@@ -46,6 +46,22 @@ test('an interrupted rotation of the signing key is completed with the same key'
   expect(await home.readSecret(keyFiles.nextPrivateKey)).toBeUndefined();
 });
 
+test('"rotate join" tells the cluster only the public half, and "make" adds a join key to older keys', async () => {
+  const before = await home.readSecret(keyFiles.joinKey);
+  expect((await here.conclave('keys', 'rotate', 'join')).code).toBe(0);
+  const after = (await home.readSecret(keyFiles.joinKey)) ?? '';
+  expect(after).not.toBe(before);
+  expect(here.node.asked).toContainEqual({ type: 'rotateKey', kind: 'join', publicKey: publicHalfOf(after) });
+
+  const signingKey = await home.tokenPrivateKey();
+  await home.removeSecret(keyFiles.joinKey);
+  expect((await here.conclave('keys', 'make')).out).toContain('CONCLAVE_JOIN_KEY_FILE=');
+  expect([await home.readSecret(keyFiles.joinKey), await home.tokenPrivateKey()]).toEqual([
+    expect.any(String),
+    signingKey,
+  ]);
+});
+
 test('an operator without the newest signing key cannot retire their own', async () => {
   view.signing.push({ generation: 2, madeMs: 1, publicKey: 'of somebody else' });
   const { code, err } = await here.conclave('keys', 'retire', 'signing');

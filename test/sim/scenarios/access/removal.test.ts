@@ -287,7 +287,32 @@ describe('the removal of a node', () => {
     expect(removed()).toEqual([second, first]);
   });
 
-  test('a removal withdraws the open invitations whose secret the node knows, and no others', () => {
+  test('the removal is refused while an agent needs a former identity, which goes with the node by force', () => {
+    const cluster = new Cluster('needed', { nodes: 4, hasNames: true }, idle).begin();
+    const { world, leader, simulation } = cluster;
+    const former = world.nodes.find((node) => node !== leader) ?? '';
+    cluster.ask(leader, deployment('solo', { holders: 1 }));
+    cluster.ask(leader, { type: 'migrate', agent: 'solo', target: former });
+    world.runFor(2_000);
+    const heir = world.replace(former);
+    world.runUntil(() => simulation.ledger.members.has(heir), 20_000, 'the new id');
+    world.runFor(3_000);
+    expect(cluster.ask(leader, remove(heir))).toMatchObject({ error: { code: 'removalLosesState' } });
+    expect(cluster.ask(leader, remove(heir, true)).ok).toBe(true);
+    expect(world.reports.get(leader)?.filter(({ kind }) => kind === 'memberRemoved')).toHaveLength(2);
+  });
+
+  test('the removal of a member withdraws all open invitations, since it has their keys', () => {
+    const cluster = new Cluster('posing', { nodes: 4 }, idle).begin();
+    const { leader, world } = cluster;
+    const invitation = { id: 'i', secretHash: 'a'.repeat(64), uses: 1, mayVote: true, invitedBy: 'alice' };
+    cluster.ask(leader, { type: 'invite', invitation, validMs: 60_000 });
+    cluster.ask(leader, remove(world.nodes.find((node) => node !== leader) ?? ''));
+    const listed = cluster.ask(leader, { type: 'invitations', consistency: 'leader' });
+    expect(listed).toMatchObject({ result: [{ status: 'withdrawn' }] });
+  });
+
+  test('the removal of a host that never joined withdraws only the invitation that it used', () => {
     const cluster = new Cluster('secret', { nodes: 3 }, idle).begin();
     const { leader } = cluster;
     const secretHash = 'a'.repeat(64);
