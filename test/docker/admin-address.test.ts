@@ -5,8 +5,10 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { findAdminAddress, ownAddress } from '../../docker/admin-address.ts';
 import { createDockerFleet, type DockerFleet } from '../../docker/docker-fleet.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
+import { type HttpsOptions, withHttps } from '../../node/cli/commands/access/https.ts';
 import { bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type Home, openHome } from '../../node/cli/local-cluster/home.ts';
+import { trustHome } from '../../node/cli/local-cluster/home-certificate.ts';
 import { freePorts } from '../ports.ts';
 import { EngineImitation } from './engine-imitation.ts';
 import { makeStandIn, type StandIn } from './stand-in.ts';
@@ -94,6 +96,39 @@ describe('nodes on a remote engine', () => {
     expect(container?.config['Env']).toContain(`CONCLAVE_ADMIN_URL=${url}`);
     const bindings = { '8000/tcp': [{ HostIp: '192.0.2.7', HostPort: String(portFirst) }] };
     expect(container?.config.HostConfig?.['PortBindings']).toEqual(bindings);
+  });
+
+  const upWith = async (options: HttpsOptions) => {
+    const { nodes } = await withHttps({ fleet, home }, { ...options, joins: false }, () => fleet.up(1));
+    const [container] = imitation.containers.values();
+    return { admin: nodes[0]?.admin, variables: container?.config['Env'] };
+  };
+
+  it("the nodes serve HTTPS, with a certificate for the engine's machine and the join address", async () => {
+    elsewhere('tcp://192.0.2.7:2375');
+    await home.writeHostSettings({ joinAddress: { host: '192.0.2.9', port: 7_000 } });
+    expect((await upWith({})).admin).toBe(`https://192.0.2.7:${portFirst}`);
+    const certificate = await trustHome(home.directory);
+    for (const address of ['192.0.2.7', '192.0.2.9']) expect(certificate?.checkIP(address)).toBe(address);
+  });
+
+  it('plain HTTP needs the unsafe option, once', async () => {
+    elsewhere('tcp://192.0.2.7:2375');
+    const plain = {
+      admin: `http://192.0.2.7:${portFirst}`,
+      variables: expect.arrayContaining(['CONCLAVE_UNSAFE_PLAIN_HTTP=on']),
+    };
+    expect([await upWith({ unsafePlainHttp: true }), await upWith({})]).toEqual([plain, plain]);
+    await home.allowPlainHttp(false);
+    await expect(upWith({})).rejects.toThrow(/Other machines may reach.*--rolling/);
+  });
+
+  it.each([
+    ['bridge', 'http:'],
+    ['overlay', 'https:'],
+  ])('on this machine, nodes in a watched network of the driver %s have %s', async (Driver, scheme) => {
+    await engine.createNetwork({ Name: 'watched', Driver });
+    expect(URL.parse((await upWith({ discover: ['watched'] })).admin ?? '')?.protocol).toBe(scheme);
   });
 
   it('unreachable admin ports are reported as soon as the nodes answer in their containers, and not before', async () => {

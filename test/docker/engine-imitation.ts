@@ -404,7 +404,13 @@ const hasLabels = (labels: Record<string, string>, wanted: readonly string[]): b
 const listed = (things: ReadonlyMap<string, Named>, wanted: readonly string[]): object[] =>
   [...things.values()]
     .filter(({ labels }) => hasLabels(labels, wanted))
-    .map(({ id, name, labels }) => ({ Id: id, Name: name, RepoTags: [name], Labels: labels }));
+    .map(({ id, name, labels, options: { Driver } }) => ({
+      Id: id,
+      Name: name,
+      RepoTags: [name],
+      Labels: labels,
+      Driver,
+    }));
 
 const inspected = (container: FakeContainer, images: ReadonlyMap<string, Named>): object => ({
   Id: container.id,

@@ -4,6 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { makeSelfSigned } from '../../../node/api/self-signed.ts';
+import { openHome } from '../../../node/cli/local-cluster/home.ts';
+import { readCertificate, trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { probe } from '../../../node/cli/local-cluster/http-request.ts';
 import { fingerprintOf, trustGiven } from '../../../node/cli/local-cluster/trust.ts';
 import { nodeView } from '../../api/fake-node.ts';
@@ -50,6 +52,26 @@ test.each([
   expect(err).toMatch(cause);
   expect(err).toContain(`${pinOf(one)}, `);
   expect(err).toContain('Nothing was changed');
+});
+
+test('commands trust the certificate of "keys certificate", which keeps its key and outlasts "down"', async () => {
+  vi.stubEnv('CONCLAVE_HOME', directory);
+  const home = openHome(join(directory, 'conclave'));
+  await home.makeSecrets('operator');
+  const made = async (...hosts: string[]) => {
+    expect((await run([], 'keys', 'certificate', ...hosts)).out).toMatch(
+      /^CONCLAVE_TLS_CERT_FILE=.*\nCONCLAVE_TLS_KEY/,
+    );
+    return trustHome(home.directory);
+  };
+  const [first, second] = [await made('a.test'), await made('*.b.c.test', '10.0.0.5')];
+  const names = [second?.checkHost('a.test'), second?.checkHost('x.b.c.test'), second?.checkIP('10.0.0.5')];
+  expect(names).toEqual([undefined, '*.b.c.test', '10.0.0.5']);
+  expect(first && second?.publicKey.equals(first.publicKey)).toBe(true);
+  expect((await run([], 'keys', 'certificate', 'a.test:8000')).code).toBe(2);
+  await home.forget();
+  pair = (await readCertificate(home.directory)) ?? one;
+  expect(await run([`https://${address}`], 'nodes')).toMatchObject({ code: 0, err: '' });
 });
 
 test('a new connection gets a renewed certificate', async () => {

@@ -79,7 +79,8 @@ export async function makeCertificate(home: Home, hosts: readonly string[]): Pro
 }
 
 /** The names and addresses under which clients that check them, such as curl and Prometheus, may reach the nodes. */
-async function hostsOf(place: Place, { joinAddress }: HttpsOptions): Promise<string[]> {
+async function hostsOf(place: Place, options: HttpsOptions): Promise<string[]> {
+  const joinAddress = options.joinAddress ?? (await place.home.hostSettings()).joinAddress;
   const own = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
   return [
     hostname(),
@@ -106,7 +107,7 @@ export async function withHttps<T>(
   const isNewHost = options.joins && nodes.length === 0;
   if (!options.https && !isNewHost && !(await leavesMachine(place, options))) return start(false);
   if (!options.rolling && nodes.some(isPlain)) {
-    if (!options.https) throw exposedInPlain(fleet.name);
+    await checkNotExposedInPlain(place);
     throw new FleetError(
       `Cluster "${fleet.name}" has nodes without HTTPS, which keep the settings that they were created with. Nothing was ` +
         `changed. ${rollingAdvice}; clients then have to use HTTPS.`,
