@@ -1,6 +1,6 @@
 import type { Run } from '../../node/flows/journal/run.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
-import { Paused } from '../checkers/anytime/backup/paused.ts';
+import type { Paused } from '../checkers/anytime/backup/paused.ts';
 import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';
@@ -49,7 +49,7 @@ export class RestoredFlows {
   readonly #checkers: readonly FlowChecker[];
   readonly #paused: Paused;
 
-  constructor(world: World, old: Inheritance, paused = new Paused()) {
+  constructor(world: World, old: Inheritance, paused: Paused) {
     this.#paused = paused;
     const { settings } = old;
     const random = world.random.fork('flows');

@@ -9,6 +9,7 @@ import { desk } from '../agents/desk.ts';
 import { inboxWith } from '../agents/inbox.ts';
 import { plainTally, tally } from '../agents/tally.ts';
 import { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
+import { Paused } from '../checkers/anytime/backup/paused.ts';
 import { Restored } from '../checkers/anytime/backup/restored.ts';
 import { SoundBackup } from '../checkers/anytime/backup/sound-backup.ts';
 import { BranchAcknowledged } from '../checkers/anytime/branch.ts';
@@ -136,6 +137,7 @@ export class Simulation {
   readonly upgrades: RollingUpgrades | undefined;
   readonly #participants: readonly Participant[];
   readonly restored = new Restored();
+  readonly paused = new Paused();
   /** The world of a cluster that is restored from a backup, while that world runs in place of the first. */
   restoredWorld: World | undefined;
   /** Undefined unless the plan has backups. */
@@ -226,7 +228,14 @@ export class Simulation {
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
     this.prompt = new Prompt(() => world.nowMs, { ...allowancesOf(plan), judgesTasks: !limits.areQueuesShort });
-    this.#checkers = [...checkersOf(this), branches, this.restored, this.prompt, ...(replayed ? [replayed] : [])];
+    this.#checkers = [
+      ...checkersOf(this),
+      branches,
+      this.restored,
+      this.paused,
+      this.prompt,
+      ...(replayed ? [replayed] : []),
+    ];
     this.healing = new Healing(world);
     this.#compacted = new Compacted(world, { ...defaultSettings, ...plan.settings });
     this.#watch(observers);
@@ -391,7 +400,7 @@ export class Simulation {
     if (flows === undefined || old === undefined || nodes === undefined) return;
     const { backup } = old;
     const fresh = this.#newClusterFor(backup, nodes);
-    const restored = new RestoredFlows(fresh.world, old);
+    const restored = new RestoredFlows(fresh.world, old, fresh.paused);
     restoreInto(fresh, {
       backup,
       counters: [],
@@ -399,6 +408,7 @@ export class Simulation {
       consequences: undefined,
       losesMinority: false,
       mayRepeat: () => false,
+      whilePaused: () => restored.read(settleWithinMs),
     });
     flows.counts.restoredRuns = restored.judge(settleWithinMs);
     world.act('phase', 'world', `the backup's unfinished runs have ended there, ${flows.counts.restoredRuns} in all`);

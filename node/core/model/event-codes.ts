@@ -193,6 +193,7 @@ export const eventCodes = {
   clusterRestored: cluster('info', 'the restore of a backup is complete; the cluster is paused until it is resumed'),
   accessRestored: cluster('info', "an operator has let the old cluster's tokens and accounts count"),
   restoreResumed: cluster('info', 'a restored cluster or agent runs'),
+  restoreCleared: cluster('info', 'the rest of an abandoned restore is deleted, and the cluster is no longer paused'),
   restoreAbandoned: cluster('info', 'a paused restore is given up, and its agents are deleted'),
   // Groups and versions.
   groupSet: cluster('info', 'a group was declared or changed'),

@@ -67,9 +67,9 @@ export class NodeFlows {
     const code = new FlowAgent({ agent, type, manifest, ports: this.#portsOf(agent, type, print) });
     return {
       restore: (bytes) => code.restore(bytes),
-      start: () => {
+      start: (isPaused) => {
         this.#agents.set(agent, code);
-        code.start();
+        code.start(isPaused);
       },
       run: (task, payload) => code.run(task, payload),
       stepped: () => code.stepped(),

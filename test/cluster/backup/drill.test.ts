@@ -32,9 +32,8 @@ export default {
 import { flow } from 'conclave/flow';
 const tell = async (effect) => void (await fetch(\`${url}/\${encodeURIComponent(effect)}\`));
 export default flow('shop', (run) => run.step('pay', ({ key }) => tell(\`pay \${key}\`)));
-export const report = flow('report', { schedule: { cron: '* * * * * *' } }, (run) =>
-  run.step('send', () => tell(\`report \${run.id}\`)),
-);`,
+const send = (run) => run.step('send', () => tell(\`report \${run.id}\`));
+export const report = flow('report', send, { schedule: { cron: '* * * * * *' } });`,
 });
 
 let directory: string;
@@ -108,7 +107,7 @@ test('a cluster that is restored beside the living original can be read, and rep
   await expectNothingTwice();
   expect(told).toContain('It is paused');
   expect(await succeed(drill, 'status')).toMatch(
-    /the cluster is paused.*conclave restore --resume[^]*clock-1 +clock +paused/,
+    /the cluster is paused.*conclave restore --resume[^]*clock-1\W+clock\W+paused/,
   );
   expect(await succeed(drill, 'state', 'clock-1')).toContain('ticks');
   expect(await succeed(drill, 'runs', 'shop')).toContain('order');

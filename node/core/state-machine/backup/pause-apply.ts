@@ -84,6 +84,6 @@ export const pauseAppliers = {
     // A deployment that is repeated under the name of its request would find its agents "created".
     state.requests.clear();
     state.restore = undefined;
-    return unreported;
+    return accepted('restoreCleared', `what the abandoned restore of ${id} had brought is deleted`, { id });
   },
 };
