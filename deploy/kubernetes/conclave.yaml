@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (7a7305928b36fd85).
+# Rendered from the chart by scripts/manifests.ts (3788ec080df8f66d).
 ---
 # Source: conclave/templates/network-policy.yaml
 # Limits who connects to the pods. Their own connections are not limited, since agents call models and tools.

@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (b970d9ea009583a1).
+# Rendered from the chart by scripts/manifests.ts (16b10742a886c537).
 ---
 # Source: conclave/templates/network-policy.yaml
 # Limits who connects to the pods. Their own connections are not limited, since agents call models and tools.
