@@ -376,7 +376,7 @@ function capabilitiesOf(environment: Environment): string[] {
   return [...environment.capabilities, ...programs, ...images, ...places];
 }
 
-function profileOf(environment: Environment, { transport, certificate }: Parts): Profile {
+function profileOf(environment: Environment, { transport, certificate, confinement }: Parts): Profile {
   const { name, announce, site, machine, adminUrl: admin, agentsMax, offer, siteLinks } = environment;
   const reachable = announce.length > 0 ? announce : transport.addresses();
   return {
@@ -389,6 +389,7 @@ function profileOf(environment: Environment, { transport, certificate }: Parts):
     agentsMax,
     offer,
     program: ownProgram(),
+    confinement: { mechanism: confinement.mechanism.name, gaps: confinement.mechanism.gaps },
     ...(environment.isPlainExposed && { plainApi: true }),
     ...(certificate && { apiFingerprint: certificate.fingerprint }),
     ...(siteLinks.announce.length > 0 && { sitePort: { addresses: siteLinks.announce } }),

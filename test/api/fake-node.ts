@@ -78,6 +78,7 @@ export function nodeView(number: number, changes: Partial<NodeView> = {}): NodeV
     admin: `http://127.0.0.1:${number}`,
     addresses: ['/ip4/127.0.0.1/tcp/7000'],
     program: { version: '0.1.0', build: '9059377e95c8', wire: 2, disk: 2, log: 4 },
+    confinement: { mechanism: 'landlock 9', gaps: [] },
     site: 'default',
     machine: 'm1',
     capabilities: ['gpu'],

@@ -26,6 +26,7 @@ describe('the routes', () => {
       id: nodeView(1).id,
       name: 'node-1',
       plain_api: false,
+      confinement: { mechanism: 'landlock 9', gaps: [] },
       program: { version: '0.1.0', build: '9059377e95c8', formats: { wire: 2, disk: 2, log: 4 } },
       admin: 'http://127.0.0.1:1',
       addresses: ['/ip4/127.0.0.1/tcp/7000'],

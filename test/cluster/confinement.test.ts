@@ -138,6 +138,9 @@ async function expectConfined(testbed: Testbed, place: Place): Promise<void> {
     Object.fromEntries(['worker', 'process', 'flow', 'pythonFlow'].map((kind) => [kind, [expected, expected]])),
   );
 
+  expect((await testbed.conclave('status')).out).toContain(`confinement: landlock ${abi}\n`);
+  expect(await testbed.fleet.logs('node-1')).toContain(`confined by landlock ${abi}`);
+
   const withGrant = { ...expected, "another type's grant": 'reached' };
   expect(await evaluate(testbed, 'granted', script)).toEqual([withGrant, withGrant]);
   const ready = `fetch('${testbed.fleet.kind === 'docker' ? 'http://localhost:8000' : admin}/health/live').then(({ status }) => status)`;

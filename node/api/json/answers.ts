@@ -39,6 +39,13 @@ export const NodeAnswer = Type.Object(
     name: text(),
     admin: text('address of its HTTP API'),
     plain_api: flag('its API is bound to more than the loopback interface, without HTTPS'),
+    confinement: orNull(
+      Type.Object({
+        mechanism: text('`landlock` with its ABI, `bubblewrap`, `seatbelt`, `seccomp` or `none`'),
+        gaps: list(text(), "what users' code can still reach: `files`, `processes`, `sockets`, `signals`"),
+      }),
+      'how the node confines agents and flows; `null`: its last start was of an earlier release',
+    ),
     program: orNull(
       Type.Object({
         version: text(),

@@ -85,6 +85,7 @@ export function nodeJson(node: NodeView): Static<typeof NodeAnswer> {
     name: node.name,
     admin: node.admin,
     plain_api: node.plainApi === true,
+    confinement: node.confinement ?? null,
     program: node.program === undefined ? null : programJson(node.program),
     addresses: node.addresses,
     site: node.site,

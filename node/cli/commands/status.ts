@@ -1,6 +1,7 @@
 import type { FullAgent, nodeJson, statusJson } from '../../api/json/views.ts';
 import type { windDown } from '../../core/model/flows/node-code.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
+import { confinementOf } from '../output/confinement-text.ts';
 import { decisionLines } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
 import { mixedText, versionText } from '../output/program-text.ts';
@@ -199,6 +200,13 @@ function sideText(side: NonNullable<StatusJson['autonomy']>, nodes: readonly Nod
   return `${head}\n${tableOf(['agent', 'branch', 'host', 'keepers', 'tasks', 'why'], rows)}`;
 }
 
+function confinementLines(nodes: readonly NodeJson[]): string[] {
+  const report = confinementOf(nodes);
+  if (report === undefined) return [];
+  const warnings = report.warnings.map((warning) => colors.yellow(`Warning: ${warning}. ${report.advice}`));
+  return [`confinement: ${report.text}`, ...warnings];
+}
+
 export function statusText(status: StatusJson): string {
   const leader = status.leader === null ? 'no leader' : `${status.leader.name} leads in term ${status.leader.term}`;
   const mode =
@@ -214,6 +222,7 @@ export function statusText(status: StatusJson): string {
     ...side,
     nodesTable(status.nodes),
     ...mixedText(status.nodes),
+    ...confinementLines(status.nodes),
     agentsTable(status.agents),
   ].join('\n');
 }

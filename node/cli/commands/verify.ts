@@ -13,7 +13,7 @@ const timeoutSDefault = 15;
 
 const examples = `
 Phases: runtime (engine or processes), addresses (names and ports), token,
-members, leader, deployment, task, move, lost-node, sites, cleanup.
+members, leader, confinement, deployment, task, move, lost-node, sites, cleanup.
 The run deploys one small agent and deletes it again, also after Ctrl-C.
 
 Examples:

@@ -1,5 +1,6 @@
 import { greet, reachMembers } from '../client/greeting.ts';
 import { CallRefused } from '../output/command-error.ts';
+import { confinementOf } from '../output/confinement-text.ts';
 import { plural } from '../output/output.ts';
 import {
   clientOf,
@@ -9,6 +10,7 @@ import {
   ok,
   type Phase,
   settled,
+  skipped,
   someOf,
   type Trial,
   type Verdict,
@@ -138,5 +140,17 @@ export const leader: Phase = {
     const text = `${leading.name} leads with ${up} of ${plural(voters.length, 'voter')}`;
     if (spare > 0) return ok(`${text}, of which ${spare} may fail`);
     return warning(`${text}, of which none may fail`, 'Keep at least 3 nodes up to survive the loss of one.');
+  },
+};
+
+/** Says how the members confine users' code, and warns of what that leaves open. */
+export const confinement: Phase = {
+  name: 'confinement',
+  advice: () => 'The log of each node names its confinement at the start.',
+  async run({ nodes }) {
+    const report = confinementOf(nodes);
+    if (report === undefined) return skipped('no member has told its confinement');
+    if (report.warnings.length > 0) return warning(someOf(report.warnings, '; '), report.advice);
+    return ok(`agents and flows are confined by ${report.text}`);
   },
 };

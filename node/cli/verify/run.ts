@@ -2,12 +2,25 @@ import { CallRefused, ClusterUnreachable, UsageError } from '../output/command-e
 import { exitCodes } from '../output/output.ts';
 import { addresses, runtime, token } from './access-phases.ts';
 import { deployment, move, sites, task } from './agent-phases.ts';
-import { leader, members } from './cluster-phases.ts';
+import { confinement, leader, members } from './cluster-phases.ts';
 import { cleanup, lostNode } from './failure-phases.ts';
 import { failed, type Phase, skipped, type Trial, type Verdict } from './phase.ts';
 import { WrongCount } from './probe.ts';
 
-const phases = [runtime, addresses, token, members, leader, deployment, task, move, lostNode, sites, cleanup];
+const phases = [
+  runtime,
+  addresses,
+  token,
+  members,
+  leader,
+  confinement,
+  deployment,
+  task,
+  move,
+  lostNode,
+  sites,
+  cleanup,
+];
 
 /** One phase as `--json` prints it. */
 export interface PhaseReport {

@@ -258,6 +258,8 @@ export interface NodeView {
   plainApi?: boolean | undefined;
   /** Hash of the key with which the API serves HTTPS. Undefined for a removed node, which no client may trust. */
   apiFingerprint?: string | undefined;
+  /** How the node confines users' code, and what that leaves open. */
+  confinement?: { mechanism: string; gaps: string[] } | undefined;
   /** The program of the node's last start; undefined while the node that answers has not heard of it. */
   program?: ProgramView | undefined;
   addresses: string[];

@@ -234,6 +234,7 @@ export class Views {
       name: profile.name,
       admin: profile.admin,
       plainApi: profile.plainApi,
+      confinement: profile.confinement,
       apiFingerprint: this.#decisions.state.admissions.removals.has(node) ? undefined : profile.apiFingerprint,
       program: programOf(member, this.#loads),
       addresses: profile.addresses,

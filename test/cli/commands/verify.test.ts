@@ -48,6 +48,7 @@ describe('conclave verify with --admin and --token', () => {
     expect(phase).toMatchObject({
       runtime: having('skipped', /named by its addresses/),
       members: having('warning', /not reached from here: node-2/, /CONCLAVE_ADMIN_URL/),
+      confinement: having('ok', /confined by landlock 9$/),
       move: having('ok', /from node-2 to node-1/),
       'lost-node': having('skipped', /"conclave up"/),
     });
@@ -91,6 +92,15 @@ describe('conclave verify with --admin and --token', () => {
       leader: having('failed', /1 of 3 voters/, /Bring back 1 of node-2, node-3/),
     });
     expect(asked('deploy')).toEqual([]);
+  });
+
+  it('a member whose confinement has gaps is named in a warning', async () => {
+    const confinement = { mechanism: 'seccomp', gaps: ['files', 'signals'] };
+    const nodes = [1, 2, 3].map((n) => nodeView(n, { admin: here.url, voter: true, ...(n === 2 && { confinement }) }));
+    here.node.answers.nodes = () => nodes;
+    const { phase } = await verify();
+    const text = /^on node-2, with the confinement "seccomp", .* files and keys, the node by a signal$/;
+    expect(phase['confinement']).toMatchObject(having('warning', text, /Landlock/));
   });
 
   it('a task that takes effect twice fails its phase', async () => {

@@ -72,6 +72,19 @@ describe('spare threads of a node', () => {
     expect(after(5_000)).toEqual([15]);
   });
 
+  test('the threads are divided among the types by their agents on other nodes', () => {
+    define('many');
+    define('none');
+    define('shared', { isolation: 'type' });
+    define('python', { interpreter: 'python3' });
+    place(9, 'many', 'n2');
+    place(4, 'many', 'n3');
+    place(30, 'none', 'n1');
+    reserve.tick();
+    const weights = new Map(Object.entries({ many: 10, none: 1, shared: 0 }));
+    expect(context.out.take()).toEqual([{ type: 'keepThreads', threads: 5, weights }]);
+  });
+
   test('a node keeps no spare threads before a type needs threads', () => {
     define('python', { interpreter: 'python3' });
     place(50, 'python', 'n2');
