@@ -325,6 +325,8 @@ module.exports = {
     // Types count as well. Needs the TypeScript 6 that `typescript` is an alias of.
     tsPreCompilationDeps: true,
     tsConfig: { fileName: `${__dirname}/tsconfig.json` },
+    // Newer than the tool's own list.
+    builtInModules: { add: ['node:ffi', 'ffi'] },
     doNotFollow: { path: '(^|/)node_modules/' },
     exclude: { path: '(^|/)dist/' },
     enhancedResolveOptions: {

@@ -1,10 +1,8 @@
-import { existsSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, isAbsolute, resolve } from 'node:path';
 import { idPattern } from './core/interface/operation-check.ts';
+import { everyType, type Grant } from './core/model/grant.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
-import { Confinement, everyType, type Grant } from './runtime/confinement/confinement.ts';
-import { unconfined } from './runtime/confinement/mechanisms.ts';
-import { isWithin, realPathOf } from './runtime/confinement/reach.ts';
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
@@ -40,7 +38,7 @@ function readGrant(part: string, hidden: readonly string[]): Grant {
   if (!(type === everyType || idPattern.test(type)) || !isAbsolute(path))
     throw wrongGrant(`has ${quoted(part)}, not an agent type or ${everyType}, and an absolute path`);
   if (!existsSync(path)) throw wrongGrant(`has ${quoted(part)}, but that path does not exist where this node runs`);
-  const own = hidden.find((each) => isWithin(realPathOf(path), realPathOf(each)));
+  const own = hidden.find((each) => existsSync(each) && `${realpathSync(path)}/`.startsWith(`${realpathSync(each)}/`));
   if (own !== undefined) throw wrongGrant(`has ${quoted(part)}, but ${own} is the node's own, and no type may have it`);
   return { type, path, isWritable: mode === 'rw' };
 }
@@ -63,26 +61,7 @@ export function readConfinement(variables: Variables, grants: string[], isUnconf
   };
 }
 
-/** `agentVariables`: those of CONCLAVE_AGENT_ENV_FILE. Throws `EnvironmentError`. */
-export function openConfinement(
-  { isUnconfined, grants, hidden, certificates }: ConfinementSettings,
-  launcher: string,
-  interpreters: ReadonlyMap<string, string>,
-  agentVariables: Variables,
-): Confinement {
-  // These types come with the program, and are no secret.
-  const builtinTypes = realPathOf(resolve(launcher, '../agents'));
-  try {
-    return new Confinement({
-      launcher,
-      interpreters: [...interpreters.values()],
-      shared: [...certificates, ...pathsIn(agentVariables, [...certificateNames, ...libraryNames])],
-      hidden: hidden.filter((path) => realPathOf(path) !== builtinTypes),
-      grants,
-      mechanism: isUnconfined ? unconfined : undefined,
-    });
-  } catch (error) {
-    const problem = `is off, but agents cannot be confined: ${(error as Error).message}`;
-    throw new EnvironmentError('CONCLAVE_UNSAFE_UNCONFINED', problem, 'on');
-  }
+/** The certificates and libraries that all agents may read. `agentVariables`: those of CONCLAVE_AGENT_ENV_FILE. */
+export function sharedPaths({ certificates }: ConfinementSettings, agentVariables: Variables): string[] {
+  return [...certificates, ...pathsIn(agentVariables, [...certificateNames, ...libraryNames])];
 }

@@ -288,6 +288,7 @@ export function readEnvironment(given: Variables): Environment {
     if (found !== undefined) return found;
     throw new EnvironmentError(name, `is ${quoted(value)}, not one of ${known.join(', ')}`, otherwise);
   };
+  const isOn = (name: string): boolean => oneOf(name, ['off', 'on'], 'off') === 'on';
   const addresses = (name: string, otherwise: string, kind: AddressKind): string[] =>
     readAddresses(name, list(name, otherwise), kind);
   const name = checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname())));
@@ -301,21 +302,17 @@ export function readEnvironment(given: Variables): Environment {
     expect: readExpect(name, list('CONCLAVE_FOUNDERS'), whole('CONCLAVE_EXPECT', 0, 0, 1_000)),
     growsTo: whole('CONCLAVE_GROWS_TO', 0, 0, 5_000),
     voters: whole('CONCLAVE_VOTERS', 5, 3, 7),
-    leaseReads: oneOf('CONCLAVE_LEASE_READS', ['off', 'on'], 'off') === 'on',
+    leaseReads: isOn('CONCLAVE_LEASE_READS'),
     timeoutProfile: oneOf('CONCLAVE_TIMEOUTS', timeoutProfileNames, 'lan'),
     ...readAdmin(text, whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535)),
     corsOrigins: readOrigins(list('CONCLAVE_CORS_ORIGINS')),
-    earlierApi: oneOf('CONCLAVE_EARLIER_API', ['off', 'on'], 'off') === 'on',
+    earlierApi: isOn('CONCLAVE_EARLIER_API'),
     ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),
     machineCores: text('CONCLAVE_MACHINE', '') === '' ? cpus().length || undefined : undefined,
     ...readCapabilities(variables, text, list),
-    confinement: readConfinement(
-      variables,
-      list('CONCLAVE_GRANTS'),
-      oneOf('CONCLAVE_UNSAFE_UNCONFINED', ['off', 'on'], 'off') === 'on',
-    ),
+    confinement: readConfinement(variables, list('CONCLAVE_GRANTS'), isOn('CONCLAVE_UNSAFE_UNCONFINED')),
     offer: readOffer(list),
     agentsMax: whole('CONCLAVE_AGENTS_MAX', 1_000, 1, 100_000),
     typesDirectory: variables['CONCLAVE_TYPES'],

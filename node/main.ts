@@ -16,10 +16,9 @@ import type { makeSelfSigned } from './api/self-signed.ts';
 import type { ServerInit } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
 import { openCertificate } from './api-certificate.ts';
-import { openConfinement } from './confinement-settings.ts';
+import { sharedPaths } from './confinement-settings.ts';
 import { placesOf } from './core/interface/discovery.ts';
 import type { Operation } from './core/interface/operation.ts';
-import { gapsAdvice, gapsText } from './core/model/confinement.ts';
 import type { EventCode } from './core/model/event-codes.ts';
 import { nodeCodeOf } from './core/model/flows/node-code.ts';
 import { defaultSettings, type Settings } from './core/model/settings.ts';
@@ -43,7 +42,8 @@ import { BlobRunner } from './runtime/blobs/blob-runner.ts';
 import { createBlobs } from './runtime/blobs/blobs.ts';
 import { CodeFiles } from './runtime/blobs/code-files.ts';
 import { createShard } from './runtime/blobs/live-shard.ts';
-import type { Confinement } from './runtime/confinement/confinement.ts';
+import { Confinement } from './runtime/confinement/confinement.ts';
+import { unconfined } from './runtime/confinement/mechanisms.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { FlowsOnDemand } from './runtime/flows/flows-on-demand.ts';
@@ -193,6 +193,17 @@ const loadAndMakeSelfSigned: typeof makeSelfSigned = async (...request) => {
   return bundle.makeSelfSigned(...request);
 };
 
+function createConfinement({ confinement, interpreters }: Environment, agentVariables: Record<string, string>) {
+  return new Confinement({
+    launcher: fileURLToPath(new URL('./launcher.mjs', import.meta.url)),
+    interpreters: [...interpreters.values()],
+    shared: sharedPaths(confinement, agentVariables),
+    hidden: confinement.hidden,
+    grants: confinement.grants,
+    mechanism: confinement.isUnconfined ? unconfined : undefined,
+  });
+}
+
 /** Opens what a node needs before it is created: its keys, identity, disk and network. */
 async function openParts(environment: Environment) {
   const { dataDirectory, onDamage, join: joinAddresses } = environment;
@@ -204,8 +215,7 @@ async function openParts(environment: Environment) {
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
   const bypass = gatewayBypassIn(agentVariables);
   if (bypass !== undefined) throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', bypass.problem, bypass);
-  const launcher = fileURLToPath(new URL('./launcher.mjs', import.meta.url));
-  const confinement = openConfinement(environment.confinement, launcher, environment.interpreters, agentVariables);
+  const confinement = createConfinement(environment, agentVariables);
   const { webhook } = environment;
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined)
@@ -305,12 +315,10 @@ function createRunner(
   const warned = (warning: string): void => logger.warn({ warning }, `the container engine warns: ${warning}`);
   const left = (reason: string): void =>
     logger.warn({ reason }, 'files that agents left cannot be removed: tried again at the next start');
-  const program = new URL('./agents-program.mjs', import.meta.url);
-  const workerUrl = new URL('./worker.mjs', import.meta.url);
   return createRunnerByKind(events, (events) => ({
     workers: new TypeProcesses({
-      program,
-      workerUrl,
+      program: new URL('./agents-program.mjs', import.meta.url),
+      workerUrl: new URL('./worker.mjs', import.meta.url),
       confinement,
       environment: process.env,
       variables,
@@ -595,7 +603,11 @@ async function noteWhereItRuns({ name, dataDirectory }: Environment, transport: 
 
 function logConfinement({ mechanism: { name, gaps } }: Confinement, log: Logger): void {
   if (gaps.length === 0) log.info({ confinement: name }, `agents and flows are confined by ${name}`);
-  else log.warn({ confinement: name, gaps }, `${gapsText(name, gaps)}. ${gapsAdvice}`);
+  else
+    log.warn(
+      { confinement: name, gaps },
+      `the confinement "${name}" leaves open: ${gaps.join(', ')}. See "conclave status"`,
+    );
 }
 
 function warnOfEvenVoters({ voters }: Environment, log: Logger): void {

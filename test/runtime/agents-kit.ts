@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Confinement, type ConfinementInit, everyType } from '../../node/runtime/confinement/confinement.ts';
+import { everyType } from '../../node/core/model/grant.ts';
+import { Confinement, type ConfinementInit } from '../../node/runtime/confinement/confinement.ts';
 import { createProcessRunner, type ProcessRunnerInit } from '../../node/runtime/processes/process-runner.ts';
 import type { Runner } from '../../node/runtime/runner/ports.ts';
 import { Scratch } from '../../node/runtime/runner/scratch.ts';

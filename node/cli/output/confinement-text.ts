@@ -1,5 +1,4 @@
 import type { nodeJson } from '../../api/json/views.ts';
-import { gapsAdvice, gapsText } from '../../core/model/confinement.ts';
 import { namesText } from './program-text.ts';
 
 export interface ConfinementReport {
@@ -8,6 +7,21 @@ export interface ConfinementReport {
   /** What users' code can still reach, one line for each mechanism that has gaps. */
   warnings: string[];
   advice: string;
+}
+
+/** What users' code can reach through each gap. */
+const reachable = {
+  files: "the node's files and keys",
+  processes: 'the memory of other processes',
+  sockets: 'the Docker socket',
+  signals: 'the node by a signal',
+};
+const advice =
+  'Use Linux 6.12 or newer with Landlock switched on, and leave CONCLAVE_UNSAFE_UNCONFINED off. Until then, deploy only code that you trust.';
+
+function gapsText(mechanism: string, gaps: readonly string[]): string {
+  const things = Object.entries(reachable).flatMap(([gap, thing]) => (gaps.includes(gap) ? thing : []));
+  return `with the confinement "${mechanism}", agents and flows can reach ${things.join(', ')}`;
 }
 
 /** Sums up the confinement of the living members; undefined if none of them has told its own. */
@@ -24,6 +38,6 @@ export function confinementOf(nodes: readonly ReturnType<typeof nodeJson>[]): Co
     warnings: groups.flatMap(({ mechanism, names, gaps }) =>
       gaps.length > 0 ? `on ${names}, ${gapsText(mechanism, gaps)}` : [],
     ),
-    advice: gapsAdvice,
+    advice,
   };
 }

@@ -1,17 +1,8 @@
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
+import { everyType, type Grant } from '../../core/model/grant.ts';
 import { bestMechanism, type Launch, type Mechanism } from './mechanisms.ts';
 import { type Reach, realPathOf, without } from './reach.ts';
 import { installationOf, notOfTheSystem, systemPaths } from './system-paths.ts';
-
-/** A path that the node's operator opens to a type. */
-export interface Grant {
-  /** The name of an agent type, or `everyType`. */
-  type: string;
-  path: string;
-  isWritable: boolean;
-}
-
-export const everyType = '*';
 
 export interface ConfinementInit {
   /** `launcher.ts` or its build. Its directory has the node's other programs, too, and is readable. */
@@ -34,8 +25,11 @@ export class Confinement {
 
   /** Throws if this build of Node cannot confine a process. */
   constructor(init: ConfinementInit) {
+    // These types come with the program, and are no secret.
+    const builtinTypes = realPathOf(join(dirname(init.launcher), 'agents'));
+    const hidden = init.hidden.filter((path) => realPathOf(path) !== builtinTypes);
     // Agents that can write one grant must not redirect another by a link, so links count as they are now.
-    this.#init = { ...init, grants: init.grants.map((grant) => ({ ...grant, path: realPathOf(grant.path) })) };
+    this.#init = { ...init, hidden, grants: init.grants.map((grant) => ({ ...grant, path: realPathOf(grant.path) })) };
     this.mechanism = init.mechanism ?? bestMechanism(init.launcher, () => this.#reachOf(undefined));
   }
 

@@ -33,7 +33,9 @@ function loadFfi(): typeof import('node:ffi') {
   try {
     const ffi = process.getBuiltinModule('node:ffi');
     if (ffi !== undefined) return ffi;
-    throw new Error(`this build of Node ${process.version} has no node:ffi. Use the latest release from nodejs.org`);
+    throw new Error(
+      `this build of Node ${process.version} has no node:ffi, so it cannot confine agents. Use the latest release from nodejs.org`,
+    );
   } finally {
     process.emitWarning = emitWarning;
   }

@@ -1,12 +1,14 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readlinkSync } from 'node:fs';
-import { allGaps, type Gap } from '../../core/model/confinement.ts';
 import { firstAbi, landlockAbi } from './landlock.ts';
 import { planAsVariables } from './launch-plan.ts';
 import { openLibc } from './libc.ts';
 import type { Reach } from './reach.ts';
 import { hasFilter } from './seccomp.ts';
 import { systemPaths } from './system-paths.ts';
+
+/** What users' code can reach in spite of a mechanism. `processes`: the memory and the environment of others. */
+export type Gap = 'files' | 'processes' | 'sockets' | 'signals';
 
 /** A program to start. */
 export interface Launch {
@@ -32,7 +34,7 @@ const probeMsMax = 10_000;
 
 export const unconfined: Mechanism = {
   name: 'none',
-  gaps: allGaps,
+  gaps: ['files', 'processes', 'sockets', 'signals'],
   wrap: (launch) => launch,
 };
 

@@ -20,7 +20,7 @@ export function realPathOf(path: string): string {
 }
 
 /** Whether `path` is `directory` or lies below it. Both must be real paths. */
-export const isWithin = (path: string, directory: string): boolean =>
+const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(directory.endsWith(sep) ? directory : directory + sep);
 
 /**
