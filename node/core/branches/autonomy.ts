@@ -6,6 +6,7 @@ import type { AutonomyView } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Peers } from '../membership/peers.ts';
+import { isStranger } from '../membership/strangers.ts';
 import { instanceName, isBranch } from '../model/branch.ts';
 import { quotaOf } from '../model/settings.ts';
 import type { Holder } from '../replication/holder.ts';
@@ -207,7 +208,7 @@ export class Autonomy {
     const { leader } = this.#decisions;
     const isLeaderFar = leader !== '' && leader !== self && !peers.isConnected(leader);
     for (const node of [...peers.connected(), ...(isLeaderFar ? [leader] : [])])
-      out.sendUrgent(node, { type: 'autonomy', body });
+      if (!isStranger(this.#decisions, node)) out.sendUrgent(node, { type: 'autonomy', body });
   }
 
   /**

@@ -19,7 +19,8 @@ const fromAnybody: ReadonlySet<MessageType> = new Set([
 
 type Log = Pick<Decisions, 'state' | 'raft' | 'leader' | 'freshness' | 'hearsQuorum'>;
 
-function isStranger({ state, raft }: Log, node: NodeId): boolean {
+/** Whether this node's log lacks the id, or has ended it. Such a peer is told nothing, and not waited for. */
+export function isStranger({ state, raft }: Pick<Log, 'state' | 'raft'>, node: NodeId): boolean {
   if (state.admissions.isSuperseded(node) || state.admissions.ousted.has(node)) return true;
   if (state.members.has(node)) return false;
   const configuration = raft.configuration();

@@ -5,6 +5,7 @@ import { encodeOperation } from '../interface/operation-codec.ts';
 import { errorCodeOf } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
+import { isStranger } from '../membership/strangers.ts';
 import type { RemovedNode } from '../model/access/removal.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import { isOtherContent } from '../model/asked-before.ts';
@@ -237,7 +238,11 @@ export class Requests {
     this.#commandWindows = new CommandWindows(init.context, (pending) => this.#dispatch(pending));
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
-    this.#entryNodes = new EntryNodes(init.context, { peers: init.peers, routes: this.routes, alive, here: tasksHere });
+    const peers = {
+      reachable: (): NodeId[] => init.peers.reachable().filter((node) => !isStranger(init.decisions, node)),
+      isConnected: (node: NodeId): boolean => init.peers.isConnected(node),
+    };
+    this.#entryNodes = new EntryNodes(init.context, { peers, routes: this.routes, alive, here: tasksHere });
     this.#parts = {
       ...init,
       hostAsks: new HostAsks(init, this.#entryNodes),

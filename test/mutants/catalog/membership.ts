@@ -114,16 +114,10 @@ export const membership: readonly Mutant[] = [
     foundAfter: 3,
   },
   {
-    name: 'wait-after-pause-unbounded',
+    name: 'network-key-admits',
     area,
-    what: 'After a pause a node waits for the voters without a time limit, so one lost hello ends its votes and acknowledgements for good.',
-    file: 'node/core/membership/known-disks.ts',
-    edits: [
-      {
-        from: 'if (areEnoughInformed || nowMs - this.#wokeMs >= settings.diskUntoldMsMax) this.#wokeMs = undefined;',
-        to: 'if (areEnoughInformed) this.#wokeMs = undefined;',
-      },
-    ],
-    foundAfter: 10,
+    what: 'The leader admits a node that has only the network key.',
+    file: 'node/core/membership/credentials.ts',
+    edits: [{ from: 'return denials.noKey;', to: 'return proven;' }],
   },
 ];

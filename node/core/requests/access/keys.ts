@@ -64,12 +64,12 @@ export function rotateKey(at: KeyParts, asked: OperationOf<'rotateKey'>, by: Ser
   const { keys, admissions } = at.decisions.state;
   const newest = asked.kind === 'join' ? admissions.joinKey : keys.signing.at(-1);
   if (asked.kind !== 'network' && newest?.key === asked.publicKey) return done({ ok: true, result: keysView(at) });
-  if (asked.kind === 'join') return propose(at, { kind: 'joinKeySet', key: asked.publicKey }, by, done);
   const reason =
     asked.kind === 'network' && ring.network.length === 0
       ? 'the cluster runs without a network key, so there is none to replace'
       : at.operator.raiseLogVersion('access');
   if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  if (asked.kind === 'join') return propose(at, { kind: 'joinKeySet', key: asked.publicKey }, by, done);
   const command: KeyCommand =
     asked.kind === 'network' ? { kind: 'networkKeyOrder' } : { kind: 'signingKeyAdd', key: asked.publicKey, inUse };
   propose(at, command, by, done);

@@ -20,7 +20,7 @@ const releasedCommands = [
    rolloutSettled rolloutTurn outcome skip voterNote eventReported leaderRequested nodeEnded logVersionRaise`,
   'tokenList tokenRevoke webhookLossReport webhookProgress webhookSet',
   `accountAdd accountPassword accountRemove invitationCreate invitationRedeem invitationWithdraw keysConfirm keysRetire
-   memberRemove networkKeyOrder networkKeyReplace signingKeyAdd registrantAdd registrantExpire registrantForget
+   memberRemove networkKeyOrder networkKeyReplace signingKeyAdd joinKeySet registrantAdd registrantExpire registrantForget
    registrantNetworks registrantReach registrantRemove registrantReturn`,
   `agentArrive agentUnseal agentsRestore backupRecord backupSchedule homeAcknowledged homeAddresses homeAllow homeIntent
    homeJoin homeLeave homeLine homeRemoved indexRaise intentAccept intentSettle intentsRenumber restoreBegin restoreEnd
