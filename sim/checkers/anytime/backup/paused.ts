@@ -13,8 +13,6 @@ interface Incarnation {
   created: number;
   /** Log index of its deletion. Higher epochs are those of a later agent. */
   deleted?: number;
-  /** An operator has asked to resume this agent by itself. */
-  isResumed?: true;
 }
 
 /**
@@ -24,6 +22,8 @@ interface Incarnation {
 export class Paused implements Checker {
   readonly name = 'anytime-paused';
   readonly #incarnations = new Map<string, Incarnation>();
+  /** By name, the latest creation of an agent that an operator has asked to resume. A replacement skips one index. */
+  readonly #resumed = new Map<string, number>();
   /** The ids of whole restores that have begun, and whether an operator has asked to resume each. */
   readonly #clusters = new Map<string, boolean>();
   /** The whole restore that pauses the cluster now. */
@@ -36,10 +36,8 @@ export class Paused implements Checker {
 
   asked(_node: NodeId, _request: string, operation: Operation): void {
     if (operation.type !== 'restoreResume') return;
-    const { id, name: agent, created } = operation;
-    const known = this.#incarnations.get(agent ?? '');
-    if (known !== undefined && known.created === created) known.isResumed = true;
-    if (agent !== undefined) return;
+    const { id, name: agent, created = 0 } = operation;
+    if (agent !== undefined) return void this.#resumed.set(agent, Math.max(created, this.#resumed.get(agent) ?? 0));
     this.#clusters.set(id, true);
     if (this.#pausing === id) this.#pausing = undefined;
   }
@@ -75,7 +73,8 @@ export class Paused implements Checker {
   #judge(agent: string, epoch: number, what: string): void {
     const known = this.#incarnations.get(agent);
     const isMeant = known !== undefined && epoch >= known.created && epoch < (known.deleted ?? epoch + 1);
-    const isPaused = this.isClusterPaused || (isMeant && !known.isResumed && this.#clusters.get(known.id) !== true);
+    const isResumed = isMeant && ((this.#resumed.get(agent) ?? 0) >= known.created || this.#clusters.get(known.id));
+    const isPaused = this.isClusterPaused || (isMeant && !isResumed);
     if (isPaused && !isOfBlobs(agent)) throw new Violation(this.name, `${what} ${agent}, which nobody has resumed`);
   }
 }
