@@ -111,7 +111,8 @@ export function checkersOf(judged: Judged): Checker[] {
   world.watch(proposals);
   const times = { nowMs: () => world.nowMs, proposedMs: (index: number) => proposals.of(index) };
   const leader = (): NodeId | undefined => leaders.leader?.node;
-  const asInvited = new AsInvited((node) => world.credentials.of(node).host);
+  const hostOf = (node: NodeId): NodeId => world.credentials.of(node).host;
+  const asInvited = new AsInvited(hostOf);
   return [
     leaders,
     new ElectedByMajority(read),
@@ -130,7 +131,7 @@ export function checkersOf(judged: Judged): Checker[] {
     ...logCheckers(plan),
     new SoundRelay(),
     new MatchedReply(),
-    new EnoughVoters(),
+    new EnoughVoters(hostOf),
     new AnsweringVoters(clockMs),
     asInvited,
     new ShutOut(),
