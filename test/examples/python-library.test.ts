@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { packPython } from '../../node/cli/packaging/python-pack.ts';
 import { findPython } from '../python.ts';
-import { createProcesses } from '../runtime/agents-kit.ts';
+import { createConfinement, createProcesses } from '../runtime/agents-kit.ts';
 import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const python = findPython();
@@ -42,7 +42,10 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'python-library-'));
     const interpreters = new Map([['python3', python?.program ?? '']]);
-    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
+    // The locks of `multiprocessing` are files there.
+    const grants = [{ type: '*', path: '/dev/shm', isWritable: true }];
+    const confinement = createConfinement({ interpreters: [...interpreters.values()], grants });
+    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, confinement, events, log }));
     failure = stage.failure('a');
   });
 
