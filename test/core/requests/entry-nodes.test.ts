@@ -6,6 +6,8 @@ import { errors } from '../../../node/core/model/errors.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { type EntryNodeAnswers, EntryNodes } from '../../../node/core/requests/entry-nodes.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
+import { Admissions } from '../../../node/core/state-machine/access/admissions.ts';
+import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
 
@@ -61,6 +63,8 @@ class Cluster {
           leader: 'n1',
           state: {
             sites: new SiteTable(),
+            admissions: new Admissions(),
+            gateway: new GatewayTable(),
             agents: new Map([['a', { placement: { host: 'n1' } }]]),
             members,
             alive,
