@@ -196,7 +196,6 @@ describe('a node that cannot start says why, what is unchanged, and what to do',
           'processes',
           'running',
           'store',
-          'types',
         ]);
       }
     });

@@ -11,7 +11,9 @@ import { firstAbi, landlockAbi } from '../../../node/runtime/confinement/landloc
 import { openLibc } from '../../../node/runtime/confinement/libc.ts';
 import { bubblewrap, type Gap, landlock, seccomp, unconfined } from '../../../node/runtime/confinement/mechanisms.ts';
 import { findPython } from '../../python.ts';
-import { createConfinement, launcher } from '../agents-kit.ts';
+import { createAgents, createConfinement, launcher } from '../agents-kit.ts';
+import { RunnerStage } from '../runner-stage.ts';
+import { scripted } from '../scripted-agents.ts';
 import { type Attempt, inJavaScript, inPython, type Outcomes } from './attempts.ts';
 
 const abi = process.platform === 'linux' ? landlockAbi(openLibc()) : 0;
@@ -69,6 +71,14 @@ describe.runIf(process.platform === 'linux')('the mechanisms of Linux', () => {
     seccomp(launcher),
     unconfined,
   ];
+
+  test.for(mechanisms)('a worker agent answers under $name', async (mechanism) => {
+    const confinement = createConfinement({ mechanism });
+    const stage = new RunnerStage((events) => createAgents({ directory, confinement, events }));
+    stage.runner.start({ agent: 'a', agentType: 'a', epoch: 1, source: scripted, state: undefined });
+    const task = `return String((await import('node:child_process')).execSync('echo $PPID')) === process.pid + '\\n'`;
+    expect(await stage.run('a', 't', task).finally(() => stage.runner.stopAll())).toMatchObject({ value: true });
+  });
 
   test.for(mechanisms)('$name leaves nothing open but what it declares', async (mechanism) => {
     const sockets = [join(directory, 'engine.sock'), `\0${directory}`];
