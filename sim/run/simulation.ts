@@ -228,14 +228,7 @@ export class Simulation {
     const replayed = this.guests && program && new Replayed(world, this.guests, program);
     this.notCompared = replayed?.notCompared ?? new Map();
     this.prompt = new Prompt(() => world.nowMs, { ...allowancesOf(plan), judgesTasks: !limits.areQueuesShort });
-    this.#checkers = [
-      ...checkersOf(this),
-      branches,
-      this.restored,
-      this.paused,
-      this.prompt,
-      ...(replayed ? [replayed] : []),
-    ];
+    this.#checkers = [...checkersOf(this), branches, this.restored, this.paused, this.prompt].concat(replayed ?? []);
     this.healing = new Healing(world);
     this.#compacted = new Compacted(world, { ...defaultSettings, ...plan.settings });
     this.#watch(observers);

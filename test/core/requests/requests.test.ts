@@ -6,12 +6,18 @@ import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
+import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
 const within = (_span: unknown, work: () => void): void => work();
-const memberState = () => ({ sites: new SiteTable(), sessionOf: () => '7', sessions: { isDone: () => false } });
+const memberState = () => ({
+  sites: new SiteTable(),
+  gateway: new GatewayTable(),
+  sessionOf: () => '7',
+  sessions: { isDone: () => false },
+});
 
 /** An entry node that leads, is a member, and gets these refusals, one for each try. */
 function entryNodeThatMeets(refusals: ConclaveError[]) {
@@ -64,6 +70,7 @@ test('thousands of tasks with one key behind a slow one do not block other reque
       leader: 'n1',
       state: {
         sites: new SiteTable(),
+        gateway: new GatewayTable(),
         agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])),
       },
     },
@@ -115,7 +122,11 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { sites: new SiteTable(), agents: new Map([['a', { placement: { host: 'n1' } }]]) },
+      state: {
+        sites: new SiteTable(),
+        gateway: new GatewayTable(),
+        agents: new Map([['a', { placement: { host: 'n1' } }]]),
+      },
     },
     autonomy: { hostOf: () => undefined },
     events: {
@@ -140,7 +151,11 @@ test('two starts of a node with the same number use different ids for forwarded 
     const out = { sendUrgent: (_to: string, { body }: { body: { request: string } }) => void named.push(body.request) };
     const parts = {
       context: { self: 'n1', boot: 2, start, nowMs: 0, settings: defaultSettings, out },
-      decisions: { mayLead: () => false, leader: 'n2', state: { sites: new SiteTable(), agents: new Map() } },
+      decisions: {
+        mayLead: () => false,
+        leader: 'n2',
+        state: { sites: new SiteTable(), gateway: new GatewayTable(), agents: new Map() },
+      },
       autonomy: { hostOf: () => undefined },
       peers: { canReach: () => true },
     };
@@ -159,7 +174,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { sites: new SiteTable(), agents: new Map() },
+      state: { sites: new SiteTable(), gateway: new GatewayTable(), agents: new Map() },
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
     autonomy: { hostOf: () => undefined },
@@ -205,7 +220,7 @@ test('an earlier try of a task does not run if it arrives after the request was 
     decisions: {
       mayLead: () => true,
       leader: 'n1',
-      state: { sites: new SiteTable(), agents, stands: () => true },
+      state: { sites: new SiteTable(), gateway: new GatewayTable(), agents, stands: () => true },
       read: (done: (leads: boolean) => void) => done(true),
     },
     autonomy: { hostOf: () => undefined },
