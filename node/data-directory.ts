@@ -1,7 +1,6 @@
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { originOf } from './runtime/network/key-files.ts';
 
 /** Thrown when the data directory cannot be used; the directory is unchanged. */
 export class DataDirectoryError extends Error {
@@ -50,9 +49,9 @@ function unusable(what: string, error: unknown): unknown {
 
 /**
  * Makes sure that the directory exists and belongs to this cluster's network: the directory keeps a fingerprint of the
- * cluster's first network key, which the later ones name. A directory that had no network key takes one. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
+ * cluster's first network key, which the later ones name. `keyless`: the fingerprint of a directory without a network key, which may take one. Throws `DataDirectoryError` or `DataDirectoryDamaged` otherwise.
  */
-export async function claimDataDirectory(directory: string, fingerprint: string): Promise<void> {
+export async function claimDataDirectory(directory: string, fingerprint: string, keyless = ''): Promise<void> {
   try {
     await mkdir(directory, { recursive: true, mode: 0o700 });
   } catch (error) {
@@ -68,7 +67,7 @@ export async function claimDataDirectory(directory: string, fingerprint: string)
         'the others.',
     );
   }
-  if (known !== undefined && known !== seal(originOf(undefined))) {
+  if (known !== undefined && known !== seal(keyless)) {
     throw new DataDirectoryError(
       `The data directory ${directory} belongs to a node of another cluster: its network key is not this one. ` +
         "Nothing was changed. Point CONCLAVE_DATA to this cluster's directory, or to an empty one for a new node.",

@@ -4,12 +4,17 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Environment } from './environment.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
-import { readJoinKey } from './runtime/keys/proofs.ts';
-import { isLoopback } from './runtime/network/member-addresses.ts';
-import { names } from './store/quarantine.ts';
 
 /** Throws when a file is not of its kind. */
 type Check = (bytes: Buffer) => unknown;
+
+/** What only the runtime knows: the formats of the files, and of addresses. */
+interface Checks {
+  networkKey: Check;
+  publicKeys(pem: string): void;
+  joinKey(bytes: Buffer): KeyObject;
+  isLoopback(address: string): boolean;
+}
 
 interface KeyFileKind {
   name: string;
@@ -52,14 +57,17 @@ async function readKey(file: string, { name, kind, example }: KeyFileKind, check
 }
 
 /** Refuses the settings with which strangers could become members. Throws `EnvironmentError`. */
-function checkGuarded({ networkKeyFile, joinKeyFile, listen, expect, dataDirectory }: Environment): void {
+function checkGuarded(
+  { networkKeyFile, joinKeyFile, listen, expect, dataDirectory }: Environment,
+  { isLoopback }: Checks,
+): void {
   const exposed = listen.find((address) => !isLoopback(address));
   if (networkKeyFile === undefined && exposed !== undefined) {
     throw new EnvironmentError(networkKeyKind.name, `is missing, and anybody could connect to ${quoted(exposed)}`, {
       advice: 'Set the variables that "conclave keys make" prints, or CONCLAVE_LISTEN=/ip4/127.0.0.1/tcp/7000.',
     });
   }
-  const founds = expect > 0 && !existsSync(join(dataDirectory, names.store));
+  const founds = expect > 0 && !existsSync(join(dataDirectory, 'store'));
   if (founds && networkKeyFile !== undefined && joinKeyFile === undefined) {
     throw new EnvironmentError(joinKeyKind.name, 'is missing, and the founders of a cluster need a join key', {
       advice: 'Set it to the join.key of "conclave keys make".',
@@ -70,13 +78,13 @@ function checkGuarded({ networkKeyFile, joinKeyFile, listen, expect, dataDirecto
 /** Reads the key files of a node. Throws `EnvironmentError`. */
 export async function readKeyFiles(
   environment: Environment,
-  checks: { networkKey: Check; publicKeys(pem: string): void },
+  checks: Checks,
 ): Promise<{ networkKey: Uint8Array | undefined; tokenPublicKeysPem: string; joinKey: KeyObject | undefined }> {
-  checkGuarded(environment);
+  checkGuarded(environment, checks);
   const { networkKeyFile: file, tokenPublicKeyFile, joinKeyFile } = environment;
   const networkKey = file === undefined ? undefined : await readKey(file, networkKeyKind, checks.networkKey);
   const pem = await readKey(tokenPublicKeyFile, tokenKeyKind, (bytes) => checks.publicKeys(bytes.toString('utf8')));
   const joinKey =
-    joinKeyFile === undefined ? undefined : readJoinKey(await readKey(joinKeyFile, joinKeyKind, readJoinKey));
+    joinKeyFile === undefined ? undefined : checks.joinKey(await readKey(joinKeyFile, joinKeyKind, checks.joinKey));
   return { networkKey, tokenPublicKeysPem: pem.toString('utf8'), joinKey };
 }

@@ -52,7 +52,7 @@ import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
 import { KeyStore } from './runtime/keys/key-store.ts';
-import { proofsOf } from './runtime/keys/proofs.ts';
+import { proofsOf, readJoinKey } from './runtime/keys/proofs.ts';
 import { warnOfRefusedKey } from './runtime/keys/refusal-log.ts';
 import { KeyRingDamaged } from './runtime/keys/ring-file.ts';
 import { LiveHost } from './runtime/live-host.ts';
@@ -66,6 +66,7 @@ import { IdentityDamaged, identityFileName, loadIdentity } from './runtime/netwo
 import { attemptText } from './runtime/network/join-attempt.ts';
 import { originOf, readNetworkKey } from './runtime/network/key-files.ts';
 import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-message.ts';
+import { isLoopback } from './runtime/network/member-addresses.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
 import { createNodeCodeRunner } from './runtime/node-code/node-code-runner.ts';
@@ -210,6 +211,8 @@ async function openParts(environment: Environment) {
   const { joinKey, ...keyFiles } = await readKeyFiles(environment, {
     networkKey: readNetworkKey,
     publicKeys: checkPublicKeys,
+    joinKey: readJoinKey,
+    isLoopback,
   });
   const builtinTypes = await readTypes(environment.typesDirectory);
   const agentVariables = await readAgentVariables(environment.agentVariablesFile);
@@ -220,7 +223,7 @@ async function openParts(environment: Environment) {
   const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
   if (environment.strategiesDirectory !== undefined)
     await loadStrategies(environment.strategiesDirectory, loader.importModule);
-  await claimDataDirectory(dataDirectory, originOf(keyFiles.networkKey));
+  await claimDataDirectory(dataDirectory, originOf(keyFiles.networkKey), originOf(undefined));
   const keys = await KeyStore.open(dataDirectory, keyFiles);
   const certificate = await openCertificate(environment, loadAndMakeSelfSigned, log);
   const rejoins = onDamage === 'rejoin';
