@@ -119,5 +119,6 @@ export const membership: readonly Mutant[] = [
     what: 'The leader admits a node that has only the network key.',
     file: 'node/core/membership/credentials.ts',
     edits: [{ from: 'return denials.noKey;', to: 'return proven;' }],
+    foundAfter: 23,
   },
 ];
