@@ -109,7 +109,8 @@ export class DeletionGuard {
     const untilMs = this.#context.nowMs + reportWithinMs(this.#context.settings);
     // An agent that never was active has acknowledged nothing, and admits nothing now.
     const asked = agents.filter((id) => this.#decisions.state.agents.get(id)?.active !== undefined);
-    const waiting = asked.values();
+    // The host of a sealed copy never reports, so that copy counts as silent without the wait.
+    const waiting = asked.values().filter((id) => this.#decisions.state.agents.get(id)?.sealedFor === undefined);
     const reports = new Map<string, UnfinishedWork>();
     let lanes = asksMax;
     const askNext = (): void => {
