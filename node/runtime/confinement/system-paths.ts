@@ -9,10 +9,11 @@ const settings = below(
   '/etc',
   `ld.so.cache ld.so.conf ld.so.conf.d ld.so.preload ld-musl-x86_64.path ld-musl-aarch64.path
   resolv.conf host.conf nsswitch.conf gai.conf hosts hostname services protocols networks passwd group
-  localtime timezone locale.alias os-release debian_version mime.types magic
+  localtime timezone locale.alias os-release debian_version magic
+  mime.types apache2/mime.types httpd/mime.types httpd/conf/mime.types
   ssl/certs ssl/cert.pem ssl/openssl.cnf ca-certificates crypto-policies
   pki/ca-trust pki/tls/certs pki/tls/cert.pem pki/tls/openssl.cnf
-  fonts gitconfig terminfo perl chromium chromium.d`,
+  bash.bashrc fonts gitconfig terminfo perl chromium chromium.d`,
 );
 /** Settings whose names have a version. */
 const versioned = /^(python|java|ImageMagick)/;
