@@ -67,6 +67,8 @@ interface Resident {
 const defaults = { pingIntervalMs: 1_000, pingsMax: 10, unreadBytesMax: 256 * 1024 * 1024 };
 /** Two processes may read the machine's clock with a difference of less than this. */
 const clocksApartMs = 1;
+/** Time after the end of an instance in which its last lines may still arrive. */
+const lastLinesMs = 10_000;
 
 /**
  * Runs the threads of one type's agents in a child process. An agent can fill a thread's memory in ways that end the whole
@@ -78,6 +80,8 @@ export class WorkerProcessRunner implements Runner {
   readonly #limits: typeof defaults & Partial<AgentsLimits>;
   readonly #residents = new Map<number, Resident>();
   readonly #byKey = new Map<string, Resident>();
+  /** The agents under whose names the process may print, each with its number of recent instances. */
+  readonly #printing = new Map<string, number>();
   /** Migrations for which agents are being prepared, by agent. */
   readonly #preparingMigrations = new Map<string, number>();
   readonly #uploads: Resident[] = [];
@@ -117,6 +121,7 @@ export class WorkerProcessRunner implements Runner {
       upload: undefined,
     };
     this.#residents.set(resident.id, resident);
+    this.#printing.set(agent, (this.#printing.get(agent) ?? 0) + 1);
     this.#byKey.set(instanceKey(agent, epoch), resident);
     try {
       const process = this.#ready();
@@ -276,7 +281,7 @@ export class WorkerProcessRunner implements Runner {
 
   #onMessage(message: FromWorkerProcess, bytes: Uint8Array[]): void {
     if (message.type === 'pong') return this.#init.used?.(message);
-    if (message.type === 'printed') return this.#init.log?.(message.agent, message.line);
+    if (message.type === 'printed') return this.#onPrinted(message.agent, message.line);
     if (message.type === 'prepared') return this.#onPrepared(message.agent, message.migration, message.reason);
     if (message.type === 'chunk') this.#askForMore();
     const resident = this.#residents.get(message.id);
@@ -301,6 +306,11 @@ export class WorkerProcessRunner implements Runner {
       const update = change && { ...change, inserted: second };
       events.ran(agent, epoch, task, ok, first, update, leads ? bytes.at(-1) : undefined);
     }
+  }
+
+  /** Agents can write to the channel, so the name of an agent that does not run in this process counts for nothing. */
+  #onPrinted(agent: string, line: string): void {
+    this.#init.log?.(this.#printing.has(agent) ? agent : undefined, line);
   }
 
   /**
@@ -338,8 +348,15 @@ export class WorkerProcessRunner implements Runner {
 
   #forget(resident: Resident): void {
     this.#residents.delete(resident.id);
+    setTimeout(this.#endPrinting.bind(this, resident.agent), lastLinesMs).unref();
     if (this.#byKey.get(instanceKey(resident.agent, resident.epoch)) === resident)
       this.#byKey.delete(instanceKey(resident.agent, resident.epoch));
+  }
+
+  #endPrinting(agent: string): void {
+    const instances = this.#printing.get(agent) ?? 0;
+    if (instances > 1) this.#printing.set(agent, instances - 1);
+    else this.#printing.delete(agent);
   }
 
   // ---- the end of the process ----

@@ -16,7 +16,7 @@ beforeEach(() => {
   const confinement = createConfinement({
     grants: [{ type: 'granted', path: import.meta.dirname, isWritable: false }],
   });
-  stage = new RunnerStage((events) => createAgents({ directory, table, confinement, lingerMs: 0, events }));
+  stage = new RunnerStage((events, log) => createAgents({ directory, table, confinement, lingerMs: 0, events, log }));
 });
 
 afterEach(async () => {
@@ -78,4 +78,19 @@ test("large code is loaded although its file lies among the node's data", async 
   const file = join(directory, 'large.mjs');
   writeFileSync(file, scripted);
   expect(await start('a1', 'a', { file })).toBe(await start('a2', 'a', { file }));
+});
+
+test('a process cannot print under the name of an agent that it does not run', async () => {
+  await Promise.all([start('a', 'a'), start('b', 'b')]);
+  const script = `
+    const said = Buffer.from(JSON.stringify(['b', 'a'].map((agent) => [{ type: 'printed', agent, line: 'as ' + agent }])));
+    const lengths = Buffer.alloc(8);
+    lengths.writeUInt32BE(said.length + 4, 0);
+    lengths.writeUInt32BE(said.length, 4);
+    process.getBuiltinModule('node:fs').writeSync(3, Buffer.concat([lengths, said]));`;
+  await stage.run('a', 'print', script);
+  expect(stage.happened.filter(({ kind }) => kind === 'printed')).toEqual([
+    { kind: 'printed', agent: undefined, line: 'as b' },
+    { kind: 'printed', agent: 'a', line: 'as a' },
+  ]);
 });
