@@ -3,6 +3,7 @@ import { cutText } from '../../core/primitives/text.ts';
 import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/executor-protocol.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import { settingsOf, whatIsWrongWithSettings } from '../../flows/model/manifest.ts';
+import { withAdvice } from '../confinement/refusal-advice.ts';
 
 type Mask = (text: string) => string;
 
@@ -39,7 +40,7 @@ function failureOf(value: unknown, mask: Mask): Failure {
   // The journal keeps the failure, and a slice would keep the whole text in memory.
   return structuredClone({
     name: cutText(mask(text(value.name, 'error')), nameLengthMax),
-    message: cutText(mask(text(value.message, 'error')), textLengthMax),
+    message: cutText(withAdvice(mask(text(value.message, 'error'))), textLengthMax),
     ...(typeof code === 'string' && { code: cutText(mask(code), nameLengthMax) }),
     ...(Number.isSafeInteger(code) && { code: code as number }),
   });
@@ -76,7 +77,7 @@ export function readReport(line: string, mask: Mask = String): FromExecutor<stri
   const { type, again, cause } = given;
   if (type === 'pong') return { type };
   if (type === 'loaded') return { type, flows: [] };
-  if (type === 'unloadable') return { type, reason: text(given.reason, 'reason') };
+  if (type === 'unloadable') return { type, reason: withAdvice(text(given.reason, 'reason')) };
   if (type === 'worn' && Array.isArray(given.stuck))
     return { type, stuck: given.stuck.map((execution) => count(execution, 'execution')) };
   if (given.execution === undefined) return undefined;

@@ -14,6 +14,8 @@ export interface AgentProcessInit extends AgentOutputInit {
   confinement: Confinement;
   /** The type whose grants the process gets; undefined: those of every type. */
   type: string | undefined;
+  /** Files that the process may read beside `file`. */
+  readable?: readonly string[];
   /** Directories that the process may write beside its working directory. */
   writable?: readonly string[];
   /** Additional environment variables. */
@@ -125,6 +127,7 @@ export class AgentProcess {
       file,
       confinement,
       type,
+      readable = [],
       writable = [],
       variables,
       scratch,
@@ -145,7 +148,7 @@ export class AgentProcess {
     const withNode = existsSync(setpriv) ? [setpriv, '--pdeathsig', 'KILL', '--'] : [];
     // The node's own environment is not inherited.
     const confined = confinement.confine({ command: [interpreter, file], variables: { ...variables, ...own } }, type, {
-      read: [file],
+      read: [file, ...readable],
       write: [this.#directory, ...writable],
     });
     return spawn(shell, ['-c', limits, 'agent', ...withNode, ...confined.command], {

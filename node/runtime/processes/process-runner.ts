@@ -1,10 +1,12 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { Confinement } from '../confinement/confinement.ts';
+import { advising } from '../confinement/refusal-advice.ts';
 import type { LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { type LineInstance, LineRunner } from '../json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
 import { cpuIsOver, memoryIsOver, Overrun } from '../runner/overrun.ts';
+import { endPackageScope } from '../runner/package-scope.ts';
 import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
 import { ProcessTable, type Usage, usageBySession } from '../runner/process-table.ts';
 import { Scratch } from '../runner/scratch.ts';
@@ -67,7 +69,7 @@ export function createProcessRunner(init: ProcessRunnerInit): Runner {
   const processes = new Processes(init, limits);
   const runner: LineRunner<AgentProcess> = new LineRunner({
     limits,
-    events: init.events,
+    events: advising(init.events),
     offersParts: true,
     open: (order, events) => processes.open(order, events, runner),
     begins: ({ channel }) => processes.forgetTime(channel),
@@ -107,9 +109,11 @@ class Processes {
     const path = interpreters.get(interpreter);
     if (path === undefined) throw new Error(`this node has no interpreter "${interpreter}"`);
     const { memoryMbMax, partsMemoryMb, lineBytesMax, graceMs, lineLengthMax, linesPerSMax } = this.#limits;
+    const code = file ?? this.#files.fileOf(source);
     const opened: AgentProcess = new AgentProcess({
       interpreter: path,
-      file: file ?? this.#files.fileOf(source),
+      file: code,
+      readable: endPackageScope(dirname(code)),
       confinement,
       type,
       variables: { ...variables, ...this.#init.variables },

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
 import { chmod, lstat, mkdir, opendir, readdir, rename, rmdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { endPackageScope } from './package-scope.ts';
 
 /** Programs of an agent may still write for a moment after they were killed. */
 const pauseMs = 200;
@@ -69,6 +70,7 @@ export class Scratch {
    */
   make(tooMuch: (mbMax: number) => void, warn?: Warn): string {
     const path = mkdtempSync(join(this.#directory, 'agent-'));
+    endPackageScope(path);
     this.#callbacks.set(path, { tooMuch, warn });
     if (!this.#isLooking) void this.#lookAround();
     return path;

@@ -1,3 +1,4 @@
+import { advising } from '../confinement/refusal-advice.ts';
 import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
 import { instanceKey } from '../runner/runner-instances.ts';
 import { SeparatedAgents } from '../runner/separated-agents.ts';
@@ -146,7 +147,7 @@ export class TypeProcesses implements Runner {
   }
 
   #create(type: string | undefined): TypeProcess {
-    const { events } = this.#init;
+    const events = advising(this.#init.events);
     const own: RunnerEvents = {
       ...events,
       failed: (agent, epoch, ...why) => {

@@ -1,6 +1,6 @@
 import { execFileSync, type StdioOptions, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -11,7 +11,7 @@ import { firstAbi, landlockAbi } from '../../../node/runtime/confinement/landloc
 import { openLibc } from '../../../node/runtime/confinement/libc.ts';
 import { bubblewrap, type Gap, landlock, seccomp, unconfined } from '../../../node/runtime/confinement/mechanisms.ts';
 import { findPython } from '../../python.ts';
-import { createAgents, createConfinement, launcher } from '../agents-kit.ts';
+import { createAgents, createConfinement, createProcesses, launcher } from '../agents-kit.ts';
 import { RunnerStage } from '../runner-stage.ts';
 import { scripted } from '../scripted-agents.ts';
 import { type Attempt, inJavaScript, inPython, type Outcomes } from './attempts.ts';
@@ -106,6 +106,26 @@ describe.runIf(process.platform === 'linux')('the mechanisms of Linux', () => {
     expect(reached.includes('signals 0')).toBe(mechanism === unconfined);
     expect(reached.length === named.length + 1).toBe(mechanism === unconfined);
   });
+
+  test.runIf(abi > 0)('Landlock without the right to truncate lets code empty only its own files', async () => {
+    const [log, paper, own] = [file('data/log', 'kept'), file('paper', 'kept'), file('scratch/own', 'old')];
+    const grants = [{ type: '*', path: paper, isWritable: false }];
+    const script = `
+      const { O_RDONLY, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
+      for (const path of ${JSON.stringify([log, paper, own])})
+        for (const mode of [O_RDONLY, O_WRONLY, O_RDWR, O_WRONLY | O_RDWR]) fs.open(path, mode | O_TRUNC, () => {});`;
+    await run(createConfinement({ mechanism: landlock(launcher, 1), grants }), [process.execPath, '-e', script]);
+    expect([log, paper, own].map((path) => readFileSync(path, 'utf8'))).toEqual(['kept', 'kept', '']);
+  });
+
+  test.runIf(python && abi > 0)('the filter allows only pairs of sockets that cannot get another peer', async () => {
+    const program = `import socket
+for kind in socket.SOCK_STREAM, socket.SOCK_SEQPACKET, socket.SOCK_DGRAM, socket.SOCK_RAW:
+    try: print(len(socket.socketpair(socket.AF_UNIX, kind)))
+    except PermissionError: print("refused")`;
+    const confinement = createConfinement({ mechanism: landlock(launcher, 1), interpreters: [python ?? ''] });
+    expect(await run(confinement, [python ?? '', '-c', program])).toBe('2\n2\nrefused\nrefused\n');
+  });
 });
 
 describe.runIf(abi > 0)('a confined process', () => {
@@ -171,6 +191,39 @@ describe.runIf(abi > 0)('a confined process', () => {
     ];
     expect(await run(createConfinement({ mechanism: unconfined }), command, { open })).toBe('6\n');
     expect(await run(createConfinement(), command, { open })).toBe('EBADF\n');
+  });
+
+  test('a refusal in a task or in a start says how a path is granted', async () => {
+    const read = `process.getBuiltinModule('node:fs').readFileSync('${file('paper')}');`;
+    const interpreters = new Map([['node', process.execPath]]);
+    const workers = new RunnerStage((events) => createAgents({ directory, events }));
+    const programs = new RunnerStage((events) => createProcesses({ directory, interpreters, events }));
+    onTestFinished(async () => void (await Promise.all([workers, programs].map(({ runner }) => runner.stopAll()))));
+    const order = { agentType: 'a', epoch: 1, state: undefined };
+    const refuses = `try { ${read} } catch ({ message }) { console.error(message); process.exit(1) }`;
+    workers.runner.start({ ...order, agent: 'a', source: scripted });
+    workers.runner.start({ ...order, agent: 'b', source: read });
+    programs.runner.start({ ...order, agent: 'c', source: refuses, interpreter: 'node' });
+    const advised = { reason: expect.stringMatching(/EACCES.*paper.*CONCLAVE_GRANTS/) };
+    expect((await workers.run('a', 'read', read)).value).toEqual(advised);
+    expect((await workers.run('a', 'other', 'throw new Error("no")')).value).toEqual({ reason: 'no' });
+    expect([await workers.failure('b'), await programs.failure('c')]).toMatchObject([advised, advised]);
+  });
+
+  test('Node runs scripts although the data directory lies in a project, whose package.json is closed', async () => {
+    const data = join(dirname(file('project/package.json', '{"type":"module"}')), 'data');
+    const interpreters = new Map([['node', process.execPath]]);
+    const workers = new RunnerStage((events) => createAgents({ directory: data, events }));
+    const programs = new RunnerStage((events) => createProcesses({ directory: data, interpreters, events }));
+    onTestFinished(async () => void (await Promise.all([workers, programs].map(({ runner }) => runner.stopAll()))));
+    const order = { agent: 'a', agentType: 'a', epoch: 1, state: undefined };
+    workers.runner.start({ ...order, source: scripted });
+    programs.runner.start({ ...order, source: 'process.exit(42)', interpreter: 'node' });
+    const task = `
+      (await import('node:fs')).writeFileSync('tool.js', 'console.log(typeof require)');
+      return String((await import('node:child_process')).execFileSync(process.execPath, ['tool.js']));`;
+    expect.soft((await workers.run('a', 'tool', task)).value).toBe('function\n');
+    expect((await programs.failure('a')).reason).toContain('42');
   });
 
   test('a program that cannot be executed ends with the reason', async () => {

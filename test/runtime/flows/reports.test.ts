@@ -16,3 +16,15 @@ test('a shortened error does not retain its whole message', () => {
   const reports = Array.from({ length: 100 }, () => readReport(line));
   expect((heapBytes() - before) / reports.length).toBeLessThan(50_000);
 });
+
+test('an error of the confinement says once how a path is granted', () => {
+  const messageOf = (message: string): string => {
+    const report = readReport(JSON.stringify({ type: 'end', execution: 1, error: { name: 'Error', message } }));
+    return (report?.type === 'end' && report.error?.message) || '';
+  };
+  const advised = messageOf("[Errno 13] Permission denied: '/srv/papers'");
+  expect(advised).toMatch(/^\[Errno 13].*papers.*CONCLAVE_GRANTS/);
+  expect(messageOf(advised)).toBe(advised);
+  expect(advised).not.toContain('/dev/shm');
+  expect(messageOf('[Errno 13] Permission denied')).toContain('*=/dev/shm:rw');
+});
