@@ -28,6 +28,8 @@ export interface UpgradeOptions extends RollOptions {
   /** Go to the program that the nodes had before the last upgrade, in place of `to`. */
   back?: boolean | undefined;
   dryRun?: boolean | undefined;
+  /** Also rolls over nodes that do not understand what this release sends and stores. */
+  unsafeMixedReleases?: boolean | undefined;
 }
 
 export interface Upgraded {
@@ -37,6 +39,8 @@ export interface Upgraded {
   nodes: { name: string; from: string | null }[];
   /** The build that `back` goes to; null if there is none. */
   previous: string | null;
+  /** Whether the nodes were stopped, so that no two programs ran side by side. */
+  were_stopped: boolean;
   /** Sentences about base images that change, or that stay with an old Node. */
   notes: string[];
 }
@@ -58,8 +62,13 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
     // A second run must not excuse the agents that the first one broke. The way back has to excuse them.
     const goesOn = !back && journal.target === build && roll.setups.some((setup) => setup.build === build);
     if (goesOn && journal.excused !== undefined) roll.excused = new Set(journal.excused);
-    const changes = found.length === 0 ? [] : await roll.check(found, goal);
-    const noted = back ? journal : withTarget(journal, build, changes);
+    const areStopped = !back && (await roll.areStopped(found));
+    const changes = found.length === 0 || areStopped ? found : await roll.check(found, goal);
+    // Nothing has shown that the former program can run beside this one, so `--back` must not roll to it.
+    const forward = areStopped
+      ? { ...journal, target: build, previous: undefined }
+      : withTarget(journal, build, changes);
+    const noted = back ? journal : forward;
     const from = (name: string) => roll.setups.find((setup) => setup.name === name)?.build ?? null;
     const notes = baseNotes(roll.setups, goal);
     let names = changes.map(({ before }) => before.name);
@@ -67,7 +76,9 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
       await accessHome(home.directory, () => kept.keep(program.directory));
       const excused = !back && roll.excused && roll.excused.size <= excusedMax ? [...roll.excused] : undefined;
       await noteInJournal(home, { ...noted, excused });
-      names = await roll.run(changes, { ...goal, advice: [...notes, goal.advice].join(' ') });
+      names = areStopped
+        ? await roll.startStopped(changes, goal)
+        : await roll.run(changes, { ...goal, advice: [...notes, goal.advice].join(' ') });
     }
     if (!dryRun && (changes.length > 0 || goesOn)) await noteInJournal(home, { excused: undefined });
     const version = versionText({ version: program.version, build });
@@ -76,6 +87,7 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
       build,
       nodes: names.map((name) => ({ name, from: from(name) })),
       previous: noted.previous ?? null,
+      were_stopped: areStopped,
       notes,
     };
   } finally {
@@ -86,7 +98,7 @@ export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
 function previousIn({ previous }: Journal, kept: KeptPrograms, cluster: string): string {
   if (previous !== undefined && kept.has(previous)) return kept.directoryOf(previous);
   throw new FleetError(
-    `Cluster "${cluster}" has no previous program: it was never upgraded, or that program was overwritten before. Nothing ` +
+    `Cluster "${cluster}" has no previous program: it had no rolling upgrade, or that program was overwritten before. Nothing ` +
       'was changed. Install the release that you want, and name its directory with "--to".',
   );
 }
@@ -111,7 +123,8 @@ function withTarget(journal: Journal, target: string, changes: readonly Change[]
   return { ...journal, target, previous: most[0], previousLog: undefined };
 }
 
-async function goalOf(program: Program, roll: Roll, { fleet, home, back, dryRun }: UpgradeOptions): Promise<Goal> {
+async function goalOf(program: Program, roll: Roll, options: UpgradeOptions): Promise<Goal> {
+  const { fleet, home, back, dryRun, unsafeMixedReleases } = options;
   const build = buildOf(program.hash);
   const name = versionText({ version: program.version, build });
   const base = (await fleet.replacer.given()).container?.base;
@@ -122,6 +135,7 @@ async function goalOf(program: Program, roll: Roll, { fleet, home, back, dryRun 
     return { ...setup, build, ...(container && { container: { ...container, base: next } }) };
   };
   const check = async (status: Status): Promise<void> => {
+    if (!back && !unsafeMixedReleases) checkCanMix(status, fleet.name);
     const view = await tellingView(status, roll);
     const setups = await fleet.replacer.setups();
     const { previous, previousLog = 1 } = await readJournal(home);
@@ -139,6 +153,15 @@ async function goalOf(program: Program, roll: Roll, { fleet, home, back, dryRun 
   const command = `"conclave upgrade-nodes --back --name ${fleet.name}"`;
   const advice = `Both programs work side by side. The same command goes on${back ? '' : `; ${command} goes back`}.`;
   return { name, wanted, check, advice, isBack: back };
+}
+
+/** Releases without the confinement have the same formats, but not the same commands in the log. */
+function checkCanMix({ nodes }: Status, cluster: string): void {
+  if (nodes.every((node) => 'confinement' in node)) return;
+  throw new FleetError(
+    `The nodes of cluster "${cluster}" have a release that must not run beside this one. Nothing was changed. Take a backup ` +
+      `with that release. Then, with this one, run "conclave down --name ${cluster}" on every host, and this command again.`,
+  );
 }
 
 /** Returns a status with the log version and the programs, which early builds leave out; the given one if none tells. */

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { type Fleet, FleetError, type FleetNode, isRemoved, type OnProgress } from '../../../docker/fleet.ts';
 import { readProgram } from '../../../docker/program.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
@@ -19,6 +20,7 @@ import { isOut, memberOf, type Status, wellnessCheck, whyMembersUnwell, whyNotTh
 const checkWithinMs = 20_000;
 /** With `allowPause`, a drain that moves nothing for this long has moved all that it can. */
 const stallMs = 3_000;
+const startPollMs = 100;
 const votersMin = 3;
 const exitCodes = { timedOut: 124, interrupted: 130 };
 
@@ -219,10 +221,56 @@ export class Roll {
     return done;
   }
 
+  /** Whether none of the nodes to change runs, as after `down`, and no drain of an interrupted step is left to undo. */
+  async areStopped(changes: readonly Change[]): Promise<boolean> {
+    if (changes.length === 0 || this.#step?.wasDrained === false) return false;
+    const changing = new Set(changes.filter(({ before, after }) => after !== before).map(({ before }) => before.name));
+    const nodes = await this.#options.fleet.list();
+    return nodes.every(({ name, state }) => !changing.has(name) || state === 'exited');
+  }
+
+  /** Starts stopped nodes with their new setups. Waits for no majority, since the other hosts may still be stopped. */
+  async startStopped(changes: readonly Change[], goal: Goal): Promise<string[]> {
+    const { fleet, home, signal } = this.#options;
+    await this.#prepare(changes);
+    try {
+      // The journal has room for one step, so the interrupted one is first.
+      for (const [index, { before, after }] of this.#inOrder(changes, undefined).entries()) {
+        signal?.throwIfAborted();
+        this.#position = `${index + 1} of ${changes.length}, ${before.name}`;
+        this.#tell('being replaced');
+        await noteInJournal(home, { step: { before, wasDrained: true } });
+        await fleet.replacer.replace(after);
+        await this.#untilLive(before.name);
+        await noteInJournal(home, { step: undefined });
+      }
+    } catch (error) {
+      const cause = signal?.aborted ? new FleetError('Interrupted.', exitCodes.interrupted) : (error as Error);
+      const text = `${cause.message}\n${await this.#stateText(goal)} Run the same command again, and not "conclave up".`;
+      throw new RollStopped(text, cause instanceof FleetError ? cause.exitCode : 1, { cause });
+    }
+    return changes.map(({ before }) => before.name);
+  }
+
+  async #untilLive(name: string): Promise<void> {
+    const { fleet, timeoutMs = timeoutMsDefault, signal } = this.#options;
+    const deadlineMs = performance.now() + timeoutMs;
+    for (;;) {
+      const node = await this.#nodeOf(name);
+      if (node?.state === 'running' && (await isHealthy(node.admin, 'live'))) return;
+      if (node?.state === 'exited' || performance.now() > deadlineMs) {
+        const what = node?.state === 'exited' ? 'ended' : 'does not answer';
+        throw new FleetError(`${name} ${what}. Its last output:\n${await lastOutputOf(fleet, name)}`, 70);
+      }
+      await delay(startPollMs, undefined, signal && { signal });
+    }
+  }
+
   /** Does for all nodes what may fail or take long, before the first one is drained. */
   async #prepare(changes: readonly Change[]): Promise<void> {
     const { fleet, home, onProgress = () => {}, signal } = this.#options;
     const nodes = await fleet.list();
+    await home.addJoinKey();
     const told = new Set<string>();
     const tellOnce: OnProgress = (progress) => {
       if (!told.has(progress.text)) onProgress(progress);

@@ -17,6 +17,8 @@ export class ImitatedCluster {
   readonly drained = new Set<string>();
   agents: object[] = [];
   logVersion = 1;
+  /** Undefined for nodes from before the confinement, whose status lacks the field. */
+  confinement: string | undefined = 'landlock 9';
   given: GivenSettings = { programs: {}, settings: {} };
   /** Agents that a plan finds no other node for, and what each drain waits for. */
   unplaced: object[] = [];
@@ -112,6 +114,7 @@ export class ImitatedCluster {
       reachable: !this.down.has(name),
       status: this.drained.has(name) ? 'draining' : 'active',
       voter: true,
+      confinement: this.confinement,
       leader: name === 'node-1',
       drain: this.drained.has(name) ? drain : null,
     }));

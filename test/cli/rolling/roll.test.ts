@@ -97,6 +97,35 @@ describe('an upgrade of the nodes', () => {
     expect((await upgrade({ to: 'bbbb' })).previous).toBe('c'.repeat(12));
   });
 
+  test('refuses to run beside nodes from before the confinement, and names the steps', async () => {
+    cluster.confinement = undefined;
+    await expect(upgrade()).rejects.toThrow(/must not run beside.*"conclave down --name c"/);
+    expect(cluster.done).toEqual([]);
+    await upgrade({ unsafeMixedReleases: true });
+    expect(cluster.builds).toBe('bbb');
+  });
+
+  test('starts stopped nodes with the program and a join key, and offers no way back', async () => {
+    for (const name of cluster.setups.keys()) cluster.down.add(name);
+    await cluster.home.removeSecret('join.key');
+    expect((await upgrade({ dryRun: true })).nodes).toHaveLength(3);
+    expect(cluster.done).toEqual([]);
+    expect(await upgrade()).toMatchObject({ previous: null, were_stopped: true });
+    expect([cluster.builds, cluster.done]).toEqual(['bbb', ['replace node-1', 'replace node-2', 'replace node-3']]);
+    expect(await cluster.home.readSecret('join.key')).toBeDefined();
+    await expect(upgrade({ back: true })).rejects.toThrow('has no previous program');
+  });
+
+  test('goes on with the stopped nodes after an interruption, and reports one that ends', async () => {
+    for (const name of cluster.setups.keys()) cluster.down.add(name);
+    cluster.onReplace = ({ name }) => name !== 'node-2';
+    await expect(upgrade()).rejects.toThrow(/node-2 ended.*it does not like this/s);
+    expect(cluster.builds).toBe('bba');
+    cluster.onReplace = () => true;
+    await upgrade();
+    expect([cluster.builds, cluster.down.size]).toEqual(['bbb', 0]);
+  });
+
   test('changes nothing in a dry run, and names the order', async () => {
     expect((await upgrade({ dryRun: true })).nodes.map(({ name }) => name)).toEqual(['node-2', 'node-3', 'node-1']);
     expect(cluster.done).toEqual([]);

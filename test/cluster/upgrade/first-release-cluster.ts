@@ -53,7 +53,7 @@ export class FirstReleaseCluster {
     const load = new StrictLoad(admins, token, ids, tasksPerSecond);
     const startedMs = performance.now();
     try {
-      await this.conclave('upgrade-nodes', '--pull', 'never', '--timeout', '240', ...args);
+      await this.conclave('upgrade-nodes', '--unsafe-mixed-releases', '--pull', 'never', '--timeout', '240', ...args);
       const tookMs = performance.now() - startedMs;
       return { ...(await load.end()), tookMs };
     } finally {

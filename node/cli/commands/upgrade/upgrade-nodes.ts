@@ -19,6 +19,7 @@ interface Options {
   back?: boolean;
   dryRun?: boolean;
   allowPause?: boolean;
+  unsafeMixedReleases?: boolean;
   base?: string;
   pull?: PullPolicy;
 }
@@ -27,6 +28,7 @@ const help = `
 Each node is drained, replaced on its disk and with its settings, and awaited;
 the leader is last. A node that does not come back is put back, and the command
 stops. Run it again to go on. --timeout limits each wait (default: ${upTimeoutS}).
+After "conclave down", it starts all nodes with the new program instead.
 
 Examples:
   conclave upgrade-nodes --dry-run
@@ -43,6 +45,7 @@ export function registerUpgradeNodes(program: Command, session: Session): void {
     .addOption(new Option('--back', 'the program that the nodes had before the last upgrade').conflicts('to'))
     .option('--dry-run', 'check the cluster and show the order; change nothing')
     .addOption(allowPauseOption())
+    .option('--unsafe-mixed-releases', 'roll although the releases must not run side by side')
     .option(
       '--base <image>',
       'in Docker: another base image (default: the one that each node has, but node:26-bookworm-slim for node:24-bookworm-slim)',
@@ -70,7 +73,8 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   try {
     const shared = { fleet, home, token, timeoutMs: timeout * 1_000, signal: abort.signal };
     const result = await upgradeNodes({ ...options, ...shared, to, onProgress: (progress) => view.report(progress) });
-    if (!dryRun && result.nodes.length > 0) view.report({ phase: 'cluster', text: 'the cluster is well', done: true });
+    if (!dryRun && result.nodes.length > 0 && !result.were_stopped)
+      view.report({ phase: 'cluster', text: 'the cluster is well', done: true });
     await view.end();
     const elapsedMs = Math.round(performance.now() - startedMs);
     print(console, json, { ok: true, dry_run: dryRun, ...result, elapsed_ms: elapsedMs }, () =>
@@ -85,7 +89,8 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   }
 }
 
-function textOf({ version, build, nodes, previous }: Upgraded, dryRun: boolean, cluster: string): string {
+function textOf(result: Upgraded, dryRun: boolean, cluster: string): string {
+  const { version, build, nodes, previous } = result;
   if (nodes.length === 0) return `All nodes run ${version} already.`;
   const back =
     previous === null
@@ -97,5 +102,10 @@ function textOf({ version, build, nodes, previous }: Upgraded, dryRun: boolean, 
         ...nodes.map(({ name, from }) => `  ${name}, now ${from ?? 'an unknown build'}`),
       ]
     : [`All nodes run ${version}.`];
+  if (result.were_stopped)
+    return [
+      ...lines,
+      ...(dryRun ? [] : [`"conclave nodes wait --name ${cluster}" ends when the cluster is well.`]),
+    ].join('\n');
   return [...lines, ...(previous === build ? [] : [back])].join('\n');
 }
