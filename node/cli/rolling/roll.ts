@@ -68,7 +68,8 @@ export async function isEarly(home: Home, { build }: NodeSetup): Promise<boolean
 /** Replaces the nodes of a fleet one after the other. The caller has the claim of the home. */
 export class Roll {
   readonly #options: RollOptions;
-  readonly #token: string | (() => Promise<string>);
+  /** Without a given token, the signer is made at the first request: stopped nodes need none, and a joined host has no key. */
+  #token: string | (() => Promise<string>) | undefined;
   /** The setups of all nodes that were not removed, that of an interrupted step included. */
   readonly setups: readonly NodeSetup[];
   #step: Step | undefined;
@@ -79,7 +80,7 @@ export class Roll {
   #whyUnwell = this.#newCheck();
   #position = '';
 
-  private constructor(options: RollOptions, token: string | (() => Promise<string>), setups: NodeSetup[], step?: Step) {
+  private constructor(options: RollOptions, token: string | undefined, setups: NodeSetup[], step?: Step) {
     this.#options = options;
     this.#token = token;
     this.setups = setups;
@@ -93,8 +94,7 @@ export class Roll {
     const step = noted && !removed.includes(noted.before.name) ? noted : undefined;
     const setups = (await fleet.replacer.setups()).filter(({ name }) => !removed.includes(name));
     if (step !== undefined && !setups.some(({ name }) => name === step.before.name)) setups.push(step.before);
-    if (setups.length > 0)
-      return new Roll(options, token === undefined ? await signer(home) : readToken(token), setups, step);
+    if (setups.length > 0) return new Roll(options, token === undefined ? undefined : readToken(token), setups, step);
     throw new FleetError(
       `There is no cluster "${fleet.name}" here that "up" or "join" made. Nothing was changed. Name one with "--name"; ` +
         'docs/upgrades.md has the steps for other nodes.',
@@ -104,6 +104,7 @@ export class Roll {
   async client(): Promise<Client> {
     const nodes = await this.#options.fleet.list();
     const running = nodes.filter(({ state }) => state === 'running');
+    this.#token ??= await signer(this.#options.home);
     return new Client(
       (running.length > 0 ? running : nodes).map(({ admin }) => admin),
       this.#token,

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { publicBase } from '../../../docker/base-image.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
+import { keyFiles } from '../../../node/cli/local-cluster/home.ts';
 import { noteInJournal, restoreInterrupted } from '../../../node/cli/local-cluster/upgrade-journal.ts';
 import { type UpgradeOptions, upgradeNodes } from '../../../node/cli/rolling/program-change.ts';
 import { rollSettings } from '../../../node/cli/rolling/settings-change.ts';
@@ -107,13 +108,20 @@ describe('an upgrade of the nodes', () => {
 
   test('starts stopped nodes with the program and a join key, and offers no way back', async () => {
     for (const name of cluster.setups.keys()) cluster.down.add(name);
-    await cluster.home.removeSecret('join.key');
+    await cluster.home.removeSecret(keyFiles.joinKey);
     expect((await upgrade({ dryRun: true })).nodes).toHaveLength(3);
     expect(cluster.done).toEqual([]);
     expect(await upgrade()).toMatchObject({ previous: null, were_stopped: true });
     expect([cluster.builds, cluster.done]).toEqual(['bbb', ['replace node-1', 'replace node-2', 'replace node-3']]);
-    expect(await cluster.home.readSecret('join.key')).toBeDefined();
+    expect(await cluster.home.readSecret(keyFiles.joinKey)).toBeDefined();
     await expect(upgrade({ back: true })).rejects.toThrow('has no previous program');
+  });
+
+  test('needs no token for the stopped node of a host that has joined, and gives it no join key', async () => {
+    for (const name of cluster.setups.keys()) cluster.down.add(name);
+    for (const file of Object.values(keyFiles)) await cluster.home.removeSecret(file);
+    await upgrade();
+    expect([cluster.builds, await cluster.home.readSecret(keyFiles.joinKey)]).toEqual(['bbb', undefined]);
   });
 
   test('goes on with the stopped nodes after an interruption, and reports one that ends', async () => {
