@@ -32,7 +32,7 @@ Examples:
 
 /** The token for the page. Throws `UsageError` if limits are asked for that a given token cannot be made to have. */
 async function tokenFor(globals: Globals, options: OpenOptions, hasRole: boolean): Promise<string> {
-  const { right: rights, tokenName: name, expires, irrevocable } = options;
+  const { right: rights, tokenName: name, expires, unsafeIrrevocable: irrevocable } = options;
   const given = globals.token ?? (process.env['CONCLAVE_TOKEN'] || undefined);
   if (given === undefined) {
     // The page shows nothing without the role read.

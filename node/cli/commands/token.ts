@@ -43,7 +43,7 @@ export interface GrantOptions {
   right?: Right[];
   tokenName?: string;
   expires?: number;
-  irrevocable?: boolean;
+  unsafeIrrevocable?: boolean;
 }
 
 export const addGrantOptions = (command: Command, role: Role): Command =>
@@ -51,7 +51,7 @@ export const addGrantOptions = (command: Command, role: Role): Command =>
     .addOption(roleOption(role))
     .option('--right <right>', 'a single right: metrics or approve; may be repeated', addRight)
     .option('--token-name <name>', 'who or what uses the token, for the audit trail and approvals', nameOf)
-    .option('--irrevocable', 'do not list the token, as the cluster has no leader; it lasts an hour at most');
+    .option('--unsafe-irrevocable', 'do not list the token, as the cluster has no leader; it lasts an hour at most');
 
 const irrevocableMsMax = 3_600_000;
 
@@ -90,7 +90,8 @@ export async function issueToken(globals: Globals, claims: TokenClaims, irrevoca
     await client.post('/tokens', { ...limits, id, name, expires_ms: Date.now() + validMs });
   } catch (error) {
     if (error instanceof ClusterUnreachable || (error instanceof CallRefused && error.status >= 500)) {
-      const advice = 'No token was made, since the cluster could not list it. "--irrevocable" makes one for an hour.';
+      const advice =
+        'No token was made, since the cluster could not list it. "--unsafe-irrevocable" makes one for an hour.';
       throw new ClusterUnreachable(`${error.message} ${advice}`);
     }
     throw error;
@@ -144,7 +145,7 @@ export function registerToken(program: Command, session: Session): void {
     .action((options: TokenOptions, command: Command) =>
       session.run(async (globals) => {
         const claims = claimsOf(options, command.getOptionValueSource('role') !== 'default');
-        const token = await issueToken(globals, claims, options.irrevocable);
+        const token = await issueToken(globals, claims, options.unsafeIrrevocable);
         print(session.console, globals.json, { token }, () => token);
       }),
     );

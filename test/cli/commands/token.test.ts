@@ -66,16 +66,16 @@ it('an outdated CONCLAVE_TOKEN does not keep "token" from making the next one', 
   expect(listed()).toHaveLength(1);
 });
 
-it('a token that cannot be listed is printed only with --irrevocable, and lasts an hour', async () => {
+it('a token that cannot be listed is printed only with --unsafe-irrevocable, and lasts an hour', async () => {
   await own.server.close();
   const refused = await conclave('token --timeout 1');
-  expect(refused).toMatchObject({ token: '', err: expect.stringContaining('--irrevocable') });
+  expect(refused).toMatchObject({ token: '', err: expect.stringContaining('--unsafe-irrevocable') });
   expect(refused.code).not.toBe(0);
-  const { exp = 0, iat = 0 } = decodeJwt((await conclave('token --irrevocable')).token);
+  const { exp = 0, iat = 0 } = decodeJwt((await conclave('token --unsafe-irrevocable')).token);
   expect(Math.round((exp - iat) / 60)).toBe(60);
 });
 
-it.each(['token --irrevocable --expires 2h', 'token --right metrics --type a', 'token --register a --agent a'])(
+it.each(['token --unsafe-irrevocable --expires 2h', 'token --right metrics --type a', 'token --register a --agent a'])(
   '"%s" is refused',
   async (line) => {
     expect(await conclave(line)).toMatchObject({ code: 2, token: '' });

@@ -405,7 +405,7 @@ describe('token and the state directory', () => {
   it('token prints only a bearer token that the API accepts', async () => {
     vi.stubEnv('CONCLAVE_HOME', here.directory);
     const { tokenPublicKey } = await openHome(join(here.directory, 'one')).makeSecrets();
-    const { code, out } = await bare('token', '--irrevocable', '--name', 'one');
+    const { code, out } = await bare('token', '--unsafe-irrevocable', '--name', 'one');
     expect(code).toBe(0);
     expect(out).toMatch(/^[\w-]+\.[\w-]+\.[\w-]+\n$/);
     expect(decodeProtectedHeader(out.trim())).toMatchObject({ alg: 'EdDSA', typ: 'at+jwt' });

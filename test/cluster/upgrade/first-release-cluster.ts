@@ -46,7 +46,7 @@ export class FirstReleaseCluster {
   /** Runs `upgrade-nodes` while all agents get tasks. */
   async upgradeUnderLoad(...args: string[]): Promise<Tally & { tookMs: number }> {
     // The first release lists no tokens.
-    const { token } = await this.conclave<{ token: string }>('token', '--irrevocable');
+    const { token } = await this.conclave<{ token: string }>('token', '--unsafe-irrevocable');
     const { agents } = await this.conclave<{ agents: { id: string }[] }>('agents');
     const admins = Array.from({ length: nodesCount }, (_, at) => `http://127.0.0.1:${this.#place.portFirst + at}`);
     const ids = agents.map(({ id }) => id);
