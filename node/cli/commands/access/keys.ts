@@ -11,6 +11,7 @@ import { type Home, homeDirectory, keyFiles, openHome, writePrivately } from '..
 import { certificateFiles, isMadeHere, trustHome } from '../../local-cluster/home-certificate.ts';
 import { claimHome } from '../../local-cluster/home-claim.ts';
 import { defaultCommand } from '../../options/default-command.ts';
+import { shortId } from '../../output/cluster-table.ts';
 import { print, tableOf } from '../../output/output.ts';
 import { makeCertificate } from './https.ts';
 import { KeyChanges } from './key-changes.ts';
@@ -27,7 +28,7 @@ function keysText(keys: KeysAnswer): string {
     keys[kind].toReversed().map(({ generation, made_ms: madeMs }, age) => {
       const names = keys.behind
         .filter(({ lacks }) => age === 0 && lacks.includes(kind))
-        .map(({ name, alive }) => (alive ? name : `${name} (away)`));
+        .map(({ id, name, alive }) => (alive ? name : `${name} (${shortId(id)}, away)`));
       const more = names.length > namesShownMax ? ` and ${names.length - namesShownMax} more` : '';
       const lacking = names.slice(0, namesShownMax).join(', ') + more || '-';
       return [kind, String(generation || '-'), madeText(madeMs), age === 0 ? 'newest' : 'accepted', lacking];

@@ -46,6 +46,11 @@ test('an interrupted rotation of the signing key is completed with the same key'
   expect(await home.readSecret(keyFiles.nextPrivateKey)).toBeUndefined();
 });
 
+test('a member that is away is named with its id, since a wiped host returns under the same name', async () => {
+  view.behind = [{ node: '12D3KooWformer12', name: 'node-3', isAlive: false, lacks: ['signing'] }];
+  expect((await here.conclave('keys')).out).toContain('node-3 (former12, away)');
+});
+
 test('"rotate join" tells the cluster only the public half, and "make" adds a join key to older keys', async () => {
   const before = await home.readSecret(keyFiles.joinKey);
   expect((await here.conclave('keys', 'rotate', 'join')).code).toBe(0);
