@@ -36,7 +36,14 @@ export const deployment: Phase = {
     const probe = new Probe(clientOf(trial));
     // Noted first: a deployment whose answer is lost may have taken effect.
     trial.probe = probe;
-    await probe.deploy();
+    try {
+      await probe.deploy();
+    } catch (error) {
+      if (!(error instanceof CallRefused) || error.body.code !== 'clusterPaused') throw error;
+      delete trial.probe;
+      trial.readOnly = 'the cluster is paused after a restore';
+      return warning(trial.readOnly, `Verify it again after ${commandOf(trial, 'restore --resume')}.`);
+    }
     const agent = await settled(
       () => probe.read(),
       ({ status, crash_loop: loop }) => status === 'active' || loop !== null,

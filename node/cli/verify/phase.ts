@@ -28,7 +28,7 @@ export interface Trial {
   fleet?: Fleet;
   /** After the phase `addresses`, the client asks only nodes that answered. */
   client?: Client;
-  /** Why the token may not deploy, if it may not. */
+  /** Why nothing may be deployed, if that is so. */
   readOnly?: string;
   nodes: NodeJson[];
   /** Addresses of the members that this machine can talk to. */

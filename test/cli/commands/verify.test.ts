@@ -73,6 +73,14 @@ describe('conclave verify with --admin and --token', () => {
     expect(asked('deploy')).toEqual([]);
   });
 
+  it('a paused cluster is no failure: the phases that need an agent are skipped with the reason', async () => {
+    here.node.answers.deploy = () => errors.clusterPaused({ reason: 'the cluster is paused' });
+    const { code, phase } = await verify();
+    expect(code).toBe(0);
+    expect(phase).toMatchObject({ deployment: having('warning', /paused/), task: having('skipped', /paused/) });
+    expect(asked('delete')).toEqual([]);
+  });
+
   it('an address of another cluster fails the phase of the members', async () => {
     const other = await serve({ self: '12D3KooWstranger' });
     other.node.readiness = { ready: false, reason: 'it has not joined' };
