@@ -42,9 +42,16 @@ async function askerOf(home: Home, nodes: readonly FleetNode[]) {
 export async function checkJoinKey(home: Home, nodes: readonly FleetNode[]): Promise<void> {
   const asker = await askerOf(home, nodes);
   const asked = asker?.running.map(({ admin }) => asker.get<KeysAnswer>(admin, '/keys')) ?? [];
-  const { join } = (await Promise.any(asked).catch(() => undefined)) ?? {};
+  const keys = await Promise.any(asked).catch(() => undefined);
+  if (keys?.signing === undefined) return;
+  if (keys.join === undefined) {
+    throw new FleetError(
+      'The running nodes have a release that must not run beside this one. No node was added. ' +
+        `"conclave upgrade-nodes --name ${basename(home.directory)}" says how to upgrade them.`,
+    );
+  }
   const own = await home.readSecret(keyFiles.joinKey);
-  if (join === undefined || (own !== undefined && join?.public_key === publicHalfOf(own))) return;
+  if (own !== undefined && keys.join?.public_key === publicHalfOf(own)) return;
   throw new FleetError(
     `The cluster admits no new node with the join key in ${home.directory}. No node was added. Run ` +
       `"conclave keys rotate join --name ${basename(home.directory)}", and then this command again.`,
