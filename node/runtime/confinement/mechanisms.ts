@@ -122,7 +122,18 @@ export const seatbelt: Mechanism = {
 function works(mechanism: Mechanism, reach: Reach): boolean {
   const { command, variables } = mechanism.wrap({ command: [process.execPath, '-e', '0'], variables: {} }, reach);
   const [program = '', ...args] = command;
-  return spawnSync(program, args, { cwd: '/', env: variables, stdio: 'ignore', timeout: probeMsMax }).status === 0;
+  const { status, error } = spawnSync(program, args, {
+    cwd: '/',
+    env: variables,
+    stdio: 'ignore',
+    timeout: probeMsMax,
+  });
+  // A busy machine must not make the node settle for a weaker mechanism.
+  if ((error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')
+    throw new Error(
+      `the trial of the confinement "${mechanism.name}" took more than ${probeMsMax} ms. No agent was started. Start the node again`,
+    );
+  return status === 0;
 }
 
 /** The best mechanism of this machine. `reach`: what every process gets. Throws if Node cannot call the C library. */
