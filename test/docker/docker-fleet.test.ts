@@ -114,7 +114,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     expect((await stat(home.directory)).mode & 0o777).toBe(0o700);
     const directory = join(home.directory, 'secrets');
     for (const file of await readdir(directory)) expect((await stat(join(directory, file))).mode & 0o777).toBe(0o600);
-    expect(await readdir(directory)).toHaveLength(3);
+    expect(await readdir(directory)).toHaveLength(4);
   });
 
   it('nodes get settings from the environment, and variables for agents reach only agents', async () => {

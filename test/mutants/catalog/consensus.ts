@@ -75,7 +75,7 @@ export const consensus: readonly Mutant[] = [
         to: 'conflictIndex: 0, conflictTerm: 0, round: request.round };',
       },
     ],
-    foundAfter: 2,
+    foundAfter: 13,
   },
   {
     name: 'late-pre-vote-counts-as-vote',

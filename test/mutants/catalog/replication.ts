@@ -100,7 +100,6 @@ export const replication: readonly Mutant[] = [
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
     file: 'node/core/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
-    foundAfter: 1,
   },
   {
     name: 'move-trusts-prepared-copy',
