@@ -256,11 +256,11 @@ const definitions = {
     'a restored agent waits for its resumption, or for a secret',
     (d) => `Agent "${d.agent}" takes no tasks or new code, because ${d.reason}. Nothing was changed.`,
   ),
-  restoreRefused: define<{ reason: string }>(
+  restoreRefused: define<{ reason: string; advice?: string }>(
     409,
     'a step of a restore does not fit the cluster',
     (d) =>
-      `The cluster refused a step of the restore: ${d.reason}. No agent has started from this step. Remove the cause and restore again.`,
+      `The cluster refused a step of the restore: ${d.reason}. No agent has started from this step. ${d.advice ?? 'Remove the cause and restore again.'}`,
   ),
   agentsTooMany: define<{ agentsMax: number }>(
     409,

@@ -23,5 +23,6 @@ export const placement: readonly Mutant[] = [
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
     file: 'node/core/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
+    foundAfter: 48,
   },
 ];

@@ -7,7 +7,10 @@ import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { whyClusterPaused } from '../pauses.ts';
 
-const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
+const refuse = (reason: string, advice?: string): Applied => ({
+  ok: false,
+  error: errors.restoreRefused({ reason, ...(advice && { advice }) }),
+});
 
 /** The agents that the leader deletes once the restore of the cluster is abandoned. */
 export const abandonedAgents = ({ agents, restore }: ClusterState): IteratorObject<AgentRecord> =>
@@ -33,7 +36,7 @@ function abandonAgent(state: ClusterState, target: RestoreTarget, index: number)
   const agent = agentOf(state, target);
   if (agent === undefined) return unreported;
   const { id } = agent;
-  if (agent.pause === undefined) return refuse(`${id} is not paused by itself, so only "conclave delete" deletes it`);
+  if (agent.pause === undefined) return refuse(`${id} is not paused by itself`, `"conclave delete ${id}" deletes it.`);
   state.deleteAgent(agent, index);
   forgetGroup(state, agent);
   return accepted('agentDeleted', `${id} deleted: its restore is abandoned`, { agent: id }, [id]);
@@ -69,7 +72,10 @@ export const pauseAppliers = {
     const { id } = target;
     const { restore } = state;
     if (restore?.id !== id || restore.isAbandoned) return unreported;
-    if (!restore.isPaused) return refuse(`the cluster has run since the restore of ${id}, which cannot be abandoned`);
+    if (!restore.isPaused) {
+      const reason = `the cluster has run since the restore of ${id}, which cannot be abandoned`;
+      return refuse(reason, '"conclave down --volumes" deletes the cluster.');
+    }
     state.restore = { ...restore, isAbandoned: true };
     return accepted('restoreAbandoned', `the restore of ${id} is abandoned, and its agents are deleted`, { id });
   },
