@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs';
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { identityFileName, loadIdentity } from '../../node/runtime/network/identity.ts';
 import { EngineImitation } from '../docker/engine-imitation.ts';
 import { freePorts } from '../ports.ts';
 import { damageStore, newNode, start, untilReady } from './harness/node-process.ts';
@@ -71,6 +72,9 @@ test('a node on a damaged copy of a data directory leaves the containers of the 
   await cp(data, copy, { recursive: true });
   await rm(join(copy, 'running'));
   await damageStore(copy);
+  // With the original's host key, the copy would not be admitted while the original lives.
+  await loadIdentity(directory);
+  await cp(join(directory, identityFileName), join(copy, 'host.key'));
   const { engine, env: others } = await engineWith(directory, 'copy', { 'conclave.node': original });
   run({ ...(await joining(env, copy, port)), ...others });
   // The node looks for containers with this label last.
