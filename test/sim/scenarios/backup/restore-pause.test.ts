@@ -220,7 +220,7 @@ describe('a paused copy', () => {
     expect(scene.end('restoreResume', copied, 'copy')).toBeUndefined();
     scene.world.runFor(3_000);
     expect(scene.total('copy')).toBe(2);
-    expect(scene.end('restoreAbandon', copied, 'copy')).toContain('only "conclave delete" deletes it');
+    expect(scene.end('restoreAbandon', copied, 'copy')).toContain('"conclave delete copy" deletes it');
   });
 
   test('tells the guard of deletions that it has no work', () => {
