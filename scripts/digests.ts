@@ -1,0 +1,22 @@
+// Prints the digest of all events and effects of the simulator's seeds 1 to N: `node scripts/digests.ts 200`.
+// A change that only moves code leaves the output as it is. Every fifth seed has flows, and every tenth has sites.
+import { drawFlowsPlan } from '../sim/flows/plan.ts';
+import { runFlowsPlan, runSeed } from '../sim/run/run.ts';
+import { runSitesSeed } from '../sim/run/sites/run.ts';
+import type { Verdict } from '../sim/world/verdict.ts';
+import { flowsCode } from '../test/sim/flows/flows-code.ts';
+
+const seeds = Number(process.argv[2] ?? 200);
+const wishes = { minutes: 0.1 };
+const code = await flowsCode();
+
+function run(seed: number): [kind: string, Verdict] {
+  if (seed % 10 === 3) return ['sites', runSitesSeed(String(seed), wishes)];
+  if (seed % 5 === 0) return ['flows', runFlowsPlan(drawFlowsPlan(String(seed), wishes), code)];
+  return ['cluster', runSeed(String(seed), wishes)];
+}
+
+for (let seed = 1; seed <= seeds; seed++) {
+  const [kind, { hash, steps, violation }] = run(seed);
+  console.log(seed, kind, hash, steps, violation === undefined ? 'ok' : `${violation.checker}: ${violation.what}`);
+}
