@@ -1,7 +1,6 @@
 import { Command, CommanderError, Option } from 'commander';
 import type { EventLevel } from '../core/model/event-codes.ts';
 import type { Client } from './client/client.ts';
-import { withPrograms } from './client/node-programs.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
@@ -79,9 +78,6 @@ The variables CONCLAVE_ADMIN, CONCLAVE_TOKEN, CONCLAVE_TLS_FINGERPRINT and
 CONCLAVE_TLS_CA are the defaults of the options with these names.`;
 
 const upExamples = `
-Adding eight or more nodes to the first five, or to a running cluster, raises
-its log to version 6: nodes with an older program cannot join after that.
-
 Examples:
   conclave up 5
   conclave up 3 --join-address host-1.example:7000
@@ -288,7 +284,7 @@ function registerViewCommands(program: Command, session: Session): void {
     .addOption(consistencyOption())
     .action((given: Reading) =>
       session.withClient(async (client, { json }) => {
-        const status = await withPrograms(client, await readOf<StatusJson>(client, '/status', given));
+        const status = await readOf<StatusJson>(client, '/status', given);
         print(console, json, status, () => statusText(status));
       }),
     );
@@ -298,7 +294,7 @@ function registerViewCommands(program: Command, session: Session): void {
     .addOption(consistencyOption())
     .action((given: Reading) =>
       session.withClient(async (client, { json }) => {
-        const answer = await withPrograms(client, await readOf<Pick<StatusJson, 'nodes'>>(client, '/nodes', given));
+        const answer = await readOf<Pick<StatusJson, 'nodes'>>(client, '/nodes', given);
         print(console, json, answer, () => [nodesTable(answer.nodes), ...programLines(answer.nodes)].join('\n'));
       }),
     );

@@ -11,8 +11,6 @@ export interface Greeting {
   /** The id of the leader that the node knows. */
   leader: string | undefined;
   isReady: boolean;
-  /** The version of the log that the node has applied. Older programs do not say it. */
-  logVersion?: number;
 }
 
 /** Asks which node listens at an address. Throws the error of the connection, or one with the code `ENOTNODE`. */
@@ -22,14 +20,13 @@ export async function greet(address: string, signal?: AbortSignal): Promise<Gree
     signal: signal === undefined ? timeout : AbortSignal.any([timeout, signal]),
   });
   await readText(answer);
-  const { 'x-conclave-node': node, 'x-conclave-leader': leader, 'x-conclave-log-version': version } = answer.headers;
+  const { 'x-conclave-node': node, 'x-conclave-leader': leader } = answer.headers;
   if (typeof node !== 'string') throw Object.assign(new Error(`status ${answer.statusCode}`), { code: 'ENOTNODE' });
   return {
     address,
     node,
     leader: String(leader ?? '') || undefined,
     isReady: answer.statusCode === 200,
-    ...(version !== undefined && { logVersion: Number(version) }),
   };
 }
 

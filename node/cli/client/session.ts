@@ -26,7 +26,7 @@ export class Session {
   async run(work: (options: Globals) => Promise<void>): Promise<void> {
     const options = this.globals;
     try {
-      // An earlier release may have made the folder, and the project may have got a Dockerfile since.
+      // The project may have got a repository or a Dockerfile since the folder was made.
       for (const warning of await ignoreStateFolder(stateFolder())) this.console.err.write(`${warning}\n`);
       await work(options);
     } catch (error) {

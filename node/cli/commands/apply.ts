@@ -1,7 +1,6 @@
 import type { Command } from 'commander';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
-import { noteRaisedLog } from '../client/raised-log.ts';
 import type { Session } from '../client/session.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { print } from '../output/output.ts';
@@ -39,9 +38,7 @@ export function registerApply(program: Command, session: Session): void {
       'after',
       '\nExamples:\n  conclave apply -f examples/cluster.yaml --dry-run\n  conclave apply -f cluster.yaml --prune --yes --wait',
     )
-    .action((options: ApplyOptions) =>
-      session.withClient((client) => noteRaisedLog(client, session.console, () => apply(client, session, options))),
-    );
+    .action((options: ApplyOptions) => session.withClient((client) => apply(client, session, options)));
 }
 
 async function apply(client: Client, session: Session, options: ApplyOptions): Promise<void> {
@@ -136,7 +133,9 @@ async function planOf(client: Client, deploy: object): Promise<PlanJson | undefi
 
 /** Describes the preemptions and the agents without a node in the plan for `count` new agents of a group. */
 function waitsIn({ moves, unplaced, cut }: PlanJson, group: string, count: number): string[] {
-  const preemptions = moves.filter(isPreemption).map(({ reason }) => `${group}: ${reason}`);
+  const preemptions = moves
+    .filter(({ preempted }) => preempted !== undefined)
+    .map(({ reason }) => `${group}: ${reason}`);
   // Only preempted agents come from a node.
   const displaced = unplaced.filter(({ from }) => from !== null);
   const lines = [...preemptions, ...displaced.map(({ agent, reason }) => `${group}: ${agent} would wait: ${reason}`)];
@@ -146,10 +145,6 @@ function waitsIn({ moves, unplaced, cut }: PlanJson, group: string, count: numbe
   const more = cut === null ? '' : ` (${cut})`;
   return [...lines, `${waiting.length} of ${agentsText(count)} of ${group} would wait: ${first.reason}${more}`];
 }
-
-/** Older nodes tell of a preemption only in the reason, in one of two wordings. */
-const isPreemption = ({ preempted, reason }: PlanJson['moves'][number]): boolean =>
-  preempted !== undefined || / would (be preempted|make room)$/.test(reason);
 
 /** Returns the code of a type that the cluster does not know yet. */
 const codeOfNew = (type: string, { modules, present }: Work): object =>

@@ -38,10 +38,7 @@ function degradedText(nodes: readonly NodeJson[]): string[] {
   });
 }
 
-/**
- * Says why nodes are down, from their last message, one per line. A node of an earlier version does not know the
- * reasons.
- */
+/** Says why nodes are down, from their last message, one per line. */
 function endedText(nodes: readonly NodeJson[]): string[] {
   return nodes.flatMap(({ name, status, exit }) => {
     if (status === 'left' || !exit) return [];
@@ -113,9 +110,9 @@ const largeShare = 0.75;
 
 /**
  * Formats the size of an agent's state, with the limit if that is near. The size is known only if the leader or the
- * agent's host answered. Nodes of the first release never report it.
+ * agent's host answered.
  */
-function stateText({ state_bytes: bytes = null, state_bytes_max: bytesMax = null }: AgentJson): string {
+function stateText({ state_bytes: bytes, state_bytes_max: bytesMax }: AgentJson): string {
   if (bytes === null || bytesMax === null || bytes < largeShare * bytesMax) return bytesText(bytes);
   return colors.yellow(`${bytesText(bytes)} of ${bytesText(bytesMax)}`);
 }
@@ -166,7 +163,7 @@ export function agentText(agent: FullAgent): string {
     const each = `${disks} lost ${disks === 1 ? 'disk' : 'disks'}, ${unreachable} out of reach`;
     lines.push(`${text} (${each}), as its host reported ${ageMs} ms ago`);
   }
-  if (typeof agent.state_bytes === 'number')
+  if (agent.state_bytes !== null)
     lines.push(`its state has ${bytesText(agent.state_bytes)} of at most ${bytesText(agent.state_bytes_max)}`);
   if (agent.stuck !== null) lines.push(stuckText(agent.id, agent.stuck));
   if (agent.loss !== null) {

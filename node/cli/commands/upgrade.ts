@@ -3,7 +3,6 @@ import { type Command, Option } from 'commander';
 import type { typeJson } from '../../api/routes/type-routes.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
-import { noteRaisedLog } from '../client/raised-log.ts';
 import type { Session } from '../client/session.ts';
 import { whole } from '../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
@@ -64,10 +63,8 @@ export function registerUpgrade(program: Command, session: Session): void {
           const module = await readModule(argument);
           return upgradeAt(session, client, options.at, module.type, { ...codeBody(module), ...watchBody(options) });
         }
-        const answer = await noteRaisedLog(client, session.console, async () => {
-          const begun = await begin(client, argument, options);
-          return options.wait ? untilOver(client, begun, options.cancel === true, tell) : begun;
-        });
+        const begun = await begin(client, argument, options);
+        const answer = options.wait ? await untilOver(client, begun, options.cancel === true, tell) : begun;
         print(session.console, json, answer, () => typeText(answer));
       }),
     );

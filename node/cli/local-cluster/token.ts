@@ -43,7 +43,7 @@ export async function signToken(home: Home | string, claims: TokenClaims = {}): 
   }
   const { id, name = nameDefault, rights = [], container, validMs = validMsDefault, agent, type } = claims;
   const role = claims.role ?? (rights.length === 0 ? 'admin' : undefined);
-  // Older nodes know no limits. They refuse the other audience, and so never take a limited token for an admin's.
+  // The audience `conclave-admin` allows everything, and `conclave` only what the claims name.
   const isLimited = role !== 'admin' || rights.length > 0 || (id ?? agent ?? type) !== undefined;
   const limits = { role, rights, container, agent, agent_type: type, ...(id !== undefined && { jti: id }) };
   return new SignJWT(isLimited ? limits : {})

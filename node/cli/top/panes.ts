@@ -119,7 +119,7 @@ const agents: Pane<AgentRow> = {
   ],
 };
 
-const levelRank = ({ level }: EventRow): number => Math.max(0, ['info', 'warn', 'error'].indexOf(level));
+const levelRank = ({ level }: EventRow): number => ['info', 'warn', 'error'].indexOf(level);
 
 const events: Pane<EventRow> = {
   sort: 'time',
@@ -127,8 +127,7 @@ const events: Pane<EventRow> = {
     { title: 'time', text: ({ at_ms: atMs }) => (atMs ? clockText(atMs) : '-'), rank: ({ at_ms: atMs }) => atMs ?? 0 },
     {
       title: 'level',
-      // Nodes of an earlier version omit the level.
-      text: ({ level }) => level ?? 'info',
+      text: ({ level }) => level,
       rank: levelRank,
       tone: (event) => (['gray', 'yellow', 'red'] as const)[levelRank(event)],
     },

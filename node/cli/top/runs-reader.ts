@@ -2,7 +2,6 @@ import type { RunChartAnswer } from '../../api/json/run-chart-json.ts';
 import type { ApprovalAnswer, ApprovalsAnswer, FlowsAnswer, RunAnswer, RunsAnswer } from '../../api/json/run-json.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { runPath } from '../client/run-path.ts';
-import { CallRefused } from '../output/command-error.ts';
 import { type RunsSnapshot, runsListedMax } from './snapshot.ts';
 import type { Source } from './source.ts';
 
@@ -28,11 +27,7 @@ export class RunsReader {
   }
 
   async readLists(): Promise<void> {
-    const { flows } = await this.#get<FlowsAnswer>('/flows').catch((error) => {
-      // A node of an earlier version has no such route.
-      if (error instanceof CallRefused && error.status === 404) return { flows: [] };
-      throw error;
-    });
+    const { flows } = await this.#get<FlowsAnswer>('/flows');
     if (flows.length === 0) return void (this.#lists = undefined);
     const list = (more: string) => this.#get<RunsAnswer>(`/runs?partial=true&root=true&limit=${runsListedMax}${more}`);
     // A run that has waited for days stays in view, however many have ended since.

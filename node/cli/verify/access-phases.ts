@@ -3,7 +3,6 @@ import { greet } from '../client/greeting.ts';
 import { type FleetNode, openFleet } from '../local-cluster/fleet.ts';
 import { othersText } from '../local-cluster/home.ts';
 import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
-import { CallRefused } from '../output/command-error.ts';
 import { plural } from '../output/output.ts';
 import { clientOf, commandOf, failed, ok, type Phase, skipped, someOf, type Trial } from './phase.ts';
 
@@ -121,14 +120,7 @@ export const token: Phase = {
   isVital: true,
   advice: () => newToken,
   async run(trial) {
-    const client = clientOf(trial);
-    const caller = await client.get<TokenJson>('/token').catch(async (error: unknown) => {
-      if (!(error instanceof CallRefused) || error.body.code !== 'routeUnknown') throw error;
-      // A node of an earlier version knows no roles: a token that may read may do everything.
-      await client.get('/nodes?limit=1');
-    });
-    if (caller === undefined) return ok('the token is accepted');
-    const { name, role, agent, type, expires_ms: expiresMs } = caller;
+    const { name, role, agent, type, expires_ms: expiresMs } = await clientOf(trial).get<TokenJson>('/token');
     if (agent !== null || type !== null) {
       const scope = agent === null ? `the type ${type}` : `the agent ${agent}`;
       return { ...failed(`the token "${name}" is valid only for ${scope}`, newToken), isFatal: true };

@@ -102,11 +102,8 @@ describe('what apply foresees', () => {
     ]);
   });
 
-  it.each([
-    ['the field, whatever the reason says', { reason: 'in other words' }],
-    ['the reason of an older node', { reason: 'deployed; low would be preempted', preempted: undefined }],
-    ['the reason of a still older node', { reason: 'deployed; low would make room', preempted: undefined }],
-  ])('apply knows a preemption by %s', async (_, told) => {
+  it('apply knows a preemption by its field, whatever the reason says', async () => {
+    const told = { reason: 'in other words' };
     planForFullNode((plan) => ({ ...plan, moves: plan.moves.map((move) => ({ ...move, ...told })) }));
     expect((await apply(declared(1, important), '--dry-run')).out).toContain(`\nweb: ${told.reason}\n`);
   });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { agentJson, nodeJson } from '../../../node/api/json/views.ts';
-import { agentText, nodesTable } from '../../../node/cli/commands/status.ts';
-import { agentView, nodeView } from '../../api/fake-node.ts';
+import { nodeJson } from '../../../node/api/json/views.ts';
+import { nodesTable } from '../../../node/cli/commands/status.ts';
+import { nodeView } from '../../api/fake-node.ts';
 
 test('nodes shows the health of the nodes, and why one is degraded', () => {
   const health = { score: 40, degradedSinceMs: 0, reason: 'its disk takes 280 ms' };
@@ -10,11 +10,4 @@ test('nodes shows the health of the nodes, and why one is degraded', () => {
   expect(text.split('\n').at(-1)).toMatch(
     /node-2 is degraded since 1970-01-01T00:00:00.000Z and gets no new agents: its disk takes 280 ms/,
   );
-});
-
-test('an agent of the first release, which tells no size of a state, is shown without one', () => {
-  const { state_bytes: _, state_bytes_max: __, ...agent } = agentJson(agentView('cart-1'));
-  const text = agentText(agent as Parameters<typeof agentText>[0]);
-  expect(text).toContain('cart-1');
-  expect(text).not.toMatch(/NaN|its state has/);
 });

@@ -1,18 +1,15 @@
 /**
- * Makes the fixtures of this folder with the first release (commit 256b772): its command line, what that answers, and the
- * directory of a cluster that the release started, filled and stopped, whose keys are used nowhere else. Run it with a
- * built copy of that release:
+ * Makes the fixture of this folder with the first release (commit 256b772): the directory of a cluster that the release
+ * started, filled and stopped, whose keys are used nowhere else. Run it with a built copy of that release:
  *
  *     git worktree add --detach ../first-release 256b772 && (cd ../first-release && npm ci)
  *     node test/cluster/first-release/make.ts ../first-release
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { brotliCompressSync, constants } from 'node:zlib';
-import { takeTour } from './tour.ts';
 
 const here = import.meta.dirname;
 const name = 'stored';
@@ -108,19 +105,6 @@ async function stop(nodes: readonly { pid: string }[]): Promise<void> {
   while (nodes.some(runs)) await delay(50);
 }
 
-conclave('up', '3', '--processes', '--port', String(port));
-try {
-  const scratch = join(home, 'tour');
-  mkdirSync(scratch);
-  const program = join(release, 'dist', 'cli.mjs');
-  const answers = await takeTour({ program, options: ['--name', name], env: { CONCLAVE_HOME: home }, scratch });
-  const file = join(here, 'answers.json');
-  writeFileSync(file, JSON.stringify(answers));
-  execFileSync('npx', ['biome', 'format', '--write', file], { cwd: here });
-} finally {
-  conclave('down');
-}
-
 const { nodes } = conclave('up', '3', '--processes', '--port', String(port)) as { nodes: { pid: string }[] };
 try {
   await fill();
@@ -130,7 +114,4 @@ try {
 }
 const excluded = left.map((pattern) => `--exclude=${pattern}`);
 execFileSync('tar', ['-C', home, '-czf', join(here, 'stored.tar.gz'), ...excluded, name]);
-const program = readFileSync(join(release, 'dist', 'cli.mjs'));
-const window = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
-writeFileSync(join(here, 'cli.mjs.br'), brotliCompressSync(program, { params: window }));
 rmSync(home, { recursive: true });

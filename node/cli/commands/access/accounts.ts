@@ -20,9 +20,6 @@ function accountsText({ accounts }: AccountsAnswer): string {
 }
 
 const addHelp = `
-The first account raises the cluster's log to version 3. Nodes with an older
-program cannot join after that.
-
 Examples:
   conclave accounts add admin@trading.system --role admin --password-file pw
   conclave accounts add site-1 --login admin@trading.system --role task \\

@@ -36,8 +36,7 @@ interface InviteOptions {
 
 const help = `
 Standard output is the line to type on the other host. It has a secret, with
-which a host gets the network key. The first invitation raises the cluster's log
-to version 3: nodes with an older program cannot join after that.
+which a host gets the network key.
 
 Examples:
   conclave invite --expires 1h --uses 2 --site eu

@@ -6,13 +6,10 @@ import type { Client } from '../../client/client.ts';
 import { type Home, keyFiles, newSigningKey } from '../../local-cluster/home.ts';
 import { areNewest, keepNetworkKey, publicHalfOf } from '../../local-cluster/home-keys.ts';
 import { signToken } from '../../local-cluster/token.ts';
-import type { StatusJson } from '../status.ts';
 
 const pollMs = 50;
 const timedOut = 124;
 
-/** Programs that know only earlier versions of the log retire a key that replaces a lost one. */
-const sparingLogVersion = 7;
 const keysMax: typeof signingKeysMax = 4;
 
 /** Changes the keys of a cluster, and keeps the files in the operator's home in step. Every step can be repeated. */
@@ -121,7 +118,6 @@ export class KeyChanges {
       own === undefined ? undefined : keys.signing.find(({ public_key: key }) => key === publicHalfOf(own));
     // The cluster spares a key that replaces a lost one. While the list is full, no rotation can make that key's successor.
     const makesRoom = listed?.generation === 0 && keys.signing.length >= keysMax;
-    if (makesRoom) await this.#expectAllToSpare();
     if (listed === undefined || (listed !== keys.signing.at(-1) && !makesRoom)) {
       throw new FleetError(
         `The newest signing key is not in ${this.#home.directory}, so no token from here would be valid afterwards. ` +
@@ -129,19 +125,6 @@ export class KeyChanges {
       );
     }
     this.#client = this.#client.withToken(await signToken(this.#home));
-  }
-
-  /** Throws unless the programs of all living nodes spare a key that replaces a lost one. */
-  async #expectAllToSpare(): Promise<void> {
-    const { nodes } = await this.#client.getFromLeader<Pick<StatusJson, 'nodes'>>('/nodes');
-    const older = nodes.filter(
-      ({ membership, program }) => membership === 'alive' && (program?.formats.log ?? 1) < sparingLogVersion,
-    );
-    if (older.length === 0) return;
-    const names = older.map(({ name }) => name).join(', ');
-    throw new FleetError(
-      `The program of ${names} would retire your own key. Nothing was changed. Upgrade the nodes first.`,
-    );
   }
 
   /** Waits until every living member has the last change on its disk. */

@@ -4,7 +4,6 @@ import { Option } from 'commander';
 import type { FullAgent } from '../../../api/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
-import { noteRaisedLog } from '../../client/raised-log.ts';
 import type { Session } from '../../client/session.ts';
 import {
   type DeployOptions,
@@ -89,8 +88,9 @@ function registerDeploy(program: Command, session: Session): void {
         const flows = options.remote ? undefined : await flowFolderOf(argument);
         if (flows !== undefined) return deployFlows(session, client, flows, flowSettingsOf(command), options.yes);
         if (options.at !== undefined) return deployAt(session, client, options.at, argument, options);
-        const answer = await noteRaisedLog(client, session.console, async () =>
-          client.post<{ agents: FullAgent[] }>('/agents/deploy', await deploymentOf(argument, options, client)),
+        const answer = await client.post<{ agents: FullAgent[] }>(
+          '/agents/deploy',
+          await deploymentOf(argument, options, client),
         );
         const agents = await withFailures(client, answer.agents);
         print(session.console, json, { ...answer, agents }, () =>

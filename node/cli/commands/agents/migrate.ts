@@ -3,7 +3,6 @@ import type { Command } from 'commander';
 import type { FullAgent } from '../../../api/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
-import { noteRaisedLog } from '../../client/raised-log.ts';
 import type { Session } from '../../client/session.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
@@ -46,10 +45,8 @@ export function registerMigrate(program: Command, session: Session): void {
           throw new UsageError('Give only one of a node, "--at", "--home" and "--cancel". Nothing was changed.');
         let answer: FullAgent & { already_there?: boolean };
         if (cancel) answer = await cancelMove(client, path);
-        else if (isAcross) {
-          const move = () => moveBetweenSites(client, agent, at, wait ? tell : undefined);
-          answer = await noteRaisedLog(client, session.console, move);
-        } else {
+        else if (isAcross) answer = await moveBetweenSites(client, agent, at, wait ? tell : undefined);
+        else {
           const before = await client.getFromLeader<FullAgent>(path);
           const isContainer = before.remote && !host;
           if (node === undefined && !isContainer)

@@ -18,8 +18,7 @@ interface InviteOptions {
 
 const help = `
 Standard output is the line to type at the site. It has a secret, which admits
-one cluster. The first invitation raises the cluster's log to version 4: nodes
-with an older program cannot join after that.
+one cluster.
 
 Examples:
   conclave site invite eu-1

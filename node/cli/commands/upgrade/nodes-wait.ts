@@ -1,6 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { FleetError } from '../../../../docker/fleet.ts';
-import { withPrograms } from '../../client/node-programs.ts';
 import type { Session } from '../../client/session.ts';
 import { upTimeoutS } from '../../options/fleet-options.ts';
 import { UsageError } from '../../output/command-error.ts';
@@ -45,9 +44,8 @@ export function registerNodesWait(nodes: Command, session: Session): void {
         if (build !== undefined && node === undefined)
           throw new UsageError('"--build" needs a node. Nothing was changed. Name the node that is to run it.');
         const whyUnwell = wellnessCheck(({ status }) => ignoreFailing || status === 'pending');
-        const missing = async (seen: Status | undefined): Promise<string[]> => {
-          if (seen === undefined) return [];
-          const status = build === undefined ? seen : await withPrograms(client, seen);
+        const missing = (status: Status | undefined): string[] => {
+          if (status === undefined) return [];
           const away = node === undefined ? undefined : whyNotThere(status, node, build);
           return away === undefined ? whyUnwell(status) : [away];
         };

@@ -4,7 +4,6 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type Home, keyFiles, openHome } from '../../../../node/cli/local-cluster/home.ts';
 import { publicHalfOf } from '../../../../node/cli/local-cluster/home-keys.ts';
 import type { KeysView } from '../../../../node/core/model/access/keys.ts';
-import { nodeView } from '../../../api/fake-node.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();
@@ -79,10 +78,6 @@ test('an operator whose key replaces a lost one retires the others only when a r
   view.signing = [...view.signing.map((own) => ({ ...own, generation: 0 })), lost(1), lost(2)];
   expect((await here.conclave('keys', 'retire', 'signing')).err).toContain('"conclave keys rotate signing --retire"');
   view.signing.push(lost(3));
-  expect((await here.conclave('keys', 'retire', 'signing')).err, 'older nodes').toContain('Upgrade the nodes first');
-  here.node.answers.nodes = () => [
-    nodeView(1, { program: { version: '0.1.0', build: 'b', wire: 2, disk: 2, log: 7 } }),
-  ];
   // The fake node accepts only the tests' own key, so it refuses the retirement with the home's key.
   expect((await here.conclave('keys', 'retire', 'signing')).err).toContain('token is not valid');
 });
