@@ -126,7 +126,7 @@ describe('the packed package, in a project elsewhere', () => {
     const modules = join(project, 'node_modules');
     await mkdir(join(modules, 'conclave'), { recursive: true });
     await run('npm', ['pack', '--ignore-scripts', '--pack-destination', directory], root);
-    const packed = join(directory, 'conclave-0.1.0.tgz');
+    const packed = join(directory, 'conclave-0.2.0.tgz');
     packedBytes = (await stat(packed)).size;
     files = (await run('tar', ['-tzf', packed])).trim().split('\n');
     await run('tar', ['-xzf', packed, '--strip-components=1', '-C', join(modules, 'conclave')]);
