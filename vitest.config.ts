@@ -2,135 +2,109 @@ import { configDefaults, defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { heapOptions } from './sim/run/pool.ts';
 
-const exclude = [...configDefaults.exclude, 'dist/**'];
-/** Tests of code without I/O. They leave no global state behind. */
-const pure = ['test/{consensus,core,strategies,sim}/**/*.test.ts'];
+/** The projects that `npm test`, `npm run test:system` and `npm run test:soak` run. */
+export const suites = {
+  unit: ['pure', 'simulator', 'sockets', 'mocking'],
+  system: ['programs', 'cluster'],
+  soak: ['swarms', 'storm'],
+};
+
+/** Fresh seeds, stored plans and planted defects. */
+const swarms = ['test/sim/{fresh-seeds,regressions-*}.test.ts', 'test/mutants/quickest.test.ts'];
+/** Chaos and scale on real containers and hosts. */
+const storm = ['test/cluster/{storm,many-nodes}.test.ts', 'test/cluster/machines/*.test.ts'];
+/** Whole clusters of the built program. */
+const cluster = ['test/cluster/**/*.test.ts'];
+/** Tests that start agents, containers, a browser, Python or the packed program. */
+const programs = [
+  'test/{deploy,docker,examples}/**/*.test.ts',
+  'test/runtime/{confinement,containers,flows,processes,remote,threads,worker-process}/**/*.test.ts',
+  'test/runtime/{agents-end,runner-by-kind,unicode,worker-contract}.test.ts',
+  'test/flows/python/*.test.ts',
+  'test/cli/local-cluster/*.test.ts',
+  'test/cli/commands/sim.test.ts',
+  'test/web/{page-browser,time/time-view}.test.ts',
+  'test/sim/report/report-browser.test.ts',
+  'test/sim/agents/agent-contract.test.ts',
+  'test/package.test.ts',
+];
+/** They replace a module, which only works in a worker that has not loaded it yet. */
+const mocking = ['test/docker/engine-choice.test.ts'];
 /** Tests that run the simulator and look at their whole process: its heap, or its functions that tell the time. */
 const simulator = [
   'test/sim/run/determinism.test.ts',
   'test/sim/**/short-lived-agents.test.ts',
-  'test/cli/commands/sim.test.ts',
+  'test/sim/agents/agent-module.test.ts',
 ];
-/** Tests of the simulator that start a browser or threads. These have limits in real time. */
-const withServices = ['test/sim/report/report-browser.test.ts', 'test/sim/agents/agent-contract.test.ts'];
-/** They replace a module, which only works in a worker that has not loaded it yet. */
-const mocking = ['test/docker/engine-choice.test.ts'];
-/** They give the code of an agent 100 ms of real time, which a process of low priority may spend waiting for a core. */
-const timed = ['test/sim/agents/agent-module.test.ts'];
-const long = ['test/cluster/**/*.test.ts'];
-const storm = ['test/cluster/{storm,many-nodes}.test.ts'];
+/** Tests of code without I/O. They leave no global state behind. */
+const pure = ['test/{consensus,core,strategies,sim}/**/*.test.ts'];
+
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */
-const longest =
-  /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|first-release\/clients|quickest|two-sites)\.test\.ts$/;
-/** So are these, but they take half the time in a worker that has already simulated a while and compiled that code. */
-const simulated = /\/sim\/(regressions-\d|fresh-seeds)\.test\.ts$/;
+const longest = /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|two-sites)\.test\.ts$/;
 const minuteMs = 60_000;
-/** Some take a CI for a terminal with colours; the tests read plain text. */
-const env = { NO_COLOR: '1' };
-/** By default `expect.poll` gives up after a second, which one stall of a busy machine exceeds. */
-const expect = { poll: { timeout: minuteMs } };
 
-/** Real processes and containers. */
-const real = {
-  env,
-  expect,
-  exclude,
-  testTimeout: 15 * minuteMs,
-  hookTimeout: 5 * minuteMs,
-  teardownTimeout: minuteMs,
+const common = {
+  // Some programs take a CI for a terminal with colours; the tests read plain text.
+  env: { NO_COLOR: '1' },
+  // By default `expect.poll` gives up after a second, which one stall of a busy machine exceeds.
+  expect: { poll: { timeout: minuteMs } },
+  setupFiles: 'test/property-seed.ts',
+  // A worker loads the program once for all files; a new one for each file takes as long as the tests.
+  isolate: false,
 };
 
-/** Tests with processes, sockets and files of their own. */
-const services = {
-  env,
-  expect,
-  exclude,
-  // Two shared cores: what takes a second alone may take ten beside others, and twice that on a slow machine.
-  testTimeout: 2 * minuteMs,
-  hookTimeout: 2 * minuteMs,
-  // Many of them wait for processes; vitest would leave one of two cores unused.
-  maxWorkers: 4,
-  sequence: { groupOrder: 1 },
-};
-
-/** Tests that only compute. `npm test` runs them at a low priority beside others, where they may take long. */
+/** Tests that only compute. */
 const computing = {
-  env,
-  exclude,
+  ...common,
   testTimeout: 10 * minuteMs,
   hookTimeout: 10 * minuteMs,
   // One for each core: every further worker would compile the same code again.
   maxWorkers: 2,
-  sequence: { groupOrder: 2 },
+  sequence: { groupOrder: 1 },
   // Node runs the sources itself, which spares transforming them and a getter for each use of an import.
   experimental: { viteModuleRunner: false, nodeLoader: false },
 };
 
+/** Tests with sockets, files and processes of their own. */
+const waiting = {
+  ...common,
+  // Two shared cores: what takes a second alone may take ten beside others, and twice that on a slow machine.
+  testTimeout: 2 * minuteMs,
+  hookTimeout: 2 * minuteMs,
+  // They often wait, so one worker for each core would leave the cores idle.
+  maxWorkers: 4,
+  sequence: { groupOrder: 2 },
+  globalSetup: 'test/runtime/bundled-agents.ts',
+};
+
+/** Tests with real nodes. */
+const real = { ...common, testTimeout: 15 * minuteMs, hookTimeout: 5 * minuteMs, teardownTimeout: minuteMs };
+
+/** A file belongs to the first project that includes it. */
+const projects = [
+  { ...computing, name: 'swarms', include: swarms, execArgv: heapOptions },
+  { ...real, name: 'storm', include: storm, fileParallelism: false, sequence: { groupOrder: 4 } },
+  { ...real, name: 'cluster', include: cluster, maxWorkers: 3, sequence: { groupOrder: 3 } },
+  { ...waiting, name: 'mocking', include: mocking, isolate: true, globalSetup: [] },
+  { ...waiting, name: 'programs', include: programs },
+  { ...computing, name: 'simulator', include: simulator, isolate: true },
+  { ...computing, name: 'pure', include: pure, execArgv: heapOptions },
+  { ...waiting, name: 'sockets', include: ['test/**/*.test.ts'] },
+];
+
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const [first, middle, others]: TestSpecification[][] = [[], [], []];
-    for (const file of await super.sort(files)) {
-      const { moduleId } = file;
-      (longest.test(moduleId) ? first : simulated.test(moduleId) ? middle : others).push(file);
-    }
-    // The largest twentieth of the files takes a third of the time. After half of them, a core would soon be idle.
-    const warm = Math.floor(others.length / 20);
-    return [...first, ...others.slice(0, warm), ...middle, ...others.slice(warm)];
+    const isLong = ({ moduleId }: TestSpecification): number => Number(longest.test(moduleId));
+    return (await super.sort(files)).toSorted((a, b) => isLong(b) - isLong(a));
   }
 }
 
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
-    projects: [
-      {
-        test: {
-          ...services,
-          name: 'fast',
-          include: ['test/!(consensus|core|strategies|sim)/**/*.test.ts', 'test/*.test.ts', ...withServices],
-          exclude: [...exclude, ...simulator, ...long, ...mocking],
-          globalSetup: 'test/runtime/bundled-agents.ts',
-          // A worker loads the program once for all files; a new one for each file takes as long as the tests.
-          isolate: false,
-        },
-      },
-      { test: { ...services, name: 'mocking', include: mocking } },
-      { test: { ...services, name: 'timed', include: timed, experimental: computing.experimental } },
-      {
-        test: {
-          ...computing,
-          name: 'pure',
-          include: pure,
-          exclude: [...exclude, ...simulator, ...withServices, ...timed],
-          // Most of the time of these tests is simulation.
-          execArgv: heapOptions,
-          isolate: false,
-        },
-      },
-      { test: { ...computing, name: 'simulator', include: simulator } },
-      {
-        test: {
-          ...real,
-          name: 'cluster',
-          include: long,
-          exclude: [...exclude, ...storm],
-          // A cluster spends most of a test waiting for time-outs, so others can run meanwhile.
-          maxWorkers: 3,
-          sequence: { groupOrder: 3 },
-          // A new worker for each file would load the program fifty times. A test restores the variables that it sets.
-          isolate: false,
-        },
-      },
-      {
-        // Only work of low priority runs beside it (scripts/test.js), so that the times that it prints mean something.
-        test: {
-          ...real,
-          name: 'storm',
-          include: storm,
-          fileParallelism: false,
-          sequence: { groupOrder: 4 },
-        },
-      },
-    ],
+    projects: projects.map((project, at) => {
+      const taken = projects.slice(0, at).flatMap(({ include }) => include);
+      return { test: { ...project, exclude: [...configDefaults.exclude, ...taken] } };
+    }),
   },
 });

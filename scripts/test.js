@@ -1,31 +1,26 @@
-// All checks of a change: build, lint, tests. Ends with the failures and one line of counts. Arguments choose tests by
-// path, as in `npm test -- test/sim`; the lint steps always run.
+// Builds the program and runs one suite of vitest.config.ts: `unit` with the lint, `system` or `soak`. Ends with the failures
+// and one line of counts. Further arguments choose tests of the suite by path, as in `npm test -- test/sim/sites`.
 import { fileURLToPath } from 'node:url';
-import config from '../vitest.config.ts';
-import { inBackground } from './background.js';
+import { startVitest } from 'vitest/node';
+import { suites } from '../vitest.config.ts';
 import { buildAll, isStale } from './build.js';
 import { lint } from './lint.js';
-import { runTests } from './test-run.js';
+import { LeanReporter } from './reporter.js';
 
 // The tests start hundreds of nodes and commands, which need not all compile the same program.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL('../node_modules/.cache/conclave', import.meta.url));
 
-const computing = ['pure', 'simulator'];
-const clusters = ['cluster'];
 const repeated = { failuresMax: 10, lengthMax: 400 };
 
-/**
- * Runs the tests that wait in two rounds, the clusters last. The computing tests use the processor time that both leave,
- * and so does the lint beside the clusters.
- */
-async function checkAll() {
-  const projects = config.test.projects.map(({ test }) => test.name);
-  const others = projects.filter((name) => ![...computing, ...clusters].includes(name));
-  const computed = inBackground('tests', computing);
-  const first = await runTests({ projects: others });
-  const second = await Promise.all([inBackground('lint'), computed, runTests({ projects: clusters })]);
-  // The lint comes first, so that many failed tests do not push it out of the repeated failures.
-  return [...second, first];
+/** A run without any test counts as a failure, since vitest only prints the errors of its own start. */
+async function runTests(suite, filters) {
+  const reporter = new LeanReporter();
+  const project = suites[suite];
+  const vitest = await startVitest('test', filters, { watch: false, project, reporters: [reporter] });
+  await vitest.close();
+  const { passed, failed, skipped } = reporter.counts;
+  if (passed + failed + skipped > 0) return reporter.counts;
+  return { passed: 0, failed: 1, failures: [`the suite "${suite}" has no test for: ${filters.join(' ')}`] };
 }
 
 /** Prints the failures once more, one line each: they are hard to find in the long output, and a CI may keep only its end. */
@@ -43,8 +38,9 @@ try {
   console.log('0 passed, 1 failed');
   process.exit(1);
 }
-const filters = process.argv.slice(2);
-const results = filters.length === 0 ? await checkAll() : [await lint(), await runTests({ filters })];
+const [suite, ...filters] = process.argv.slice(2);
+// The lint comes first, so that many failed tests do not push it out of the repeated failures.
+const results = [...(suite === 'unit' ? [await lint()] : []), await runTests(suite, filters)];
 repeatFailures(results.flatMap(({ failures }) => failures));
 const total = (kind) => results.reduce((sum, counts) => sum + (counts[kind] ?? 0), 0);
 const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';

@@ -1,12 +1,28 @@
-import { expect, test } from 'vitest';
-import { runSeed } from '../../sim/run/run.ts';
+import { describe, expect, test } from 'vitest';
+import { runConsensusSeed } from '../../sim/consensus/run.ts';
+import { drawFlowsPlan } from '../../sim/flows/plan.ts';
+import { runFlowsPlan, runSeed } from '../../sim/run/run.ts';
+import { runSitesSeed } from '../../sim/run/sites/run.ts';
+import type { Verdict } from '../../sim/world/verdict.ts';
+import { flowsCode } from './flows/flows-code.ts';
 
-/** More on demand, or with `conclave sim --runs`. */
-const seeds = Number(process.env.SIM_FRESH_SEEDS ?? 6);
+/** Seeds of each kind. `conclave sim --runs` uses both cores, and shrinks what it finds. */
+const seeds = Number(process.env.SIM_FRESH_SEEDS ?? 20);
 /** Other seeds each time: the next run may find what this one does not. */
 const first = Math.floor(Math.random() * 1_000_000_000);
+const code = await flowsCode();
 
-test.each(Array.from({ length: seeds }, (_, at) => String(first + at)))('all guarantees hold in seed %s', (seed) => {
-  const { ok, violation } = runSeed(seed, { minutes: 0.3 });
-  expect(ok, `seed ${seed} with 0.3 minutes of faults: ${violation?.checker}: ${violation?.what}`).toBe(true);
+/** The options of `conclave sim` that repeat a run, and the run. */
+const swarms: Record<string, (seed: string) => Verdict> = {
+  '--minutes 0.3': (seed) => runSeed(seed, { minutes: 0.3 }),
+  '--consensus --minutes 0.3': (seed) => runConsensusSeed(seed, { minutes: 0.3 }),
+  '--sites --minutes 0.1': (seed) => runSitesSeed(seed, { minutes: 0.1 }),
+  '--flows --nodes 3 --minutes 0.1': (seed) => runFlowsPlan(drawFlowsPlan(seed, { nodes: 3, minutes: 0.1 }), code),
+};
+
+describe.each(Object.entries(swarms))('all guarantees hold in conclave sim %s', (_options, run) => {
+  test.each(Array.from({ length: seeds }, (_, at) => String(first + at)))('--seed %s', (seed) => {
+    const { ok, violation } = run(seed);
+    expect(ok, `${violation?.checker}: ${violation?.what}`).toBe(true);
+  });
 });

@@ -4,9 +4,10 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../node/core/model/settings.ts';
 import { runConsensusPlan } from '../../sim/consensus/run.ts';
 import type { Plan } from '../../sim/faults/plan.ts';
-import { runPlan } from '../../sim/run/run.ts';
+import { runFlowsPlan, runPlan } from '../../sim/run/run.ts';
 import { runSitesPlan } from '../../sim/run/sites/run.ts';
 import { type Verdict } from '../../sim/world/verdict.ts';
+import { flowsCode } from './flows/flows-code.ts';
 
 /** A run that once violated a guarantee, as small as the simulator could make it. */
 interface Regression {
@@ -21,8 +22,15 @@ interface Regression {
 const folder = join(import.meta.dirname, 'regressions');
 const filesIn = (place: string): string[] => readdirSync(place).filter((name) => name.endsWith('.json'));
 
+const code = await flowsCode();
+const runWithFlows = (plan: Plan): Verdict => runFlowsPlan(plan, code);
+
 /** A plan in the wrong folder would pass without its sites, for example. */
-const runnerOf = ({ alone, remoteSites }: Plan) => (alone ? runConsensusPlan : remoteSites ? runSitesPlan : runPlan);
+function runnerOf({ alone, remoteSites, flows }: Plan): (plan: Plan) => Verdict {
+  if (alone) return runConsensusPlan;
+  if (remoteSites) return runSitesPlan;
+  return flows ? runWithFlows : runPlan;
+}
 
 function expectNotBack(file: string, run: (plan: Plan) => Verdict): void {
   const { found, plan, limits: lowered } = JSON.parse(readFileSync(file, 'utf8')) as Regression;
@@ -40,6 +48,7 @@ export function testRegressions(half: 0 | 1): void {
     ['of the whole system', folder, runPlan],
     ['of consensus alone', join(folder, 'consensus'), runConsensusPlan],
     ['with sites', join(folder, 'sites'), runSitesPlan],
+    ['with flows', join(folder, 'flows'), runWithFlows],
   ] as const)('runs %s that once failed', (_kind, place, run) => {
     const names = filesIn(place).filter((_, at) => at % 2 === half);
     test.each(names)('%s', (name) => expectNotBack(join(place, name), run));

@@ -1,5 +1,3 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Plan } from '../../../sim/faults/plan.ts';
 import { drawFlowsPlan } from '../../../sim/flows/plan.ts';
@@ -9,25 +7,7 @@ import { runFlowsPlan, runPlan } from '../../../sim/run/run.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';
 import { flowsCode } from './flows-code.ts';
 
-/** More on demand, or with `conclave sim --flows --runs`. */
-const seeds = Number(process.env.SIM_FLOWS_SEEDS ?? 2);
-const first = Math.floor(Math.random() * 1_000_000_000);
-const regressions = join(import.meta.dirname, '../regressions/flows');
 const code = await flowsCode();
-
-test.each(Array.from({ length: seeds }, (_, at) => String(first + at)))(
-  'flows keep all guarantees in seed %s',
-  (seed) => {
-    const { ok, violation } = runFlowsPlan(drawFlowsPlan(seed, { nodes: 3, minutes: 0.1 }), code);
-    expect(ok, `--flows --nodes 3 --minutes 0.1 --seed ${seed}: ${violation?.checker}: ${violation?.what}`).toBe(true);
-  },
-);
-
-test.each(readdirSync(regressions))('a run with flows that once failed: %s', (name) => {
-  const { found, plan } = JSON.parse(readFileSync(join(regressions, name), 'utf8')) as { found: string; plan: Plan };
-  const { ok, violation } = runFlowsPlan(plan, code);
-  expect(ok, `${found} Now: ${violation?.checker}: ${violation?.what}`).toBe(true);
-});
 
 test('a run with flows has crashes, retries, reused answers and a restore, and its replay file repeats it', () => {
   const drawn = drawFlowsPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });

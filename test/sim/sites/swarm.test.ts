@@ -1,22 +1,10 @@
 import { expect, test } from 'vitest';
 import { Marks } from '../../../sim/marks/marks.ts';
 import { readReplay, replayText } from '../../../sim/run/replay.ts';
-import { runSitesPlan, runSitesSeed } from '../../../sim/run/sites/run.ts';
+import { runSitesPlan } from '../../../sim/run/sites/run.ts';
 import { SitesSimulation } from '../../../sim/run/sites/simulation.ts';
 import { marksOfSites } from '../../../sim/sites/marks.ts';
 import { drawSitesPlan } from '../../../sim/sites/plan.ts';
-
-/** More on demand, or with `conclave sim --sites --runs`. */
-const seeds = Number(process.env.SIM_SITES_SEEDS ?? 2);
-const first = Math.floor(Math.random() * 1_000_000_000);
-
-test.each(Array.from({ length: seeds }, (_, at) => String(first + at)))(
-  'sites keep all guarantees in seed %s',
-  (seed) => {
-    const { ok, violation } = runSitesSeed(seed, { minutes: 0.1 });
-    expect(ok, `--sites --minutes 0.1 --seed ${seed}: ${violation?.checker}: ${violation?.what}`).toBe(true);
-  },
-);
 
 test('a run with sites has intents, tasks and moves, and its replay file repeats it', () => {
   const drawn = drawSitesPlan('replayed', { nodes: 1, minutes: 0.05, faults: [] });
