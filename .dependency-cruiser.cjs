@@ -1,6 +1,14 @@
 // Which folder may import from which: imports point down in the picture of docs/architecture.md, never sideways or up.
 const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sdk|sim|strategies|test|timeline|web)/';
 const recoveryDecisions = '^node/recover/(advice|recovery-plan|survivor)\\.ts$';
+const pureMigrations = '^node/migrations/(log|log-rules|snapshots|store)\\.ts$';
+const readersOfStoredData = [
+  '^node/core/log/(decisions|installation)\\.ts$',
+  '^node/recover/survivor\\.ts$',
+  '^node/restore/opened-backup\\.ts$',
+  '^node/runtime/store/store\\.ts$',
+  '^sim/checkers/anytime/whole-snapshot\\.ts$',
+];
 
 /** The folders inside a larger one, in order: a file may import from its own folder and those before it. */
 const orders = {
@@ -136,7 +144,21 @@ module.exports = {
       name: 'core-knows-leaves-only',
       severity: 'error',
       from: { path: '^node/core/' },
-      to: { path: ours, pathNot: '^(node/core|consensus|strategies)/' },
+      to: { path: ours, pathNot: '^(node/core|node/migrations|consensus|strategies)/' },
+    },
+    {
+      name: 'only-readers-know-migrations',
+      comment: 'What an earlier release stored is converted where it is read. All other code knows only the present formats.',
+      severity: 'error',
+      from: { pathNot: ['^(node/migrations|node/cli|test)/', ...readersOfStoredData] },
+      to: { path: '^node/migrations/' },
+    },
+    {
+      name: 'migrations-are-pure',
+      comment: 'The log applies them, also in the simulator.',
+      severity: 'error',
+      from: { path: pureMigrations },
+      to: { pathNot: ['^(node/core/(primitives|model|state-machine)|consensus)/', pureMigrations] },
     },
     {
       name: 'hosts-know-core-only',
@@ -146,7 +168,7 @@ module.exports = {
       to: {
         path: ours,
         pathNot: [
-          '^($1|node/core|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
+          '^($1|node/core|node/migrations|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
           '^node/outgoing/',
           recoveryDecisions,
         ],
@@ -163,7 +185,7 @@ module.exports = {
       comment: 'The simulator runs these files on its own disks.',
       severity: 'error',
       from: { path: recoveryDecisions },
-      to: { pathNot: ['^(node/core|consensus)/', recoveryDecisions] },
+      to: { pathNot: ['^(node/core|node/migrations|consensus)/', recoveryDecisions] },
     },
     {
       name: 'backup-knows-core-only',
@@ -217,14 +239,14 @@ module.exports = {
       comment: 'A program of its own that works on the disks of stopped nodes.',
       severity: 'error',
       from: { path: '^node/recover/' },
-      to: { path: ours, pathNot: '^(node/recover|node/backup|node/runtime|node/core|consensus|strategies)/' },
+      to: { path: ours, pathNot: '^(node/recover|node/migrations|node/backup|node/runtime|node/core|consensus|strategies)/' },
     },
     {
       name: 'restore-knows-core-and-backup',
       comment: 'A bundle of the command line that decodes what a backup has of the core, and the journals of flows.',
       severity: 'error',
       from: { path: '^node/restore/' },
-      to: { path: ours, pathNot: '^node/(restore|backup|core|flows/journal)/' },
+      to: { path: ours, pathNot: '^node/(restore|backup|core|migrations|flows/journal)/' },
     },
     {
       name: 'only-main-wires',

@@ -635,7 +635,8 @@ function watchLoad(host: LiveHost): void {
     flows.follow();
     gateway.follow();
     prefetchCode(host.node);
-    waitLog.look(performance.now(), host.node?.waitsFor());
+    const waitsFor = host.node?.waitsFor();
+    waitLog.look(performance.now(), waitsFor && waitsFor + host.protocolMismatch());
   });
 }
 
@@ -654,10 +655,11 @@ function awaitAdmission(host: LiveHost, admitted: () => void): void {
   }, admissionPollMs);
 }
 
-/** Whether the node serves users; the reason says why not, and mentions a lost store. */
+/** Whether the node serves users; the reason says why not, and mentions other protocol versions and a lost store. */
 function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boolean; reason: string } {
   const { ready, reason } = host.node?.readiness() ?? { ready: false, reason: 'it is starting' };
-  return { ready, reason: ready || rejoin === undefined ? reason : `${reason}. ${rejoin.text}` };
+  if (ready) return { ready, reason };
+  return { ready, reason: `${reason}${host.protocolMismatch()}${rejoin === undefined ? '' : `. ${rejoin.text}`}` };
 }
 
 /** What the HTTP API needs of the node. */

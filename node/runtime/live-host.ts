@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CallRequest } from '../core/hub/operations.ts';
-import { decode, encode } from '../core/interface/codec.ts';
+import { decode, encode, wireVersion, wireVersionOf } from '../core/interface/codec.ts';
 import {
   type Effect,
   type EffectOf,
@@ -67,6 +67,7 @@ const askedMax = 20_000;
  */
 const orderedMax = 200_000;
 const invalidLoggedMax = 100;
+const protocolAdvice = 'stop the nodes of the older release, and start them with the newer one';
 
 /**
  * Connects one node's core to the real world: passes on what happens as events, and carries out the effects in their
@@ -93,6 +94,10 @@ export class LiveHost {
   #connections = 0;
   #requests = 0;
   #invalid = 0;
+  /** The connected peers that speak another protocol version, with that version. */
+  readonly #otherProtocols = new Map<NodeId, number>();
+  /** The peers whose protocol version is in the log: such a peer connects again every few seconds. */
+  readonly #loggedProtocols = new Set<NodeId>();
   #hasAnnouncedEnd = false;
   /** Whether messages about the end are on their way. */
   #isAnnouncingEnd = false;
@@ -138,6 +143,7 @@ export class LiveHost {
       },
       disconnected: (node) => {
         this.#connections -= 1;
+        this.#otherProtocols.delete(node);
         this.dispatch({ type: 'disconnected', node });
       },
       dialFailed: (address, cause) => this.dispatch({ type: 'dialFailed', address, cause }),
@@ -471,7 +477,26 @@ export class LiveHost {
 
   // ---- messages from the network ----
 
+  /** Says which peers speak another protocol version, as the end of a reason why the node waits; empty if none does. */
+  protocolMismatch(): string {
+    const { size } = this.#otherProtocols;
+    if (size === 0) return '';
+    const versions = [...new Set(this.#otherProtocols.values())].join(' or ');
+    const peers = size === 1 ? '1 node that it reaches speaks' : `${size} nodes that it reaches speak`;
+    return `. ${peers} protocol version ${versions}, and this node ${wireVersion}: ${protocolAdvice}`;
+  }
+
+  #onOtherProtocol(from: NodeId, version: number): void {
+    this.#otherProtocols.set(from, version);
+    if (this.#loggedProtocols.has(from) || this.#loggedProtocols.size >= invalidLoggedMax) return;
+    this.#loggedProtocols.add(from);
+    const text = `a node speaks protocol version ${version}, and this node ${wireVersion}. Its messages are dropped, and nothing is changed: ${protocolAdvice}`;
+    this.#init.log('warn', text, { from });
+  }
+
   #onFrame(from: NodeId, bytes: Uint8Array): void {
+    const version = wireVersionOf(bytes) ?? wireVersion;
+    if (version !== wireVersion) return this.#onOtherProtocol(from, version);
     const decoded = this.#decoded(from, bytes);
     if (decoded === undefined) return;
     const { message } = decoded;
@@ -481,6 +506,7 @@ export class LiveHost {
 
   #onGossip(from: NodeId, topic: Topic, bytes: Uint8Array): void {
     this.#metrics.onGossip('received');
+    if ((wireVersionOf(bytes) ?? wireVersion) !== wireVersion) return;
     const decoded = this.#decoded(from, bytes);
     if (decoded !== undefined) this.#gather({ type: 'gossip', from, topic, ...decoded });
   }

@@ -3,8 +3,11 @@ import { crc32 } from 'node:zlib';
 /**
  * Format of a stored record: version (1 byte), CRC-32 (4), sequence (8), link (8), value. The checksum covers the key
  * and everything after the checksum, so a value under another key or from another batch is detected.
+ *
+ * The version of a store is that of its head, which every batch writes anew. Raise it when the previous program would
+ * misread any value: that program then refuses the store from the first batch of this one on.
  */
-export const recordVersion = 2;
+export const recordVersion = 3;
 const headerBytes = 21;
 
 /** Digests have 52 bits, so that their sums are exact in a JavaScript number. */
@@ -50,8 +53,8 @@ export const valueIn = (record: Buffer): Uint8Array =>
 
 /** Decodes a record. Returns undefined if it differs from what was written under this key. */
 export function unseal(key: string, record: Buffer): Unsealed | undefined {
-  if (record.byteLength < headerBytes || record[0] !== recordVersion) return undefined;
-  const keyCrc = crc32(key, recordVersion);
+  if (record.byteLength < headerBytes) return undefined;
+  const keyCrc = crc32(key, record[0]);
   const crc = crc32(record.subarray(5), keyCrc);
   if (crc !== record.readUInt32BE(1)) return undefined;
   const sequence = record.readDoubleBE(5);

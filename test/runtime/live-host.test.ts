@@ -1,4 +1,5 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { encode, wireVersion } from '../../node/core/interface/codec.ts';
 import type { Effect } from '../../node/core/interface/effect.ts';
 import type { Event } from '../../node/core/interface/event.ts';
 import { errors, refusal } from '../../node/core/model/errors.ts';
@@ -25,6 +26,9 @@ class PromptTransport implements Transport {
   hangUp(node: string): void {
     this.#events?.disconnected(node);
   }
+  receive(from: string, bytes: Uint8Array): void {
+    this.#events?.frame(from, bytes);
+  }
   shutOut(): void {}
   send(): void {}
   sendBeside(): void {}
@@ -40,6 +44,7 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
   const written: number[] = [];
   const exits: number[] = [];
   const begun: string[] = [];
+  const logged: string[] = [];
   const run: Runner['run'] = (_agent, _epoch, task) => void begun.push(task);
   const runner: Runner = {
     start() {},
@@ -77,10 +82,10 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
     onReport() {},
     onExit: (code) => void exits.push(code),
     onStoreFailure() {},
-    log() {},
+    log: (_level, text) => void logged.push(text),
   });
   await host.start();
-  return { host, transport, seen, written, exits, begun, finishWrite: () => letWrite() };
+  return { host, transport, logged, seen, written, exits, begun, finishWrite: () => letWrite() };
 }
 
 const persist = (id: number): Effect => ({ type: 'persist', id, writes: [{ key: `k${id}`, value: undefined }] });
@@ -90,6 +95,21 @@ const metricOf = (host: LiveHost, wanted: string) =>
   host.metrics({ cpuMs: 0, residentBytes: 0 }).find(({ name }) => name === wanted);
 
 describe('the live host', () => {
+  test('a peer of another protocol version is logged once, explains the wait, and reaches no part of the node', async () => {
+    const { host, transport, logged, seen } = await hosting({});
+    const frame = encode('c', { type: 'digest', body: { hash: 1 } });
+    // What follows the version need not be readable.
+    for (const bytes of [frame.with(1, wireVersion - 1), Uint8Array.of(frame[0] ?? 0, wireVersion - 1, 0xff)])
+      transport.receive('n2', bytes);
+    transport.receive('n3', frame);
+    await vi.waitFor(() => expect(seen.filter(({ type }) => type === 'message')).toMatchObject([{ from: 'n3' }]));
+    const versions = `protocol version ${wireVersion - 1}, and this node ${wireVersion}`;
+    expect(logged).toEqual([expect.stringContaining(versions)]);
+    expect(host.protocolMismatch()).toContain(`1 node that it reaches speaks ${versions}`);
+    transport.hangUp('n2');
+    expect(host.protocolMismatch()).toBe('');
+  });
+
   test('the consequences of an immediate effect are written and executed once', async () => {
     const { host, transport, seen, written, finishWrite } = await hosting({
       connected: [persist(1), mark('a'), { type: 'hangUp', node: 'n2' }, mark('b')],

@@ -2,8 +2,14 @@ import { errors } from '../model/errors.ts';
 import type { Message, MessageType } from '../wire/message.ts';
 import { Envelope } from '../wire/messages.ts';
 
-/** Version of the wire format; raised by a change that an older node would misread. */
-export const wireVersion = 2;
+/**
+ * The protocol version. Nodes with different ones drop each other's messages, so a release that raises it cannot be
+ * rolled out node by node.
+ */
+export const wireVersion = 3;
+
+/** The protocol version of a frame. In every version it is the first field, whatever follows. */
+export const wireVersionOf = (bytes: Uint8Array): number | undefined => (bytes[0] === 0x08 ? bytes[1] : undefined);
 
 /** Largest frame that is decoded at all, in bytes; the transport refuses larger ones before it reads them. */
 export const frameBytesMax = 4 * 1024 * 1024;

@@ -1,8 +1,8 @@
 import { createHmac } from 'node:crypto';
 import { siteLimits } from '../../core/model/sites/limits.ts';
 
-/** The version of all that runs inside TLS, agreed on by ALPN. A later version is offered beside this one. */
-export const linkProtocol = 'conclave-site/1';
+/** The version of all that runs inside TLS, agreed on by ALPN. Clusters with different ones have no link. */
+export const linkProtocol = 'conclave-site/2';
 
 /** Sites and homes ask for WebSockets below this path. Its number is the version of the steps before TLS. */
 export const pathPrefix = '/conclave/sites/1/';

@@ -3,6 +3,7 @@ import { setTimeout as later } from 'node:timers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Level } from 'level';
 import type { Write } from '../../core/interface/effect.ts';
+import { migratedStoreVersions } from '../../migrations/store.ts';
 import { headKey, Ledger, type Operation, reservedPrefix } from '../../store/ledger.ts';
 import type { Mark } from '../../store/mark.ts';
 import { recordVersion } from '../../store/record.ts';
@@ -259,7 +260,7 @@ async function readAll(directory: string, database: Database): Promise<Opened> {
     marks = await MarkFile.open(directory);
     const found = await readEntries(database);
     const version = versionOf(found);
-    if (version !== recordVersion) throw new StoreOutdated(directory, version, recordVersion);
+    if (version !== recordVersion && !migratedStoreVersions.includes(version)) throw new StoreOutdated(directory, version, recordVersion);
     const ledger = new Ledger();
     const records = ledger.restore(found, marks.latest);
     if (typeof records === 'string') throw new StoreDamaged(directory, records);

@@ -221,7 +221,7 @@ describe('a store of another version', () => {
       valueEncoding: 'buffer',
       compression: false,
     } as object);
-    await old.put(headKey, Buffer.from([3, 0, 0, 0, 0, 49]));
+    await old.put(headKey, Buffer.from([4, 0, 0, 0, 0, 49]));
     await old.close();
     await expect(start(directory)).rejects.toThrow(StoreOutdated);
     expect(await readdir(directory)).toEqual(['store']);

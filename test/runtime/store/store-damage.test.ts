@@ -375,11 +375,11 @@ describe('a store of another version', () => {
   test('a store of another version is refused with that reason, and left unchanged', async () => {
     const directory = join(await newDirectory(), 'store');
     const old = new Level<string, Buffer>(directory, { valueEncoding: 'buffer', compression: false } as object);
-    await old.put(headKey, Buffer.from([3, 0, 0, 0, 0, 49]));
+    await old.put(headKey, Buffer.from([4, 0, 0, 0, 0, 49]));
     await old.close();
     const refused = await openStore(directory).catch((error: unknown) => error);
     expect(refused).toBeInstanceOf(StoreOutdated);
-    expect(String(refused)).toMatch(/records are of version 3, this one reads version 2.*Nothing was changed.*Start/);
+    expect(String(refused)).toMatch(/records are of version 4, this one reads version 3.*Nothing was changed.*Start/);
   });
 });
 
