@@ -148,7 +148,8 @@ module.exports = {
     },
     {
       name: 'only-readers-know-migrations',
-      comment: 'What an earlier release stored is converted where it is read. All other code knows only the present formats.',
+      comment:
+        'What an earlier release stored is converted where it is read. All other code knows only the present formats.',
       severity: 'error',
       from: { pathNot: ['^(node/migrations|node/cli|test)/', ...readersOfStoredData] },
       to: { path: '^node/migrations/' },
@@ -239,7 +240,10 @@ module.exports = {
       comment: 'A program of its own that works on the disks of stopped nodes.',
       severity: 'error',
       from: { path: '^node/recover/' },
-      to: { path: ours, pathNot: '^(node/recover|node/migrations|node/backup|node/runtime|node/core|consensus|strategies)/' },
+      to: {
+        path: ours,
+        pathNot: '^(node/recover|node/migrations|node/backup|node/runtime|node/core|consensus|strategies)/',
+      },
     },
     {
       name: 'restore-knows-core-and-backup',

@@ -98,7 +98,6 @@ export class LeaderAlone {
       decisions,
       detector: trustingDetector,
       loads: new LoadBoard(context),
-      gone: { goneForMs: () => 0 },
       holder: new Holder(context, restored, () => false),
       branches: { branchesAt: () => [] },
       mayActivate: () => true,

@@ -254,10 +254,10 @@ export class Node {
     const gone = new GoneMembers(context, decisions);
     const branches = autonomy.board;
     const mayActivate = (agent: string): boolean => this.#operator.registry.mayActivate(agent);
-    const manager = new Manager({ context, decisions, detector, loads, gone, holder, branches, mayActivate });
+    const manager = new Manager({ context, decisions, detector, loads, holder, branches, mayActivate });
     this.#manager = manager;
-    this.#webhook = new WebhookController(context, decisions, manager.logUpgrade);
-    this.#timeouts = new TimeoutsController(context, decisions, manager.logUpgrade);
+    this.#webhook = new WebhookController(context, decisions);
+    this.#timeouts = new TimeoutsController(context, decisions);
     this.#probes = new RegistrantProbes(context, state, this.#ask);
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
     this.#views = views;
@@ -265,16 +265,16 @@ export class Node {
     this.#guard = guard;
     const operator = new Operator(context, decisions, manager, views, this.#fitness, guard);
     this.#operator = operator;
-    this.#hub = new HubParts(context, decisions, hosting, manager.logUpgrade);
+    this.#hub = new HubParts(context, decisions, hosting);
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
     this.#lender = new Lender(context, decisions);
-    const leading = { views, guard, preview: manager.preview.bind(manager), logUpgrade: manager.logUpgrade };
+    const leading = { views, guard, preview: manager.preview.bind(manager) };
     this.#sites = new Sites({ context, decisions, loads, ...leading, ask: this.#ask, builtinTypes: init.builtinTypes });
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
 
-    this.#membership = new Membership(context, decisions, peers, hosting, manager.logUpgrade, gone, this.#ownStatus);
+    this.#membership = new Membership(context, decisions, peers, hosting, gone, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);

@@ -4,8 +4,7 @@ import { majorityOf } from '../../consensus/quorum.ts';
 import type { Write } from '../core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../core/log/records.ts';
 import { founderMark } from '../core/membership/founding.ts';
-import { indexAfterBackup, restoreJumpMin, skippedIndexMax } from '../core/model/backup/restore.ts';
-import { logVersionFor } from '../core/model/settings.ts';
+import { indexAfterBackup, skippedIndexMax } from '../core/model/backup/restore.ts';
 import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Command, encodeCommand } from '../core/state-machine/command.ts';
 import type { NodeId } from '../core/wire/message.ts';
@@ -57,17 +56,6 @@ export interface Recovery extends Omit<Recovered, 'logEnd'> {
   lostVoters: string[];
   /** Whether this call completed a recovery that was begun before. */
   resumed: boolean;
-}
-
-/** Limit for the filler entries that take a log which cannot skip indexes to the highest epoch of the survivors. */
-const fillersMax = 100_000;
-/** Number of further fillers, for the epochs that only the lost nodes knew. */
-const fillersSpare = 10_000;
-
-interface PassedEpochs {
-  commands: Command[];
-  index: number;
-  epochsRaised: boolean;
 }
 
 /** A recovery that is checked and not written yet. */
@@ -185,31 +173,15 @@ function refuseStranger(
 }
 
 /**
- * Returns the commands that take the log beyond the epochs of the lost cluster, and the index that it has then. An epoch
+ * Returns the index to which the log skips, beyond the epochs of the lost cluster. An epoch
  * is a log index: holders take equal epochs for equal histories, and outside systems use them as fencing tokens.
  */
-function passEpochs(survivors: readonly [Survivor, ...Survivor[]], atMs: number): PassedEpochs {
-  const [first] = survivors;
-  const end = first.lastIndex + first.skipped;
+function indexBeyondEpochs(survivors: readonly Survivor[], atMs: number): number {
   const known = Math.max(...survivors.flatMap(({ epoch, lastIndex, skipped }) => [epoch, lastIndex + skipped]));
-  const version = logVersionFor.restore;
-  // A node may have been rolled back to an older program, which only the newest log shows.
-  const newestFirst = survivors.toSorted(byLog);
-  const knowsVersion = (node: NodeId): boolean =>
-    (newestFirst.find(({ programs }) => node in programs)?.programs[node] ?? 1) >= version;
-  // Only a skip explains so large a gap, so the lost entries had raised the version, which all members knew.
-  const wasRaised = known - end >= restoreJumpMin || survivors.some(({ logVersion }) => logVersion >= version);
-  if (wasRaised || survivors.every(({ node }) => knowsVersion(node))) {
-    const above = Math.min(indexAfterBackup({ index: known, takenMs: atMs }, atMs), skippedIndexMax(atMs));
-    // The state machine would refuse the skip, or the first command would be beyond it already.
-    if (above <= known + 2) throw refused(`epoch ${known} is too far ahead of the clock`, 'Set the clock.');
-    const raise: Command[] = first.logVersion < version ? [{ kind: 'logVersionRaise', version, atMs }] : [];
-    return { commands: [...raise, { kind: 'indexRaise', above, atMs }], index: above, epochsRaised: true };
-  }
-  if (known - end > fillersMax)
-    throw refused(`the log of ${first.name} lacks ${known - end} entries`, 'Recover from a node that knows more.');
-  const index = known + fillersSpare;
-  return { commands: Array<Command>(index - end).fill({ kind: 'skip', atMs }), index, epochsRaised: false };
+  const above = Math.min(indexAfterBackup({ index: known, takenMs: atMs }, atMs), skippedIndexMax(atMs));
+  // The state machine would refuse the skip, or the first command would be beyond it already.
+  if (above <= known + 2) throw refused(`epoch ${known} is too far ahead of the clock`, 'Set the clock.');
+  return above;
 }
 
 function begin(
@@ -222,7 +194,8 @@ function begin(
   const cluster = nonce + founderMark(node);
   const term = Math.max(survivor.term, lastTerm) + 1;
   const all = [survivor, ...others.map((other) => other.survivor)] as const;
-  const { commands, index, epochsRaised } = passEpochs(all, atMs);
+  const index = indexBeyondEpochs(all, atMs);
+  const commands: Command[] = [{ kind: 'indexRaise', above: index, atMs }];
   // The lost deletion is repeated before any placement. The lost deployment cannot be: no survivor knows its code.
   const deleted = redeployed === 'keep' ? [] : redeployedOf(survivor, all);
   if (deleted.length > 0 && redeployed === undefined) throw refused(redeployedText(deleted), redeployedStep);
@@ -238,7 +211,6 @@ function begin(
     survivors,
     lostVoters: lost,
     olderState,
-    otherLetters: true,
   };
   const entries: Entry[] = [];
   const add = (kind: number, data: Uint8Array): unknown =>
@@ -251,7 +223,14 @@ function begin(
     });
   for (const each of [...commands, command]) add(entryKinds.command, encodeCommand(each));
   add(entryKinds.configuration, encodeConfiguration({ voters: [node], learners: survivors.slice(1) }));
-  const recovered: Recovered = { from, cluster, index: index + deleted.length + 1, epochsRaised, deleted, logEnd: log };
+  const recovered: Recovered = {
+    from,
+    cluster,
+    index: index + deleted.length + 1,
+    epochsRaised: true,
+    deleted,
+    logEnd: log,
+  };
   const writes = [
     writeJson(keys.cluster, cluster),
     writeJson(keys.recovered, recovered),

@@ -5,9 +5,10 @@ import { fromBytes, fromJson } from '../core/primitives/text.ts';
 import { type Restored, restore } from '../core/replication/restored.ts';
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { joinsIn } from '../core/state-machine/command.ts';
-import { replayEntry } from '../core/state-machine/replay-entry.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../core/wire/message.ts';
+import { replayEntry } from '../migrations/log.ts';
+import { migrateSnapshot } from '../migrations/snapshots.ts';
 
 type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;
 
@@ -40,10 +41,6 @@ export interface Survivor {
   lastIndex: number;
   /** The indexes that entries of this log have skipped: epochs are higher than Raft's indexes by this. */
   skipped: number;
-  /** Version of the rules of this log. */
-  logVersion: number;
-  /** The newest log version that the program of each member knows, according to the log. */
-  programs: Record<NodeId, number>;
   voters: NodeId[];
   learners: NodeId[];
   /** Names of nodes, according to the log. */
@@ -96,8 +93,6 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
     names,
     removed: [...state.admissions.removals.keys()],
     skipped: state.skipped,
-    logVersion: state.logVersion,
-    programs: Object.fromEntries([...state.members].map(([id, { profile }]) => [id, profile.logVersion ?? 1])),
     epoch: highestEpoch(restored.holders),
     agents: new Map([...state.agents.values()].map(({ id, created }) => [id, created])),
     replicas: new Map(
@@ -117,7 +112,7 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
 /** Returns the names of nodes from the state in the log's snapshot, and from members that joined since. */
 function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string> {
   const state = new ClusterState();
-  if (snapshot !== undefined) loadState(state, snapshot.data);
+  if (snapshot !== undefined) loadState(state, migrateSnapshot(snapshot.data));
   const joined = [...state.members.values(), ...joinsIn(entries)];
   return Object.fromEntries(joined.map(({ node, profile }) => [node, profile.name]));
 }
@@ -125,7 +120,7 @@ function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string>
 /** Applies the whole log, as the recovered cluster will: the state machine may refuse a removal that an entry has. */
 export function stateAfter({ snapshot, entries }: Restored['log']): ClusterState {
   const state = new ClusterState();
-  if (snapshot !== undefined) loadState(state, snapshot.data);
+  if (snapshot !== undefined) loadState(state, migrateSnapshot(snapshot.data));
   for (const entry of entries.filter(({ index }) => index > state.raftIndex)) replayEntry(state, entry);
   return state;
 }

@@ -27,6 +27,7 @@ import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
 import { journalOfCopy } from '../flows/journal/copy.ts';
+import { migrateSnapshot } from '../migrations/snapshots.ts';
 import { checkpointsIn } from './checkpoints.ts';
 
 /** A file has the right checksums, but this program cannot restore what is in it. */
@@ -107,7 +108,7 @@ export class OpenedBackup {
     const { header, tokenKeys, missing, stateParts } = collector;
     if (header === undefined) throw new BackupUnusable('it has no header');
     const state = new ClusterState();
-    decoded("the cluster's state", () => loadState(state, joined(stateParts)));
+    decoded("the cluster's state", () => loadState(state, migrateSnapshot(joined(stateParts))));
     const { cluster, index, takenMs } = header;
     const source = { id: decoded('its time', () => idOf(header)), cluster, index, takenMs };
     return new OpenedBackup({ source, state, steps, missing }, tokenKeys, kept);

@@ -79,8 +79,8 @@ import { ResentOnce } from './anytime/tasks/resent-once.ts';
 import { RetryHasAge } from './anytime/tasks/retry-has-age.ts';
 import { TaskInTime } from './anytime/tasks/task-in-time.ts';
 import { TurnedBack } from './anytime/turned-back.ts';
+import { KnownVersion } from './anytime/upgrade/known-version.ts';
 import { OneNumber } from './anytime/upgrade/one-number.ts';
-import { ReadableLog } from './anytime/upgrade/readable-log.ts';
 import { WholeSnapshot } from './anytime/whole-snapshot.ts';
 import { Spread } from './eventually-spread.ts';
 
@@ -161,7 +161,8 @@ export function checkersOf(judged: Judged): Checker[] {
     ...(plan.registrants ? [new Leased(times)] : []),
     ...remoteAgentCheckers(plan),
     ...quotaCheckers(world, plan),
-    ...(plan.upgrades ? [new ReadableLog(ledger.members)] : [new OneNumber(ledger)]),
+    ...(plan.upgrades ? [new KnownVersion(ledger.members)] : []),
+    new OneNumber(ledger),
     ...(plan.spreadAgents ? [spread(world, ledger, asInvited)] : []),
     linearizable,
   ];

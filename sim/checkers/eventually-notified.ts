@@ -13,17 +13,14 @@ const neverSent: ReadonlySet<string> = new Set(['kvChanged', 'webhookFailing']);
 export class Notified implements Checker {
   readonly name = 'eventually-notified';
   readonly #level: EventLevel;
-  readonly #mayStayOff: boolean;
   /** By index, the texts of the events that the nodes reported, and of those that the receiver got. */
   readonly #reported = new Map<number, string>();
   readonly #received = new Map<number, string>();
   #turnedOnIndex = Number.POSITIVE_INFINITY;
   #receivedIndex = 0;
 
-  /** `mayStayOff`: a dead member with an older program may keep the webhook from being turned on. */
-  constructor(level: EventLevel, mayStayOff = false) {
+  constructor(level: EventLevel) {
     this.#level = level;
-    this.#mayStayOff = mayStayOff;
   }
 
   reported(_node: NodeId, { index, kind, text }: Report): void {
@@ -43,7 +40,7 @@ export class Notified implements Checker {
   /** Whether the webhook is on, and the receiver has got the last event that a node has reported. */
   get isUpToDate(): boolean {
     const dueIndex = Math.max(0, ...this.#due().map(([index]) => index));
-    return (this.#mayStayOff || Number.isFinite(this.#turnedOnIndex)) && this.#receivedIndex >= dueIndex;
+    return Number.isFinite(this.#turnedOnIndex) && this.#receivedIndex >= dueIndex;
   }
 
   finish(): void {

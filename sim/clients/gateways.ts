@@ -1,4 +1,3 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
 import { Allowance } from '../../node/core/model/gateway/allowance.ts';
 import { covers, limitsOf, loanMs, noShare, plus, type Share } from '../../node/core/model/gateway/loans.ts';
@@ -63,21 +62,13 @@ export class Gateways implements Participant {
   #calls: (Share & { atMs: number })[] = [];
   /** By id. A batch is one request of an agent that has the batch's id as its name. */
   readonly #batches = new Map<string, { node: NodeId; isConfirmed: boolean }>();
-  /** The nodes whose batches may count again. */
-  readonly #excused = new Set<NodeId>();
   #provided: 'no' | 'asked' | 'yes' = 'no';
 
-  /** `hasOlderPrograms`: whether members may be too old for a log that remembers the batches of forgotten nodes. */
-  constructor(world: World, settings: GatewaySettings, hasOlderPrograms: boolean) {
-    if (hasOlderPrograms) world.watch({ reported: (_node, report) => this.#excuseForgotten(report) });
+  constructor(world: World, settings: GatewaySettings) {
     this.#world = world;
     this.#settings = settings;
     this.#random = world.random.fork('gateways');
     this.#provider = { name: 'limited', url: 'http://provider.invalid', models: ['limited'], ...settings.limit };
-  }
-
-  #excuseForgotten({ kind, details }: EffectOf<'report'>['report']): void {
-    if (kind === 'membersForgotten') for (const node of details['nodes'] as NodeId[]) this.#excused.add(node);
   }
 
   /** Calls and reports until `untilMs`. */
@@ -122,9 +113,9 @@ export class Gateways implements Participant {
       );
     read();
     world.runUntil(() => rows !== undefined, withinMs, 'a read of the usage', 'eventually-progress');
-    for (const [id, { node, isConfirmed }] of this.#batches) {
+    for (const [id, { isConfirmed }] of this.#batches) {
       const count = rows?.find(({ agent }) => agent === id)?.requests ?? 0;
-      if (count === 1 || (count === 0 ? !isConfirmed : this.#excused.has(node))) continue;
+      if (count === 1 || (count === 0 && !isConfirmed)) continue;
       const what = `the usage of ${id} is counted ${count} times`;
       throw world.failure(what, new Violation('eventually-counted', what));
     }

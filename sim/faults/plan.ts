@@ -256,7 +256,7 @@ export interface Plan {
   keyChanges?: KeyChangeSettings;
   /** An operator who takes backups and restores them; none when omitted. */
   backups?: BackupSettings;
-  /** An operator who upgrades the nodes and takes them back; all run the newest program when omitted. */
+  /** An operator who upgrades the nodes and takes them back; all run the present program when omitted. */
   upgrades?: UpgradeSettings;
   /** An operator who sets and removes accounts, secrets and the like; none when omitted. */
   administrator?: AdministratorSettings;
@@ -443,7 +443,7 @@ export function drawPlan(seed: string, wishes: Wishes = {}): Plan {
     ...(registrants && { registrants }),
     ...operators,
     ...(wishes.faults === undefined && drawNodeOptions(random, operators)),
-    ...(wishes.faults === undefined && drawUpkeep(random, wishes, registrants)),
+    ...(wishes.faults === undefined && drawUpkeep(random, wishes)),
     ...(wishes.guests === undefined && drawSpread(random.fork('spread agents'), nodes)),
     strikes: drawStrikes(random, faultsMs, faultKinds.filter(isOn), {
       often: wishes.everything === true,
@@ -554,7 +554,7 @@ function allowedQuotas(plan: Plan): Allowed {
     states: !disaster && tallies !== undefined && copiesFast && plan.agentsMax >= 100 && !plan.picky,
     tallies: canBranch && tallies !== undefined && !hasOthers ? tallies.merging + tallies.plain : 0,
     membersMax: membersMaxFor(plan),
-    // Picky agents and extensions have many types. A restore would raise the log beyond what an older program reads.
+    // Picky agents and extensions have many types.
     types: disaster || plan.picky || plan.extensions ? undefined : plan.upgrades ? 'groups' : 'restores',
     reaching:
       disaster || !registrants?.remoteAgents ? 0 : Math.ceil(plan.nodes / (registrants.reach === 'all' ? 1 : 2)),
@@ -674,13 +674,10 @@ function drawOperators(random: Random, plot: FaultKind | undefined): Partial<Pla
   };
 }
 
-/**
- * Draws backups or upgrades, a disaster, and late commands. Restores and registrants need a newer log, which a member that
- * is lost with an older program would keep from them.
- */
-function drawUpkeep(random: Random, { guests }: Wishes, registrants?: RegistrantSettings): Partial<Plan> {
+/** Draws backups or upgrades, a disaster, and late commands. */
+function drawUpkeep(random: Random, { guests }: Wishes): Partial<Plan> {
   const backups = guests === undefined ? drawBackups(random.fork('backups')) : undefined;
-  const upgrades = registrants === undefined ? drawUpgrades(random.fork('upgrades')) : undefined;
+  const upgrades = drawUpgrades(random.fork('upgrades'));
   const disaster = guests === undefined && drawDisaster(random.fork('disaster'));
   const late = guests === undefined && drawLateCommands(random.fork('late commands'));
   return { ...(backups ?? (upgrades && { upgrades })), ...disaster, ...late };

@@ -16,7 +16,7 @@ import {
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const random = new Random(seed).fork('flows plan');
   const drawn = withoutShortSenderMemory(drawPlan(seed, wishes));
-  // Older programs cannot run flows. The other workloads would only take time.
+  // The other workloads would only take time.
   const { picky: _p, extensions: _x, disaster: _e, burst: _s, timesOperations: _i, ...ordinary } = withoutQuotas(drawn);
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   const flows = drawFlows(random.fork('flows'), wishes);

@@ -247,7 +247,7 @@ export class Simulation {
       new Notes(world, plan.noteBursts === undefined ? undefined : { count: plan.noteBursts, ledger }),
       plan.administrator && new Administrator(world, ledger, plan.administrator),
       plan.rareOperations && new RareOperations(world, ledger),
-      plan.gateways && new Gateways(world, plan.gateways, plan.upgrades !== undefined),
+      plan.gateways && new Gateways(world, plan.gateways),
       plan.inspector && new Inspector(world, ledger, plan.inspector),
       plan.inspector?.deploys && plan.agentsMax >= 100 ? new LateOperator(world, ledger, this.eligibility) : undefined,
       plan.namesakes && new Namesakes(world, plan.namesakes, limits),
@@ -266,7 +266,7 @@ export class Simulation {
   #watchWebhook(): Notified | undefined {
     const { world, plan } = this;
     if (plan.settings?.webhookLevel === undefined) return undefined;
-    const notified = new Notified(plan.settings.webhookLevel, plan.upgrades !== undefined);
+    const notified = new Notified(plan.settings.webhookLevel);
     world.watch(notified);
     world.watch(new WebhookSenders(world, (event) => notified.received(event)));
     return notified;

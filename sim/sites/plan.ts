@@ -1,4 +1,4 @@
-import { defaultSettings, logVersionFor, type Settings, timeoutProfiles } from '../../node/core/model/settings.ts';
+import { defaultSettings, type Settings, timeoutProfiles } from '../../node/core/model/settings.ts';
 import type { TaskLimits } from '../../node/core/model/task-limits.ts';
 import type { TallySettings } from '../clients/tallies/tallies.ts';
 import { Random } from '../engine/random.ts';
@@ -105,15 +105,13 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   // A plan whose faults were chosen has few settings.
   const full = wishes.faults === undefined ? drawPlan(seed, size) : withFaults;
   const ordinary = withoutShortSenderMemory(withoutQuotas(full));
-  const { tallies, upgrades, ...others } = ordinary;
+  const { tallies, ...others } = ordinary;
   const taken: Partial<Plan> = {
     ...others,
     // Every ordinary plan has tallies, and a flood would take longer than the rest of the run.
     ...(tallies &&
       wishes.faults === undefined &&
       random.fork('tallies').chance(talliesChance) && { tallies: withoutFlood(tallies) }),
-    // An older program could not join.
-    ...(upgrades && { upgrades: { ...upgrades, from: Math.max(upgrades.from, logVersionFor.sites) } }),
   };
   for (const part of leftOutWithSites) delete taken[part];
   const remoteSites: RemoteSites = {

@@ -95,7 +95,7 @@ export class GroupLog {
 
   set(changes: Partial<GroupSpec & GroupCondition> = {}) {
     const spec = { group: 'web', agentType: 't', replicas: 3, strategy: 'least_loaded', capabilities: [], holders: 1 };
-    return this.codeOf({ kind: 'groupSet', source: 'x', versioned: true, ...spec, ...changes });
+    return this.codeOf({ kind: 'groupSet', source: 'x', ...spec, ...changes });
   }
 
   /** Lets the leader propose and the log apply until there is nothing more to do; returns the agents. */

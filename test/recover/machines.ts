@@ -71,7 +71,7 @@ export async function recordsOf(directory: string): Promise<Map<string, Uint8Arr
 }
 
 /** The log of a cluster whose five voters joined, up to an index, all of term 3. */
-export function logUpTo(index: number, all: readonly Machine[], older: readonly Machine[] = []): Entry[] {
+export function logUpTo(index: number, all: readonly Machine[]): Entry[] {
   const voters = all.map(({ node }) => node);
   const entries: Entry[] = [
     { index: 1, term: 1, kind: entryKinds.configuration, data: encodeConfiguration({ voters, learners: [] }) },
@@ -83,12 +83,12 @@ export function logUpTo(index: number, all: readonly Machine[], older: readonly 
       node,
       boot: 1,
       start: 's1',
-      profile: { ...profile, name: `node-${at + 1}`, logVersion: older.some((one) => one.node === node) ? 3 : 4 },
+      profile: { ...profile, name: `node-${at + 1}` },
     };
     entries.push({ index: at + 2, term: 3, kind: entryKinds.command, data: encodeCommand(command as never) });
   }
   while (entries.length < index) {
-    const data = encodeCommand({ kind: 'skip', atMs: 1 });
+    const data = encodeCommand({ kind: 'outcome', error: undefined, atMs: 1 });
     entries.push({ index: entries.length + 1, term: 3, kind: entryKinds.command, data });
   }
   return entries.slice(0, index);

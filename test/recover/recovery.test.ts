@@ -85,10 +85,10 @@ describe('a recovery of the cluster', () => {
     expect(peerIdFromPrivateKey(await loadIdentity(other.directory)).toString()).toBe(other.node);
   });
 
-  test('epochs continue far above those that a survivor knows, in a log of the version that can skip', async () => {
+  test('epochs continue far above those that a survivor knows', async () => {
     const { best, other } = await remains({ epoch: 11 }, { epoch: 40 });
     expect(await recoverFrom(best, [other])).toMatchObject({ index: 40 + jump, lastIndex: 12, epochsRaised: true });
-    expect((await readBack(best.directory)).state).toMatchObject({ index: 40 + jump, logVersion: 4 });
+    expect((await readBack(best.directory)).state).toMatchObject({ index: 40 + jump });
   });
 
   test('epochs continue above those of a restore that no survivor knows', async () => {
@@ -99,26 +99,9 @@ describe('a recovery of the cluster', () => {
     expect((await readBack(best.directory)).state.index).toBe(index);
   });
 
-  test('only the programs of survivors decide whether the log skips, or is filled and keeps its version', async () => {
-    const { all, best, other } = await remains({}, { epoch: 40 });
-    for (const { directory } of [best, other]) await writeStore(directory, logUpTo(9, all, [other]).map(writeEntry));
-    const alone = { ...best, directory: join(best.directory, '..', 'alone') };
-    await cp(best.directory, alone.directory, { recursive: true });
-    expect(await recoverFrom(alone, [])).toMatchObject({ epochsRaised: true });
-    expect(await recoverFrom(best, [other])).toMatchObject({ index: 10_041, epochsRaised: false });
-    expect((await readBack(best.directory)).state).toMatchObject({ index: 10_041, logVersion: 1, skipped: 0 });
-  });
-
-  test('a shorter log does not hide that a survivor was rolled back to an older program', async () => {
-    const { all, best, other } = await remains();
-    await writeStore(best.directory, logUpTo(9, all, [best]).map(writeEntry));
-    expect(await recoverFrom(best, [other])).toMatchObject({ epochsRaised: false });
-  });
-
-  test('an epoch from the lost part of a log that skipped indexes is passed, whatever the log says of programs', async () => {
+  test('an epoch from the lost part of a log that skipped indexes is passed', async () => {
     const epoch = 180_000_000_000_000;
-    const { all, best, other } = await remains({}, { epoch });
-    for (const { directory } of [best, other]) await writeStore(directory, logUpTo(9, all, all).map(writeEntry));
+    const { best, other } = await remains({}, { epoch });
     expect(await recoverFrom(best, [other])).toMatchObject({ index: epoch + jump, lastIndex: 12 });
     expect((await readBack(best.directory)).reports.at(-1)).toMatch(`${epoch + jump} clusterRecovered`);
   });
@@ -162,10 +145,7 @@ describe('a recovery of the cluster', () => {
       lostVoters: ['node-3', 'node-4', 'node-5'],
     });
     const { restored, raft } = await readBack(best.directory);
-    expect([restored.log.snapshot?.index, restored.log.entries.map(({ index }) => index)]).toEqual([
-      12,
-      [13, 14, 15, 16],
-    ]);
+    expect([restored.log.snapshot?.index, restored.log.entries.map(({ index }) => index)]).toEqual([12, [13, 14, 15]]);
     expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
     const state = new ClusterState();
     loadState(state, restored.log.snapshot?.data ?? new Uint8Array());

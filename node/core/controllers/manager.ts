@@ -3,11 +3,10 @@ import type { Decision } from '../../../strategies/strategy.ts';
 import type { AutonomyBoard } from '../branches/autonomy-board.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { ClusterVersion } from '../membership/cluster-version.ts';
 import { DeadMembers } from '../membership/dead-members.ts';
 import type { Detector } from '../membership/detector.ts';
-import type { GoneMembers } from '../membership/gone-members.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
-import { LogUpgrade } from '../membership/log-upgrade.ts';
 import { VoterChanges } from '../membership/voter-changes.ts';
 import type { StepName } from '../model/branch.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
@@ -94,7 +93,6 @@ interface ManagerInit {
   decisions: Decisions;
   detector: Detector;
   loads: LoadBoard;
-  gone: Pick<GoneMembers, 'goneForMs'>;
   holder: Holder;
   branches: Pick<AutonomyBoard, 'branchesAt'>;
   /** Whether the activation of an agent may be proposed now. If not, its host asks again. */
@@ -187,7 +185,7 @@ export class Manager {
   /** Fences deleted agents. */
   readonly deletions: AgentDeletion;
   readonly voters: VoterChanges;
-  readonly logUpgrade: LogUpgrade;
+  readonly #clusterVersion: ClusterVersion;
   readonly drains: DrainController;
   readonly migrations: MigrationController;
   readonly rebalancer: Rebalancer;
@@ -239,7 +237,7 @@ export class Manager {
     this.leases = new LeaseController(context, decisions);
 
     // Which nodes vote, and which keep the states of agents.
-    this.logUpgrade = new LogUpgrade(context, decisions, loads, init.gone);
+    this.#clusterVersion = new ClusterVersion(context, decisions);
     this.voters = new VoterChanges(context, decisions, detector, deadForMs);
     this.#holderNeeds = new HolderNeeds(context, decisions, {
       deadForMs,
@@ -283,8 +281,7 @@ export class Manager {
     this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
     const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.#whyGivenUp(agent) };
     const isBeingRemoved = (node: NodeId): boolean => this.voters.beingRemoved.has(node);
-    const members = { isBeingRemoved, logUpgrade: this.logUpgrade };
-    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, members);
+    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, { isBeingRemoved });
     this.crashLoops = new CrashLoopController(decisions, this.#placementDelay());
     const movers = { ...observers, loads, migrations, placer, moveCosts: () => this.rebalancer.moveCosts() };
     this.#groups = new GroupController(context, decisions, { ...movers, lastResort: this.#lastResort });
@@ -342,7 +339,7 @@ export class Manager {
     this.#deadMembers.tick();
     if (this.#links.observe(this.#deadMembers.wrongSuspicions(), this.#deadMembers.silentAfterMs)) this.#queue.reset();
     this.voters.tick();
-    this.logUpgrade.tick();
+    this.#clusterVersion.tick();
     this.leases.tick();
     this.migrations.tick();
     this.crashLoops.tick();

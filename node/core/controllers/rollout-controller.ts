@@ -1,13 +1,12 @@
 import { offers } from '../../../strategies/capability.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { Rollout } from '../model/rollout.ts';
 import { limits } from '../model/settings.ts';
 import { noWayBack } from '../model/version-change.ts';
 import { isTransientRefusal } from '../state-machine/applied.ts';
-import { isAway, isBusy, isDone, whyNotVersion, writersAfterRollout } from '../state-machine/appliers/rollout-apply.ts';
+import { isAway, isBusy, isDone, whyNotVersion } from '../state-machine/appliers/rollout-apply.ts';
 import type { AgentRecord, Member, TypeRecord } from '../state-machine/cluster-state.ts';
 import { whyPaused } from '../state-machine/pauses.ts';
 import { capabilitiesAt, versionOf } from '../state-machine/type-version.ts';
@@ -29,10 +28,9 @@ export interface VersionOverride {
 
 type Override = Omit<VersionOverride, 'isHostFit'>;
 
-/** What the leader knows and decides about the members. */
+/** What the leader knows about the members. */
 interface Members {
   isBeingRemoved(node: NodeId): boolean;
-  logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
 }
 
 interface Watch {
@@ -296,19 +294,11 @@ export class RolloutController {
       if (type.rollout === undefined || this.#decisions.isProposed('rollout', type.type)) continue;
       const open = waited(type);
       if (this.#leave(type.type, type.rollout, open)) continue;
-      if (open.length === 0) this.#end(type.type, type.rollout);
+      if (open.length === 0)
+        this.#propose(type.type, { kind: 'rolloutEnd', type: type.type, since: type.rollout.since });
       else if (type.rollout.phase === 'forward') this.#goOn(type, type.rollout, open);
       else this.#goBack(type, open);
     }
-  }
-
-  /** The version of the log is raised only if a second version is to be kept for an agent's state. */
-  #end(type: string, rollout: Rollout): void {
-    const { state } = this.#decisions;
-    const writers = state.agents.ofType(type).map((agent) => writersAfterRollout(state, agent, rollout));
-    if (writers.some(({ firstWrittenBy }) => firstWrittenBy !== undefined))
-      this.#members.logUpgrade.raiseUnasked('firstWriter');
-    this.#propose(type, { kind: 'rolloutEnd', type, since: rollout.since });
   }
 
   /** Continues without an agent that has not answered for long. Returns whether there is one. */

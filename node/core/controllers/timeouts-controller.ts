@@ -1,18 +1,15 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import type { LogUpgrade } from '../membership/log-upgrade.ts';
 
 /** Writes the leader's own timeout profile into a log that has none, and reports a setting that the log overrides. */
 export class TimeoutsController {
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   #hasCompared = false;
 
-  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>) {
+  constructor(context: Context, decisions: Decisions) {
     this.#context = context;
     this.#decisions = decisions;
-    this.#logUpgrade = logUpgrade;
   }
 
   reconcile(): void {
@@ -21,8 +18,7 @@ export class TimeoutsController {
     const decisions = this.#decisions;
     const chosen = decisions.state.timeouts?.profile;
     if (chosen === undefined) {
-      if (decisions.isReady() && this.#logUpgrade.raiseUnasked('timeouts') === undefined)
-        decisions.proposeOnce('timeouts', '', { kind: 'timeoutsSet', profile: own });
+      if (decisions.isReady()) decisions.proposeOnce('timeouts', '', { kind: 'timeoutsSet', profile: own });
       return;
     }
     if (!decisions.freshness.isRecent) return;

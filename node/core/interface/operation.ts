@@ -459,7 +459,7 @@ export interface StatusView {
   paused?: string | undefined;
   /** Log index up to which this view holds. */
   index: number;
-  /** The version of the log, which a program has to know to be a member. Early builds leave it out. */
+  /** The cluster version, which a program has to know to be a member. */
   logVersion?: number;
 }
 

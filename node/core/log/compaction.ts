@@ -13,9 +13,6 @@ const entriesPerAgent = 2;
 /** The log grows to this share of the state before the next snapshot, so that an entry costs the same at any size. */
 const logShare = 1 / 4;
 
-/** The largest snapshot that a node of log version 1 accepts. */
-const firstSnapshotBytesMax = 256 * 1024 * 1024;
-
 /**
  * Replaces the applied entries of the log by a snapshot before the log gets too long to read or to send.
  *
@@ -65,8 +62,7 @@ export class Compaction {
     const hasManyBytes = this.#bytesBehind >= Math.max(compactBytes, logShare * raft.snapshotBytes);
     if (this.#work.isRunning || raft.pendingSnapshot !== undefined || !(hasManyEntries || hasManyBytes)) return;
     this.#bytesBehind = 0;
-    // An older program cannot read parts that were written ahead, and an operator may still go back to one.
-    if (agents.size <= snapshotStepAgents || this.#state.logVersion === 1) {
+    if (agents.size <= snapshotStepAgents) {
       const data = encodeState(this.#state);
       if (this.#fits(data.byteLength)) raft.compact(data, keptEntries);
       return;
@@ -113,7 +109,7 @@ export class Compaction {
    * cluster can do without those nodes.
    */
   #fits(bytes: number): boolean {
-    const bytesMax = this.#state.logVersion === 1 ? firstSnapshotBytesMax : defaultOptions.snapshotBytesMax;
+    const bytesMax = defaultOptions.snapshotBytesMax;
     if (bytes <= bytesMax) return true;
     this.#tooLargeIndex = this.#state.raftIndex;
     const text = `the state is too large for a snapshot (${bytes} bytes), so the log grows: delete agents or keys`;

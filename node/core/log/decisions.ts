@@ -2,6 +2,8 @@ import type { Configuration } from '../../../consensus/configuration.ts';
 import { type Entry, entryKinds, type RaftMessage } from '../../../consensus/message.ts';
 import { defaultOptions } from '../../../consensus/options.ts';
 import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../../consensus/raft.ts';
+import { applyStored } from '../../migrations/log.ts';
+import { migrateSnapshot } from '../../migrations/snapshots.ts';
 import { type Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
 import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
@@ -12,7 +14,6 @@ import type { EventCommand } from '../model/event-codes.ts';
 import { fromBytes } from '../primitives/text.ts';
 import type { Applied, Result } from '../state-machine/applied.ts';
 import { commandsOf } from '../state-machine/appliers/join-apply.ts';
-import { applyOnce } from '../state-machine/apply-once.ts';
 import { ClusterState } from '../state-machine/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
@@ -124,7 +125,7 @@ export class Decisions {
     this.#startIndex = stored.entries.at(-1)?.index ?? stored.snapshot?.index ?? 0;
     this.#startedMs = context.wallMs;
     if (stored.snapshot !== undefined) {
-      loadState(this.state, stored.snapshot.data);
+      loadState(this.state, migrateSnapshot(stored.snapshot.data));
       this.#reportAudit(0);
     }
     this.raft = this.#createRaft(stored);
@@ -212,7 +213,7 @@ export class Decisions {
     const waiter = { draft, atMs: this.#context.nowMs, done };
     if (draft.by !== undefined && this.#proposals.join(this.raft.term, waiter, draft.by)) return;
     const command = { ...draft, atMs: this.#context.wallMs };
-    // The requester is stored beside the command, where older nodes keep it without reading it (ADR 58).
+    // The requester is stored beside the command, in the entry's `reason` (ADR 58).
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
     if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
     const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
@@ -422,7 +423,7 @@ export class Decisions {
     const { index } = this.state;
     if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
-    const { result, news } = applyOnce(this.state, command, index, entry.reason);
+    const { result, news } = applyStored(this.state, command, index, entry.reason);
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
       this.timeouts.adopt(this.state.timeouts, this.raft);
     this.#addToTrail(index, entry.reason, command.atMs, changeForAudit(command, news));

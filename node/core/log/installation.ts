@@ -1,4 +1,5 @@
 import type { Raft, Snapshot } from '../../../consensus/raft.ts';
+import { migrateSnapshot } from '../../migrations/snapshots.ts';
 import type { Context } from '../interface/context.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { type DecodedState, decodeState } from '../state-machine/state-snapshot.ts';
@@ -56,9 +57,8 @@ export class Installation {
   *#prepare(snapshot: Snapshot): Steps {
     const { snapshotStepAgents, snapshotPartBytes } = this.#context.settings;
     const step = { agents: snapshotStepAgents, bytes: snapshotPartBytes };
-    const decoded = yield* decodeState(snapshot.data, this.#state.agents, step);
-    // An older program cannot read parts that were written ahead, and an operator may still go back to one.
-    if (snapshot.data.byteLength > snapshotPartBytes && decoded.logVersion > 1) yield* this.#write(snapshot);
+    const decoded = yield* decodeState(migrateSnapshot(snapshot.data), this.#state.agents, step);
+    if (snapshot.data.byteLength > snapshotPartBytes) yield* this.#write(snapshot);
     this.#decoded = decoded;
   }
 

@@ -1,6 +1,6 @@
 import type { Context } from '../interface/context.ts';
 import type { LoadSample } from '../interface/event.ts';
-import { limits, logVersionOf } from '../model/settings.ts';
+import { limits } from '../model/settings.ts';
 import { ChangeFeed, Changes } from '../primitives/change-feed.ts';
 import type { Load, MessageOf, NodeId, Profile } from '../wire/message.ts';
 
@@ -108,7 +108,7 @@ export class LoadBoard {
    * reports would keep the machine too busy to admit them.
    */
   sample(sample: LoadSample, own: Pick<Load, 'agents' | 'queueDepth' | 'keptBytes'>): void {
-    const { self, boot, nowMs, out, random, settings } = this.#context;
+    const { self, boot, nowMs, out, random } = this.#context;
     this.#latest = sample;
     const seconds = Math.max(0.001, (nowMs - this.#tasksSinceMs) / 1_000);
     const load: Load = {
@@ -119,8 +119,6 @@ export class LoadBoard {
       memoryBytes: sample.memoryBytes,
       loopDelayMs: sample.loopDelayMs,
       ...own,
-      logVersion: logVersionOf(settings),
-      ...this.#programUnlessLogged(),
       tasksPerS: this.#tasks / seconds,
       writeDelayMs: out.writeDelay.takeMs(nowMs),
       ...(sample.engineDown === true && { engineDown: true }),
@@ -149,14 +147,6 @@ export class LoadBoard {
     const last = this.#loads.get(self);
     const agoMs = nowMs - this.#reportedMs;
     return agoMs >= this.floorMs || (agoMs >= pauseMs && (last === undefined || differs(last, load)));
-  }
-
-  /** An older leader leaves the program out of the entry that admits a node. Only then do the reports carry it. */
-  #programUnlessLogged(): Pick<Load, 'program'> {
-    const { self, boot, profile } = this.#context;
-    const member = this.#members.get(self);
-    const isLogged = member?.boot === boot && member.profile.program !== undefined;
-    return isLogged || profile?.program === undefined ? {} : { program: profile.program };
   }
 
   /** In a small cluster every node gets the report directly. By gossip, it would get several copies. */

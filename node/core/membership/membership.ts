@@ -2,7 +2,7 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { defaultSettings, limits, logVersionFor, logVersionOf } from '../model/settings.ts';
+import { defaultSettings, limits, logVersionOf } from '../model/settings.ts';
 import type { Changes } from '../primitives/change-feed.ts';
 import { hasNetworkKey } from '../state-machine/access/key-apply.ts';
 import { isTooOld, whyNoMember } from '../state-machine/cluster-limits.ts';
@@ -16,7 +16,6 @@ import type { Detector } from './detector.ts';
 import type { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin, type KnownDisks } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
-import { type LogUpgrade, nameOfJoin } from './log-upgrade.ts';
 import type { Peers } from './peers.ts';
 import { type Ring, ringWith } from './ring.ts';
 
@@ -36,6 +35,9 @@ const calmNodesPerCore = 4;
 
 type DisksForJoin = Pick<KnownDisks, 'inJoin' | 'awaitsComparison'>;
 
+/** The name under which the admission of a node's start is proposed. */
+const nameOfJoin = ({ node, start }: Pick<Joiner, 'node' | 'start'>): string => `${node} ${start}`;
+
 const whyOutdated = (name: string): string =>
   `the data directory of ${name} is older than what the cluster has seen of it. Nothing was changed. ${howToRejoin(name)}`;
 
@@ -50,7 +52,6 @@ export class Membership {
   readonly #decisions: Decisions;
   readonly #peers: Peers;
   readonly #hosting: Hosting;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   readonly #cluster: () => string;
   /** What the drain of this node waits for. */
   readonly #waitsFor: () => readonly string[];
@@ -84,7 +85,6 @@ export class Membership {
     decisions: Decisions,
     peers: Peers,
     hosting: Hosting,
-    logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
     goneMembers: GoneMembers,
     of: {
       cluster: () => string;
@@ -101,7 +101,6 @@ export class Membership {
     this.#batches = new AdmissionBatches(context);
     this.#peers = peers;
     this.#hosting = hosting;
-    this.#logUpgrade = logUpgrade;
     this.#cluster = of.cluster;
     this.#waitsFor = of.waitsFor;
     this.#disks = of.disks;
@@ -287,10 +286,8 @@ export class Membership {
     if (batch.length === 0 || !this.#decisions.mayLead()) return;
     const isNew = (join: MessageOf<'join'>): boolean => !this.#decisions.isProposed('memberJoin', nameOfJoin(join));
     const joiners = batch.filter(isNew).flatMap((join) => this.#checked(join) ?? []);
-    const sharesEntry = joiners.length > 1 && this.#mayShareEntry(batch);
-    const size = sharesEntry ? joinersPerEntryMax : 1;
-    for (let at = 0; at < joiners.length; at += size) {
-      if (this.#propose(joiners.slice(at, at + size), sharesEntry)) continue;
+    for (let at = 0; at < joiners.length; at += joinersPerEntryMax) {
+      if (this.#propose(joiners.slice(at, at + joinersPerEntryMax))) continue;
       const rest = new Set(joiners.slice(at).map(({ node }) => node));
       return this.#batches.defer(
         batch.filter(({ node }) => rest.has(node)),
@@ -300,26 +297,15 @@ export class Membership {
   }
 
   /** Proposes one entry that admits these nodes. Returns false if the backlog is full. */
-  #propose(joiners: Joiner[], isBatch: boolean): boolean {
-    const draft: Draft = isBatch ? { kind: 'membersJoin', joiners } : { kind: 'memberJoin', ...(joiners[0] as Joiner) };
+  #propose(joiners: Joiner[]): boolean {
+    const draft: Draft =
+      joiners.length > 1 ? { kind: 'membersJoin', joiners } : { kind: 'memberJoin', ...(joiners[0] as Joiner) };
     // A proposal that the log does not take is refused at once.
     let isFull = false;
     this.#decisions.proposeForAll('memberJoin', joiners.map(nameOfJoin), draft, (result) => {
       isFull = !result.ok && result.error.code === 'backlogFull';
     });
     return !isFull;
-  }
-
-  /**
-   * Whether one entry may admit a batch. The log version for that shuts older programs out, so only a large batch of nodes
-   * that announce a mass join raises it: a cluster that restarts or gains a few nodes after an upgrade keeps its way back.
-   */
-  #mayShareEntry(batch: readonly MessageOf<'join'>[]): boolean {
-    const needed = logVersionFor.admissionBatches;
-    if (this.#decisions.state.logVersion >= needed) return true;
-    const isAnnounced = batch.every(({ growsTo, profile }) => growsTo && (profile?.logVersion ?? 1) >= needed);
-    const isLarge = batch.length >= this.#context.settings.fullMeshMax;
-    return isAnnounced && isLarge && this.#logUpgrade.raiseUnasked('admissionBatches') === undefined;
   }
 
   /** The node of a request, unless it is a member already or may not become one. */

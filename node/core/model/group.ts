@@ -34,7 +34,7 @@ export interface GroupCondition {
 /** Log commands about groups. `GroupController` on the leader then creates and deletes agents to match. */
 export type GroupCommand =
   /** The code defines a new type, as in `agentsCreate`. */
-  | ({ kind: 'groupSet'; versioned: true; replacesType?: true } & CodeSpec & GroupSpec & GroupCondition)
+  | ({ kind: 'groupSet' } & CodeSpec & GroupSpec & GroupCondition)
   | ({ kind: 'groupScale'; group: string; replicas: number } & GroupCondition)
   | ({ kind: 'groupDelete'; group: string } & GroupCondition)
   /**

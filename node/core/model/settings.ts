@@ -8,7 +8,7 @@ import { type TaskLimits, taskLimits } from './task-limits.ts';
  * same values, except the first two.
  */
 export interface Settings extends TaskLimits {
-  /** Makes the node act as an earlier program, which knows the log only up to this version. For the simulator. */
+  /** Makes the node act as a later program, which knows the log up to this version. For the simulator. */
   logVersionMax?: number | undefined;
   /** Number of processors of the whole machine, whatever this node may use of them; omitted when it is unknown. */
   machineCores?: number | undefined;
@@ -276,6 +276,7 @@ export type Quotas = Readonly<
   > &
     Partial<
       Record<
+        | 'agentsMax'
         | 'membersMax'
         | 'mailboxBytesMax'
         | 'awaitedMax'
@@ -409,42 +410,14 @@ export const agentPriorityDefault = 5;
  */
 export const healthScores = { most: 100, bad: 50, good: 75, restartsWithinMs: 300_000 } as const;
 
-/**
- * The first version of the log's rules that has a feature. `access`: invitations, removals, keys, accounts and the
- * audit of requests. `flows`: also blobs, secrets, model providers and their usage. `keptVersions`: deployed code
- * that its type still keeps has its old number. `typesForgotten`: unused types make room for those of a restore or of home.
- * `restoredProviderKeys`: a restore marks the secrets that the cluster has under the name of a provider's key.
- * `takenOverMembers`: a site's take-over gives home the agents that its groups have got since the restore.
- * `replacedAgentsOfHome`: an agent of home stays home's when a restore at its site replaces it.
- * `usageOfFormerMembers`: a forgotten node that returns and repeats its last batch of usage is not counted twice.
- * `firstWriter`: later rollouts without an agent keep the first version that may have written its state.
- * `recoveredAgentsMove`: an agent that has answered since a rollout ended without it may move to another cluster.
- */
-export const logVersionFor = {
-  largeCluster: 2,
-  tokens: 2,
-  webhook: 2,
-  access: 3,
-  registrants: 3,
-  backups: 4,
-  restore: 4,
-  sites: 4,
-  timeouts: 4,
-  flows: 5,
-  admissionBatches: 6,
-  keptVersions: 7,
-  typesForgotten: 8,
-  restoredProviderKeys: 8,
-  takenOverMembers: 8,
-  replacedAgentsOfHome: 9,
-  usageOfFormerMembers: 10,
-  firstWriter: 11,
-  recoveredAgentsMove: 11,
-} as const;
-export type LogFeature = keyof typeof logVersionFor;
+/** The cluster version with which a log begins. Only `node/migrations/` knows the versions below. */
+export const firstLogVersion = 12;
 
-/** The newest version of the rules by which this program can apply the log. */
-export const logVersion = Math.max(...Object.values(logVersionFor));
+/**
+ * The highest cluster version that this program knows. Raise it with a command, or a rule of an applier, that the previous
+ * program lacks, and use that only while `ClusterState.logVersion` is as high: see `ClusterVersion`.
+ */
+export const logVersion = 12;
 
 /** The newest version of the log that a node with these settings applies. */
 export const logVersionOf = ({ logVersionMax = logVersion }: Settings): number => logVersionMax;

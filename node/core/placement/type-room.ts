@@ -6,20 +6,19 @@ import { spareTypes } from '../state-machine/type-version.ts';
 
 type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
 
-/** The code that a command brings for a type. A restore and a move add theirs without making it the present one. */
+/** The code that a command brings for a type. */
 interface Brought {
   type: string;
   source: string | undefined;
-  isDeployed: boolean;
 }
 
 /** The type that a command names, with its code; undefined for a command that can define no type. */
 export function codeIn(draft: Draft): Brought | undefined {
   const command = draft.kind === 'homeIntent' ? draft.intent.order : draft;
   if (command.kind === 'agentsCreate' || command.kind === 'groupSet' || command.kind === 'deploy')
-    return { type: command.agentType, source: command.source, isDeployed: true };
+    return { type: command.agentType, source: command.source };
   if (command.kind !== 'agentsRestore' && command.kind !== 'moveArrive') return undefined;
-  return { type: command.code.type, source: command.code.source, isDeployed: false };
+  return { type: command.code.type, source: command.code.source };
 }
 
 /** Whether the `wanted` types may exceed the limit, if all proposed commands bring their types and none replaces one. */
@@ -29,7 +28,7 @@ export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
 }
 
 /**
- * Whether a command that makes room is worth its entry, and the version of the log that it needs. Which types go is
+ * Whether a command that makes room is worth its entry. Which types go is
  * decided when it is applied: the proposed commands before it may be refused, or be repetitions.
  */
 export function needsRoom(log: Log, room: TypeRoom): boolean {

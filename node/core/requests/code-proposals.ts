@@ -20,14 +20,11 @@ export const waitingMax = 1_000;
  */
 export class CodeProposals {
   readonly #log: Pick<Decisions, 'propose' | 'state'>;
-  readonly #prepare: ((draft: Draft) => void) | undefined;
   /** By type: the number of commands with code that have no result yet, and the requests that wait for them. */
   readonly #underWay = new Map<string, { count: number; waiting: (() => void)[] }>();
 
-  /** `prepare` is called right before a command with code is proposed. */
-  constructor(log: Pick<Decisions, 'propose' | 'state'>, prepare?: (draft: Draft) => void) {
+  constructor(log: Pick<Decisions, 'propose' | 'state'>) {
     this.#log = log;
-    this.#prepare = prepare;
   }
 
   propose(draft: CodeDraft, isBuiltin: boolean, done: (result: Result) => void): void {
@@ -45,7 +42,6 @@ export class CodeProposals {
     const underWay = this.#underWay.get(type) ?? { count: 0, waiting: [] };
     underWay.count += 1;
     this.#underWay.set(type, underWay);
-    this.#prepare?.(draft);
     this.#log.propose(draft, (result) => {
       done(result);
       if (--underWay.count === 0) this.#underWay.delete(type);

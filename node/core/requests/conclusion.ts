@@ -8,7 +8,7 @@ type Log = Pick<Decisions, 'propose'>;
 
 /**
  * Logs the result of a command that leads to no other decision, so that a delayed copy of the command changes nothing
- * (ADR 14). Programs of every log version know the entry. If a copy was decided before, `done` gets that result.
+ * (ADR 14). If a copy was decided before, `done` gets that result.
  */
 export function conclude(
   log: Log,

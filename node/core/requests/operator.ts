@@ -2,7 +2,6 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
 import type { DeletionGuard } from '../controllers/deletion-guard.ts';
-import { keepVersionNumber } from '../controllers/kept-versions.ts';
 import type { Manager } from '../controllers/manager.ts';
 import type { Context } from '../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../interface/operation.ts';
@@ -10,13 +9,11 @@ import type { Decisions } from '../log/decisions.ts';
 import type { Fitness } from '../membership/fitness.ts';
 import type { RequesterLine } from '../model/access/requester.ts';
 import { lostText } from '../model/agent-loss.ts';
-import type { CodeSpec } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import type { PlanToApply } from '../model/plan.ts';
 import { rolloutDefaults } from '../model/rollout.ts';
-import type { LogFeature } from '../model/settings.ts';
 import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import type { Result } from '../state-machine/applied.ts';
@@ -92,12 +89,10 @@ export class Operator {
     this.#decisions = decisions;
     this.#manager = manager;
     this.#views = views;
-    this.codeProposals = new CodeProposals(decisions, (draft) =>
-      keepVersionNumber(decisions, manager.logUpgrade, draft),
-    );
+    this.codeProposals = new CodeProposals(decisions);
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
-    this.siteAgents = new SiteAgentRequests(context, decisions, views, manager.logUpgrade);
+    this.siteAgents = new SiteAgentRequests(context, decisions, views);
   }
 
   get #state(): ClusterState {
@@ -127,8 +122,6 @@ export class Operator {
       by,
       name: operation.count === 1 ? name : undefined,
       base: name ?? operation.agentType,
-      versioned: true,
-      replacesType: true,
     };
     this.codeProposals.propose(draft, builtin === true, onResult);
   }
@@ -147,19 +140,9 @@ export class Operator {
     const decision = this.#manager.preview(wanted);
     const mayPreempt = operation.preempts === true && mayGetRoom(this.#state, wanted);
     const mayWait = operation.together === true && mayHaveRoom(this.#state, wanted);
-    if (decision.node !== undefined || mayPreempt || mayWait) return this.#whyNotYet(operation);
+    if (decision.node !== undefined || mayPreempt || mayWait) return undefined;
     const refusals = (decision.containers ?? decision).rejected.slice(0, refusalsMax);
     return errors.agentUnplaceable({ agent: wanted.id, refusals, ...(wanted.remote && { remote: true }) });
-  }
-
-  /**
-   * An older node would take a remote type for one without code, and refuse the command that the others apply. It could
-   * not run a type of flows.
-   */
-  #whyNotYet({ remote, source = '' }: CodeSpec): ConclaveError | undefined {
-    const feature = remote ? 'registrants' : nodeCodeOf(source) && 'flows';
-    const reason = feature && this.raiseLogVersion(feature);
-    return reason === undefined ? undefined : errors.commandInvalid({ reason });
   }
 
   deleteFork({ agent, fork, number }: OperationOf<'forkDelete'>, by: Serial, done: Done<'forkDelete'>): void {
@@ -319,10 +302,7 @@ export class Operator {
         onResult,
       );
     }
-    const early = this.#whyNotYet(operation);
-    if (early !== undefined) return conclude(this.#decisions, early, by, onResult);
-    const code = { source, versioned: true, replacesType: true } as const;
-    const draft = { kind: 'groupSet', ...spec, ...code, by } as const;
+    const draft = { kind: 'groupSet', ...spec, source, by } as const;
     this.#guard.propose(draft, { force, along }, onResult, (cleared, then) =>
       this.codeProposals.propose({ ...draft, cleared }, builtin === true, then),
     );
@@ -353,8 +333,6 @@ export class Operator {
   upgrade(operation: OperationOf<'upgrade'>, by: Serial, done: Done<'upgrade'>): void {
     const { type: _, agentType: type, ...order } = this.#withKeptSource(operation);
     const onResult = (result: Result): void => done(result.ok ? this.#outcomeOfRollout(type) : result);
-    const early = this.#whyNotYet({ source: order.source });
-    if (early !== undefined) return conclude(this.#decisions, early, by, onResult);
     // Users' functions run apart from the agents of flows, so watching those agents would show nothing.
     const isWatched = nodeCodeOf(this.#state.types.get(type)?.source ?? '') === undefined;
     const { maxFailures = rolloutDefaults.maxFailures, settleMs = isWatched ? rolloutDefaults.settleMs : 1 } = order;
@@ -433,16 +411,6 @@ export class Operator {
       };
       done({ ok: true, result: recovery });
     });
-  }
-
-  /** See `LogUpgrade.raise`. */
-  raiseLogVersion(feature: LogFeature): string | undefined {
-    return this.#manager.logUpgrade.raise(feature);
-  }
-
-  /** See `LogUpgrade.raiseUnasked`. */
-  raiseLogVersionUnasked(feature: LogFeature): void {
-    this.#manager.logUpgrade.raiseUnasked(feature);
   }
 
   orderRebalance({ wish }: OperationOf<'orderRebalance'>, by: Serial, done: Done<'orderRebalance'>): void {

@@ -6,21 +6,17 @@ import type { Decisions } from '../log/decisions.ts';
 import { nameOfOwner } from '../model/access/owner.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { mayActFor, type Registrant, type RegistrantView } from '../model/registrants/registrant.ts';
-import { logVersionFor } from '../model/settings.ts';
 import type { Draft } from '../state-machine/command.ts';
 import { nameOf } from '../state-machine/member-name.ts';
-import { refuseInLog } from './conclusion.ts';
 
 /** Carries out the operations about registrants. All but a stale read run on the leader. */
 export class Registry {
   readonly #decisions: Decisions;
   readonly #leases: LeaseController;
-  readonly #logUpgrade: Manager['logUpgrade'];
 
-  constructor(decisions: Decisions, { leases, logUpgrade }: Pick<Manager, 'leases' | 'logUpgrade'>) {
+  constructor(decisions: Decisions, { leases }: Pick<Manager, 'leases'>) {
     this.#decisions = decisions;
     this.#leases = leases;
-    this.#logUpgrade = logUpgrade;
   }
 
   #view(record: Registrant): RegistrantView {
@@ -73,20 +69,13 @@ export class Registry {
 
   register(operation: OperationOf<'register'>, by: Serial, done: Done<'register'>): void {
     const { registration, owner, asAdmin, idNumber } = operation;
-    const reason = this.#logUpgrade.raise('registrants');
-    const isFound = registration.source !== 'registered';
-    if (reason !== undefined) {
-      const error = errors.commandInvalid({ reason });
-      // A node asks again every few seconds for a program that it has found, and a delayed copy only does the same.
-      return isFound ? done(refusal(error)) : refuseInLog(this.#decisions, error, by, done);
-    }
     const { registrants } = this.#decisions.state;
     // Without this, an expiry could be proposed behind the registration, and end the lease that the answer promises.
     const known = registrants.sameAs(registration);
     if (known !== undefined && mayActFor(known, { owner, asAdmin })) this.#leases.renew(known.id);
     this.#decisions.propose({ kind: 'registrantAdd', registration, owner, asAdmin, idNumber, by }, (result) => {
       const standing = registrants.standingFor({ ...registration, owner });
-      const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && isFound;
+      const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && registration.source !== 'registered';
       if (!result.ok && !isFoundTwice) return done(result);
       // The command is a repetition, and the registrant has been removed since.
       if (standing === undefined) return done(refusal(errors.outcomeUnknown({ what: 'registration' })));
@@ -121,9 +110,6 @@ export class Registry {
   }
 
   deregister({ registrant, owner, asAdmin }: OperationOf<'deregister'>, by: Serial, done: Done<'deregister'>): void {
-    // Older nodes must not meet the command, and a cluster that may have some has no registrants.
-    if (this.#decisions.state.logVersion < logVersionFor.registrants)
-      return refuseInLog(this.#decisions, errors.registrantUnknown({ registrant }), by, done);
     this.#decisions.propose({ kind: 'registrantRemove', registrant, owner, asAdmin, by }, (result) =>
       done(result.ok ? { ok: true, result: { registrant } } : result),
     );
@@ -131,8 +117,6 @@ export class Registry {
 
   announceNetworks(operation: OperationOf<'announceNetworks'>, by: Serial, done: Done<'announceNetworks'>): void {
     const { node, boot, networks } = operation;
-    const reason = this.#logUpgrade.raise('registrants');
-    if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
     this.#decisions.propose({ kind: 'registrantNetworks', node, boot, networks, by }, (result) =>
       done(result.ok ? { ok: true, result: { node } } : result),
     );

@@ -22,10 +22,10 @@ import type {
   StatusView,
 } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { programOf } from '../membership/cluster-version.ts';
 import type { Detector } from '../membership/detector.ts';
 import type { ExitReasons } from '../membership/exit-reasons.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
-import { programOf } from '../membership/member-program.ts';
 import type { VoterChanges } from '../membership/voter-changes.ts';
 import type { DrainView } from '../model/drain.ts';
 import { refusal } from '../model/errors.ts';
@@ -236,7 +236,7 @@ export class Views {
       plainApi: profile.plainApi,
       confinement: profile.confinement,
       apiFingerprint: this.#decisions.state.admissions.removals.has(node) ? undefined : profile.apiFingerprint,
-      program: programOf(member, this.#loads),
+      program: programOf(member),
       addresses: profile.addresses,
       site: profile.site,
       machine: profile.machine ?? '',

@@ -1,13 +1,11 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
 import type { DeletionGuard } from '../controllers/deletion-guard.ts';
-import { keepVersionNumber } from '../controllers/kept-versions.ts';
 import type { Context } from '../interface/context.ts';
 import type { AgentView } from '../interface/operation.ts';
 import { checkOrder } from '../interface/site-checks.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
-import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { Receipt, SiteCall, SiteStatus } from '../model/sites/account.ts';
@@ -34,7 +32,6 @@ export interface HomeLinkInit {
   ask: Ask;
   guard: DeletionGuard;
   preview: Preview;
-  logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>;
   views: { agent(id: string): AgentView | undefined };
   /** The code of the types that are built into this program, by name. */
   builtinTypes: ReadonlyMap<string, string> | undefined;
@@ -263,16 +260,12 @@ export class HomeLink {
 
   /** Proposes an intent, or its refusal if it would destroy unfinished work. */
   #propose(draft: Extract<Draft, { kind: 'homeIntent' }>): void {
-    const { guard, logUpgrade } = this.#init;
+    const { guard } = this.#init;
     const { id, order } = draft.intent;
     const log = this.#decisions;
     guard.review(draft, { force: 'force' in order && order.force }, () => {}, {
       commit(cleared, done) {
-        // A home that may bring no code must not raise the version of the site's log.
-        if (log.state.home.record?.allow.code) {
-          keepVersionNumber(log, logUpgrade, draft);
-          makeRoomForType(log, logUpgrade, draft);
-        }
+        if (log.state.home.record?.allow.code) makeRoomForType(log, draft);
         log.proposeOnce('homeIntent', id, { ...draft, cleared }, done);
       },
       callOff: (losses, done) =>

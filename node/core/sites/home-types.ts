@@ -1,5 +1,4 @@
 import type { Decisions } from '../log/decisions.ts';
-import type { LogUpgrade } from '../membership/log-upgrade.ts';
 import type { TypeRoom } from '../model/backup/restore.ts';
 import { hasCode } from '../model/type-capability.ts';
 import { codeIn, mayLackRoom, needsRoom } from '../placement/type-room.ts';
@@ -21,16 +20,12 @@ export function waitsForEarlierIntents(log: Decisions, draft: IntentDraft): bool
 }
 
 /** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
-export function makeRoomForType(
-  log: Decisions,
-  logUpgrade: Pick<LogUpgrade, 'raiseUnasked'>,
-  draft: IntentDraft,
-): void {
+export function makeRoomForType(log: Decisions, draft: IntentDraft): void {
   const type = codeIn(draft)?.type;
   if (type === undefined) return;
   const room: TypeRoom = { wanted: [type], isOfHome: true };
   if (!needsRoom(log, room) || !lacksOnlyRoom(log.state, draft)) return;
-  if (logUpgrade.raiseUnasked('typesForgotten') === undefined) log.propose({ kind: 'typesForget', ...room });
+  log.propose({ kind: 'typesForget', ...room });
 }
 
 /** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */

@@ -3,7 +3,6 @@ import type { Operation } from '../interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../interface/operation-check.ts';
 import { restoreChecks } from '../interface/restore-operations.ts';
 import { errors, refusal } from '../model/errors.ts';
-import { logVersionFor } from '../model/settings.ts';
 import { type Mover, originOf } from '../model/sites/move.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import { restoredCodeOf } from '../state-machine/backup/restored-agents.ts';
@@ -42,20 +41,11 @@ const passOn = ({ ask }: CallScope, operation: Fields, done: Answer, more: Field
     done(outcome.ok ? { ok: true, value: { ...outcome.result, ...more } } : outcome),
   );
 
-const logTooOld =
-  `it did not answer during an earlier rollback, and the site's log is below version ${logVersionFor.recoveredAgentsMove}; ` +
-  'upgrade its type at the site and at home to the same changed code first';
-
-/**
- * Answers with the code of an agent that may leave. Below log version 11, the state machine refuses an agent that missed a
- * rollback with a misleading reason, which has to stay the same on all replicas. This answer is not replicated, so it can
- * name the real cause.
- */
+/** Answers with the code of an agent that may leave. */
 function ifLeaving(name: unknown, at: CallScope, done: Answer, then: (value: Fields) => void): void {
   const { state } = at.decisions;
-  const agent = leaving(state, at.home, String(name), logVersionFor.recoveredAgentsMove);
+  const agent = leaving(state, at.home, String(name));
   if (typeof agent === 'string') done(refused(at, agent));
-  else if (leaving(state, at.home, agent.id) !== agent) done(refused(at, logTooOld));
   else then({ code: restoredCodeOf(state, agent) });
 }
 

@@ -11,7 +11,7 @@ import { blobsType } from '../model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
 import { remoteNeeds } from '../model/registrants/remote-spec.ts';
-import { limits, logVersionFor } from '../model/settings.ts';
+import { limits } from '../model/settings.ts';
 import {
   hasCode,
   isSameCode,
@@ -51,7 +51,7 @@ import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
 import { pauseAppliers } from './backup/pause-apply.ts';
 import { restoreAppliers } from './backup/restore-apply.ts';
 import { closureAppliers } from './closures.ts';
-import { limitsOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
+import { agentsMaxOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
 import { nameOf } from './member-name.ts';
@@ -63,7 +63,7 @@ import { homeAppliers } from './sites/home-apply.ts';
 import { isNeededByMove, moveAppliers } from './sites/move-apply.ts';
 import { siteAppliers } from './sites/site-apply.ts';
 import { topicsAppliers } from './topics.ts';
-import { oldestUnused, versionOf, whyNotKind, withAdded, withCode, withPresent } from './type-version.ts';
+import { oldestUnused, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
 import { asTarget } from './version-order.ts';
 
 type Appliers = { [K in CommandKind]: (state: ClusterState, command: CommandOf<K>, index: number) => Applied };
@@ -166,7 +166,7 @@ const appliers: Appliers = {
     const outdated = whyOutdated(state, command.plan);
     if (outdated !== undefined) return { ok: false, error: outdated };
     if (command.count > roomForAgents(state)) {
-      return { ok: false, error: errors.agentsTooMany({ agentsMax: limitsOf(state).agentsMax }) };
+      return { ok: false, error: errors.agentsTooMany({ agentsMax: agentsMaxOf(state) }) };
     }
     if (command.name !== undefined && state.isNameTaken(command.name)) {
       return { ok: false, error: errors.agentExists({ agent: command.name }) };
@@ -338,7 +338,6 @@ const appliers: Appliers = {
 
   outcome: () => refuse('it decides nothing'),
   webhookProgress: () => refuse('it decides nothing'),
-  skip: () => refuse('it decides nothing'),
 
   agentGone(state, { agent: id, index }) {
     if (state.deletedAgents.get(id)?.index !== index) return refuse(`agent ${id} is not ending`);
@@ -414,7 +413,7 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   if (isFull && unused === undefined) return refuse('the cluster has reached its limit of agent types');
   // Agents of the type may be on nodes that lack the other runtime.
   if (known !== undefined && isCode && !isSameRuntime(known, command)) return refuse(otherRuntime(known));
-  const otherKind = known !== undefined && isCode ? whyNotKind(state, known, command.source) : undefined;
+  const otherKind = known !== undefined && isCode ? whyNotKind(known, command.source) : undefined;
   if (otherKind !== undefined) return refuse(otherKind);
   const given = { source: command.source ?? '', ...runtimeOf(command) };
   if (known !== undefined && isCode && isOtherVersion(known, given)) {
@@ -443,8 +442,7 @@ function defineVersion(
   index: number,
 ): Applied | undefined {
   if (known.rollout !== undefined) return { ok: false, error: errors.typeUpgrading({ type: known.type }) };
-  const keepsNumbers = state.logVersion >= logVersionFor.keptVersions;
-  const found = keepsNumbers ? withCode(state, known, code) : withAdded(state, known, code);
+  const found = withCode(state, known, code);
   if (found instanceof Error) return { ok: false, error: found };
   if (isolation !== undefined && code.interpreter !== undefined)
     return refuse(`the type ${known.type} has no threads to share`);

@@ -4,17 +4,11 @@ import type { Profile } from '../wire/message.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { oldestUnused } from './type-version.ts';
 
-type ClusterLimits = Readonly<Record<'agentsMax' | 'membersMax', number>>;
-
-/** Nodes of log version 1 refuse commands beyond these limits, and their state would then differ from the others'. */
-const firstLimits: ClusterLimits = { agentsMax: 50_000, membersMax: 1_000 };
-
-/** The limits that all members apply. */
-export const limitsOf = ({ logVersion }: ClusterState): ClusterLimits => (logVersion > 1 ? limits : firstLimits);
+/** The number of agents that the cluster has at most, with the deleted ones that are not gone yet. */
+export const agentsMaxOf = ({ quotas }: ClusterState): number => quotas.agentsMax ?? limits.agentsMax;
 
 /** The number of members that the log lists at most, dead ones included. */
-export const membersMaxOf = (state: ClusterState): number =>
-  Math.min(limitsOf(state).membersMax, state.quotas.membersMax ?? limits.membersMax);
+export const membersMaxOf = ({ quotas }: ClusterState): number => quotas.membersMax ?? limits.membersMax;
 
 /** The number of agent types that the cluster keeps at most. */
 export const typesMaxOf = ({ quotas }: ClusterState): number => quotas.typesMax ?? limits.typesMax;
@@ -24,18 +18,18 @@ export const viaMaxOf = ({ quotas }: ClusterState): number => quotas.viaMax ?? r
 
 /** The number of agents that may still be created. */
 export const roomForAgents = (state: ClusterState): number =>
-  limitsOf(state).agentsMax - state.agents.size - state.deletedAgents.size;
+  agentsMaxOf(state) - state.agents.size - state.deletedAgents.size;
 
 /** The limit for which the log would refuse one more agent of a type; undefined when there is room. */
 export function whyNoRoomForAgent(state: ClusterState, type: string): string | undefined {
-  if (roomForAgents(state) < 1) return `the cluster has reached its limit of ${limitsOf(state).agentsMax} agents`;
+  if (roomForAgents(state) < 1) return `the cluster has reached its limit of ${agentsMaxOf(state)} agents`;
   const hasRoom = state.types.has(type) || state.types.size < typesMaxOf(state) || oldestUnused(state) !== undefined;
   return hasRoom ? undefined : 'the cluster has reached its limit of agent types';
 }
 
 /** Whether the program of a node with this profile cannot apply the log. */
 export const isTooOld = (state: ClusterState, profile: Profile): boolean =>
-  (profile.logVersion ?? 1) < state.logVersion;
+  profile.logVersion !== undefined && profile.logVersion < state.logVersion;
 
 /** Why a node with this profile cannot be a member; undefined when it can. `isNew`: the node is not listed yet. */
 export function whyNoMember(state: ClusterState, profile: Profile, isNew: boolean): string | undefined {

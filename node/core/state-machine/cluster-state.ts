@@ -12,7 +12,7 @@ import type { PlannedMove } from '../model/plan.ts';
 import type { RebalanceOrders } from '../model/rebalance.ts';
 import type { Rollout, RolloutEnd } from '../model/rollout.ts';
 import type { ClusterTimeouts } from '../model/settings.ts';
-import { limits, type Quotas } from '../model/settings.ts';
+import { firstLogVersion, limits, type Quotas } from '../model/settings.ts';
 import type { RunnableCode, TypeVersion } from '../model/version-change.ts';
 import type { NodeId } from '../wire/message.ts';
 import { Admissions } from './access/admissions.ts';
@@ -94,8 +94,8 @@ export class ClusterState {
    */
   skipped = 0;
   restore: ClusterRestore | undefined;
-  /** The lowest log version that a node needs to apply all entries so far as the others do. */
-  logVersion = 1;
+  /** The cluster version: a node needs a program that knows it to apply the log as the others do. */
+  logVersion: number = firstLogVersion;
   /** Number of placements so far that put an agent on a new host; `round_robin` chooses the next node by it. */
   placementCount = 0;
   /** Log index of the last decision that outdates plans. */
@@ -159,7 +159,7 @@ export class ClusterState {
   /** Size of the key-value space: characters of its keys plus bytes of its values. */
   kvBytes = 0;
   /** The limits of the program; not part of a snapshot. */
-  readonly quotas: Quotas;
+  quotas: Quotas;
 
   constructor(quotas: Quotas = limits) {
     this.quotas = quotas;

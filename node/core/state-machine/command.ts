@@ -60,9 +60,9 @@ export interface Joiner {
 /**
  * A decision, as an entry of the replicated log carries it. `atMs`: wall clock of the leader, ms since 1970. `by`:
  * session and serial number of the command that led to the decision, so that it takes effect once. `cleared`: the
- * command may delete only the agents that `DeletionGuard` found without work.
+ * command may delete only the agents that `DeletionGuard` found without work. `format`: added by `encodeCommand`.
  */
-export type Command = { atMs: number; by?: Attributed; cleared?: Clearance | undefined } & (
+export type Command = { format?: number; atMs: number; by?: Attributed; cleared?: Clearance | undefined } & (
   | ({ kind: 'memberJoin'; skipped?: number } & Joiner)
   /**
    * Admits several nodes. It is applied as one `memberJoin` for each (`commandsOf`); from the second on, these have
@@ -81,12 +81,6 @@ export type Command = { atMs: number; by?: Attributed; cleared?: Clearance | und
       /** The exact name of a single agent; without it, agents are named `<base>-<n>`. */
       name: string | undefined;
       base: string;
-      /**
-       * Changed code becomes a new version, and a new type replaces an unused one when there are too many. Nodes of the
-       * first release would otherwise do neither.
-       */
-      versioned?: boolean;
-      replacesType?: boolean;
       /** Log index for which a plan was made: the command is refused if a later decision has outdated the plan. */
       plan?: number | undefined;
       /** The group that has too few agents and gets these. */
@@ -172,19 +166,12 @@ export type Command = { atMs: number; by?: Attributed; cleared?: Clearance | und
       lostVoters: NodeId[];
       /** Whether agents that lost a majority of their holders go on from the state of the remaining ones. */
       olderState: boolean;
-      /**
-       * Messages that agents send from here on have other ids than the messages of lost steps. Nodes of the first release
-       * would otherwise use the same ids.
-       */
-      otherLetters: true;
     }
   /**
    * Decides nothing: records the result of a command that leads to no other decision. Without `error`, nothing had to
    * be changed. `audited`: a change outside the log, for the audit trail.
    */
   | { kind: 'outcome'; error: ErrorBody | undefined; audited?: Change }
-  /** Decides nothing: written by a recovery at a log index that must not become an epoch. */
-  | { kind: 'skip' }
 );
 
 export type CommandKind = Command['kind'];
@@ -192,9 +179,12 @@ export type CommandOf<K extends CommandKind> = Extract<Command, { kind: K }>;
 /** A command before the leader adds its time. */
 export type Draft = Command extends infer C ? (C extends Command ? Omit<C, 'atMs'> : never) : never;
 
+/** Stands in every command that is stored as JSON. A command without it was written by an earlier release. */
+export const commandFormat = 2;
+
 export function encodeCommand(command: Command): Uint8Array {
   if (command.kind === 'kvPut' || command.kind === 'kvDelete') return encodeKvCommand(command);
-  return toBytes(toJson(command));
+  return toBytes(toJson({ format: commandFormat, ...command }));
 }
 
 /**

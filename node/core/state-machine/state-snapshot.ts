@@ -25,8 +25,12 @@ import type { StoredHome } from './sites/home-state.ts';
 import type { StoredSites } from './sites/site-table.ts';
 import type { StoredBacklog } from './webhook-backlog.ts';
 
+/** The first field of the head. Raise it with a step in `node/migrations/snapshots.ts` when the layout changes. */
+export const snapshotFormat = 2;
+
 /** The first part of a snapshot. The agents and the values of the key-value space follow, in the order given here. */
 interface Head {
+  format: typeof snapshotFormat;
   index: number;
   turn: number;
   placedIndex: number;
@@ -45,15 +49,13 @@ interface Head {
   rebalance?: ClusterState['rebalance'];
   timeouts?: ClusterState['timeouts'];
   audit: readonly Report[];
-  /** Missing in the snapshots of older nodes. */
-  trail?: StoredTrail;
+  trail: StoredTrail;
   /** Left out when there are none. */
   accounts?: [string, Account][] | undefined;
   /** Left out when there are none. */
   tokens?: [string, ListedToken][] | undefined;
   backups?: ScheduledBackups | undefined;
-  /** Left out when it is 1. */
-  logVersion?: number | undefined;
+  logVersion: number;
   /** Left out without a webhook. */
   webhook?: StoredBacklog | undefined;
   registrants?: StoredRegistrants | undefined;
@@ -150,12 +152,13 @@ const upgradeInOrder = ({ rollout, from, settled, stays, left, returned }: Upgra
 
 type BeforeRequests = Pick<
   Head,
-  'index' | 'turn' | 'placedIndex' | 'planned' | 'sessions' | 'members' | 'ending' | 'types' | 'groups'
+  'format' | 'index' | 'turn' | 'placedIndex' | 'planned' | 'sessions' | 'members' | 'ending' | 'types' | 'groups'
 >;
 
 function headBeforeRequests(state: ClusterState): BeforeRequests {
   const { index, members, deletedAgents, types, sessions } = state;
   return {
+    format: snapshotFormat,
     index,
     turn: state.placementCount,
     placedIndex: state.placedIndex,
@@ -186,7 +189,7 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     trail: state.trail.encode(),
     tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     backups: state.backups,
-    logVersion: state.logVersion > 1 ? state.logVersion : undefined,
+    logVersion: state.logVersion,
     webhook: state.webhook.encode(),
     registrants: state.registrants.encode(),
     sites: state.sites.encode(),
@@ -286,7 +289,6 @@ export const encodeState = (state: ClusterState, edit?: HeadEdit): Uint8Array =>
 
 /** The content of a snapshot, with its indexes, which no cluster state has adopted yet. */
 export interface DecodedState {
-  readonly logVersion: number;
   readonly head: Head;
   readonly agents: AgentTable;
   readonly reservations: Reservations;
@@ -309,6 +311,7 @@ export function* decodeState(
   };
   const headBytes = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(0);
   const head = (yield* parseInSteps(next(headBytes), step.bytes)) as Head & Lengths;
+  if (head.format !== snapshotFormat) throw new Error(`the snapshot has the unknown format ${head.format}`);
   const agents = previous.emptyCopy();
   const reservations = new Reservations();
   for (const length of head.agents) {
@@ -318,7 +321,7 @@ export function* decodeState(
     reservations.change(undefined, agent);
   }
   const kv = head.kv.map(([key, index, length]): [string, KvRecord] => [key, { value: next(length).slice(), index }]);
-  return { logVersion: head.logVersion ?? 1, head, agents, reservations, kv };
+  return { head, agents, reservations, kv };
 }
 
 /** Both tables share a record that has not changed: two whole states of the largest size do not fit into the heap. */
@@ -364,8 +367,8 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.backups = head.backups;
   state.timeouts = head.timeouts;
   state.audit.load(head.audit);
-  state.trail.load(head.trail, head.index);
-  state.logVersion = decoded.logVersion;
+  state.trail.load(head.trail);
+  state.logVersion = head.logVersion;
   state.webhook.load(head.webhook);
   state.registrants.load(head.registrants);
   state.sites.load(head.sites);

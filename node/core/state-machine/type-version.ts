@@ -2,7 +2,7 @@ import type { TypeRoom } from '../model/backup/restore.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
-import { limits, logVersionFor } from '../model/settings.ts';
+import { limits } from '../model/settings.ts';
 import { isSameCode, isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode, TypeVersion } from '../model/version-change.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
@@ -51,7 +51,7 @@ export interface TypeWithCode {
 }
 
 /** The type with one more version, which has the next number and is not the present one. */
-export function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
+function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
   const type = pruned(state, known);
   if (!hasRoom(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
   const version = (type.lastVersion ?? versionOf(type)) + 1;
@@ -119,11 +119,11 @@ export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
 
 /**
  * Why a type cannot have this source: a journal of flows and the state of an ordinary agent mean nothing to each other's
- * code. Nodes of earlier log versions do not know the rule.
+ * code.
  */
-export function whyNotKind({ logVersion }: ClusterState, known: TypeRecord, source = ''): string | undefined {
+export function whyNotKind(known: TypeRecord, source = ''): string | undefined {
   const [has, gets] = [nodeCodeOf(known.source), nodeCodeOf(source)];
-  if (has === gets || logVersion < logVersionFor.flows) return undefined;
+  if (has === gets) return undefined;
   return `the type ${known.type} has ${has ?? 'ordinary agents'}; use another type for ${gets ?? 'ordinary agents'}`;
 }
 

@@ -260,7 +260,8 @@ async function readAll(directory: string, database: Database): Promise<Opened> {
     marks = await MarkFile.open(directory);
     const found = await readEntries(database);
     const version = versionOf(found);
-    if (version !== recordVersion && !migratedStoreVersions.includes(version)) throw new StoreOutdated(directory, version, recordVersion);
+    if (version !== recordVersion && !migratedStoreVersions.includes(version))
+      throw new StoreOutdated(directory, version, recordVersion);
     const ledger = new Ledger();
     const records = ledger.restore(found, marks.latest);
     if (typeof records === 'string') throw new StoreDamaged(directory, records);

@@ -2,9 +2,9 @@ import type { Entry } from '../../../consensus/entry.ts';
 import type { Write } from '../../../node/core/interface/effect.ts';
 import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import { replayEntry } from '../../../node/core/state-machine/replay-entry.ts';
 import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { replayEntry } from '../../../node/migrations/log.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { logWritesIn } from '../../oracle/written.ts';
 

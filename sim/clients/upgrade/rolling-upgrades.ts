@@ -7,24 +7,18 @@ import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 
 export interface UpgradeSettings {
-  /** The newest log version that the program knows with which all nodes start. */
-  from: number;
   /** Longest wait for a drain, and for a node to come back, ms. An impatient operator goes on regardless. */
   patienceMs: number;
   /** Probability that the operator turns round after a node, and gives the nodes their former program again. */
   turnChance: number;
-  /** Longest pause between two requests for features that need a newer log, ms. */
-  featureEveryMsMax: number;
 }
 
 /** A quarter of the runs upgrade nodes. */
 export function drawUpgrades(random: Random): UpgradeSettings | undefined {
   if (!random.chance(0.25)) return undefined;
   return {
-    from: 1 + random.below(logVersion - 1),
     patienceMs: random.pick([500, 2_000, 5_000]),
     turnChance: random.pick([0, 0.1, 0.3]),
-    featureEveryMsMax: random.pick([200, 1_000, 8_000]),
   };
 }
 
@@ -34,8 +28,8 @@ const noticeMs = 400;
 
 /**
  * Takes the steps of `conclave upgrade-nodes`: drain, stop, start with another program, undo the drain. Unlike that command,
- * it does not wait until the cluster is well, so its steps meet all other faults. Meanwhile users ask for features that raise
- * the version of the log.
+ * it does not wait until the cluster is well, so its steps meet all other faults. A program is the present one, acting as if
+ * it knew a higher cluster version. Once the cluster has that version, the upgrade to the next one begins.
  */
 export class RollingUpgrades implements Observer {
   /** Number of nodes that came back with a newer program, and with an older one. */
@@ -51,10 +45,11 @@ export class RollingUpgrades implements Observer {
   /** The requests for drains, with their entry nodes. */
   readonly #drains: { node: NodeId; request: ReturnType<World['request']> }[] = [];
   #index = 0;
-  #logVersion = 1;
-  #target = logVersion;
+  #logVersion = logVersion;
+  #target = logVersion + 1;
+  /** The newest program that any machine has got. */
+  #newest = logVersion;
   #untilMs = 0;
-  #featureCount = 0;
   #isFinished = false;
 
   constructor(world: World, settings: UpgradeSettings) {
@@ -72,21 +67,20 @@ export class RollingUpgrades implements Observer {
   }
 
   #programOf(node: NodeId): number {
-    const installed = this.#installed.get(node) ?? this.#settings.from;
-    return this.#isFinished || installed < this.#logVersion ? logVersion : installed;
+    const installed = this.#installed.get(node) ?? logVersion;
+    return this.#isFinished ? this.#newest : Math.max(installed, this.#logVersion);
   }
 
   /** Acts until `untilMs`. */
   begin(untilMs: number): void {
     this.#untilMs = untilMs;
     this.#nextStep();
-    this.#askForFeatures();
   }
 
   /** Ends the processes of all older programs. Whatever starts them next starts the newest one. */
   finish(): void {
     this.#isFinished = true;
-    this.#endBelow(logVersion);
+    this.#endBelow(this.#newest);
   }
 
   /** Whether one of these nodes has not yet answered a request for a drain. */
@@ -99,8 +93,8 @@ export class RollingUpgrades implements Observer {
     this.#index = index;
     if (kind === 'drainDone' || kind === 'memberJoined') this.#lastEvents.set(String(details['node']), kind);
     if (kind !== 'logVersionRaised') return;
-    this.#logVersion = Number(details['version']);
-    // A node may have been taken back just before. It is not admitted, and gets the newest program again.
+    this.#logVersion = Math.max(this.#logVersion, Number(details['version']));
+    // A node may have been taken back just before. It is not admitted, and gets the newer program again.
     this.#world.timeline.after(noticeMs, () => {
       const ended = this.#endBelow(this.#logVersion);
       if (this.#world.nowMs < this.#untilMs) for (const node of ended) this.#world.restart(node);
@@ -116,13 +110,12 @@ export class RollingUpgrades implements Observer {
   }
 
   #nextStep(): void {
-    const { from, turnChance } = this.#settings;
+    const { turnChance } = this.#settings;
     const world = this.#world;
     const pending = (): NodeId[] => world.running.filter((node) => this.#programOf(node) !== this.#target);
-    if (pending().length === 0 || this.#random.chance(turnChance))
-      this.#target = this.#target === from ? logVersion : from;
-    // Like the command, the operator refuses a program that cannot read the log.
-    if (this.#target < this.#logVersion) this.#target = logVersion;
+    // Like the command, the operator goes back to no program that cannot read the log.
+    if (this.#random.chance(turnChance) && this.#target > this.#logVersion) this.#target = this.#logVersion;
+    if (this.#target < this.#logVersion || pending().length === 0) this.#target = this.#logVersion + 1;
     if (pending().length === 0)
       return this.#when(
         () => false,
@@ -143,6 +136,7 @@ export class RollingUpgrades implements Observer {
     const restart = (): void => {
       world.crash(node);
       this.#installed.set(node, this.#target);
+      this.#newest = Math.max(this.#newest, this.#target);
       this.#lastEvents.delete(node);
       world.act('mend', node, `gets a program of log version ${this.#programOf(node)}`);
       world.restart(node);
@@ -165,23 +159,6 @@ export class RollingUpgrades implements Observer {
       if (nowMs >= this.#untilMs) return;
       if (condition() || nowMs >= untilMs) then();
       else this.#when(condition, then, untilMs);
-    });
-  }
-
-  #askForFeatures(): void {
-    this.#world.timeline.after(this.#random.between(0, this.#settings.featureEveryMsMax), () => {
-      if (this.#world.nowMs >= this.#untilMs) return;
-      const id = `feature-${++this.#featureCount}`;
-      const token = { id, name: id, role: 'read', expiresMs: 1, listedBy: 'operator' } as const;
-      const invitation = { id, site: 'far', secretHash: '0'.repeat(64), homeKey: id, invitedBy: 'operator' };
-      const features: Operation[] = [
-        { type: 'listToken', token },
-        { type: 'revokeToken', token: id, revokedBy: 'operator' },
-        { type: 'rotateKey', kind: 'network' },
-        { type: 'siteInvite', invitation, validMs: 1_000 },
-      ];
-      this.#ask(this.#random.pick(features));
-      this.#askForFeatures();
     });
   }
 

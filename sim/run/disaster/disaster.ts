@@ -140,8 +140,7 @@ export class Disaster {
   /** Recovers without one survivor, and adds it afterwards. Returns undefined if this run has no such survivor. */
   #recoverInTwoSteps(remains: Remains, { inspected }: Inspection): NewCluster | undefined {
     const { findsLate } = this.#settings;
-    // The first command raises the log's version by the programs of the survivors that it is given.
-    if (findsLate === undefined || this.#cluster.plan.upgrades !== undefined) return undefined;
+    if (findsLate === undefined) return undefined;
     if (inspected.some(({ problem }) => problem !== undefined)) return undefined;
     const late = LateSurvivor.choose(this.#world, this.#random.fork('late survivor'), findsLate, remains);
     if (late === undefined) return undefined;

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
 import { encode } from '../../../node/core/interface/codec.ts';
 import { encodeOperation } from '../../../node/core/interface/operation-codec.ts';
+import { logVersion } from '../../../node/core/model/settings.ts';
 import type { Message } from '../../../node/core/wire/message.ts';
 import { Impostor, type Keys, keysOf } from '../harness/impostor.ts';
 import { Testbed } from '../harness/testbed.ts';
@@ -33,7 +34,7 @@ function joinAndLead(node: string): Message[] {
     capabilities: [],
     admin: '',
     agentsMax: 1,
-    logVersion: 3,
+    logVersion,
   };
   const append = { previousIndex: 0, previousTerm: 0, commitIndex: 0, entries: [], round: 1, leader: '', ageMs: 0 };
   return [

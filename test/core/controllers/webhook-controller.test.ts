@@ -17,7 +17,7 @@ function leader() {
   const proposeOnce = (_topic: string, _name: string, command: Command) =>
     events.push(applyOnce(state, command, 9).news?.kind);
   const decisions = { state, isReady: () => true, proposeOnce } as unknown as Decisions;
-  const controller = new WebhookController(context as Context, decisions, { raiseUnasked: () => undefined });
+  const controller = new WebhookController(context as Context, decisions);
   const eventsAt = (atMs: number) => {
     events = [];
     Object.assign(context, { nowMs: atMs, wallMs: atMs });
@@ -41,21 +41,4 @@ test('losses are reported at once, and then once a minute', () => {
   expect(eventsAt(10)).toEqual(['webhookEventsLost']);
   webhook.advance({ through: 2, isGivenUp: true });
   expect([eventsAt(60_009), eventsAt(60_010)]).toEqual([[], ['webhookEventsLost']]);
-});
-
-test('a webhook that an old member keeps off is reported after half a minute, and then once an hour', () => {
-  const texts: string[] = [];
-  const out = { report: ({ text }: { text: string }) => texts.push(text) };
-  const context = { settings: { webhookLevel: 'info' }, profile: { name: 'n1' }, out, nowMs: 0, wallMs: 0 };
-  const decisions = { state: new ClusterState(), isReady: () => true } as unknown as Decisions;
-  const controller = new WebhookController(context as unknown as Context, decisions, {
-    raiseUnasked: () => 'upgrade n2 first',
-  });
-  const counts = [0, 29_000, 30_000, 60_000, 3_630_000].map((nowMs) => {
-    context.nowMs = nowMs;
-    controller.reconcile();
-    return texts.length;
-  });
-  expect(counts).toEqual([0, 0, 1, 1, 2]);
-  expect(texts[0]).toContain('upgrade n2 first');
 });

@@ -38,7 +38,6 @@ class Voter {
     if (disk.size === 0) this.decisions.foundCluster('c', ['n1'], () => {});
     else this.decisions.raft.campaign(0);
     this.#write();
-    this.decisions.propose({ kind: 'logVersionRaise', version: 2 });
   }
 
   deploy(agents: number): void {

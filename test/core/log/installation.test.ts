@@ -4,7 +4,7 @@ import type { Context } from '../../../node/core/interface/context.ts';
 import type { Write } from '../../../node/core/interface/effect.ts';
 import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { Decisions } from '../../../node/core/log/decisions.ts';
-import { readLog, snapshotRecordIn } from '../../../node/core/log/log-records.ts';
+import { readLog } from '../../../node/core/log/log-records.ts';
 import { keys } from '../../../node/core/log/records.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { AgentCensus } from '../../../node/core/requests/agent-census.ts';
@@ -77,12 +77,11 @@ class Pair {
   /** What the follower sent in the last round. */
   replies: RaftMessage[] = [];
 
-  constructor(logVersion = 2) {
+  constructor() {
     const { decisions } = this.leader;
     decisions.foundCluster('c', ['leader'], () => {});
     this.until(() => decisions.isReady());
     decisions.changeConfiguration({ voters: ['leader'], learners: ['follower'] });
-    if (logVersion > 1) decisions.propose({ kind: 'logVersionRaise', version: logVersion });
     this.deploy(10);
     this.catchUp();
     this.until(() => readLog(this.follower.disk).committed?.index === decisions.raft.lastIndex);
@@ -225,13 +224,6 @@ describe('a large snapshot from the leader', () => {
     for (let round = 0; round < 200; round++) follower.turn(pair.nowMs + 10 * round, 'other', [heartbeat]);
     expect(follower.parts).toBe(Math.ceil(pair.leader.decisions.raft.snapshotBytes / settings.snapshotPartBytes));
     expect(follower.decisions.state.agents.size).toBe(10);
-  });
-
-  test('a snapshot of log version 1 is stored as the first release reads it', () => {
-    const pair = new Pair(1);
-    pair.catchUp();
-    expect(snapshotRecordIn(pair.follower.disk.get(keys.snapshot) as Uint8Array).isAhead).toBeUndefined();
-    expect(stateOf(new Member('follower', pair.follower.disk))).toBe(stateOf(pair.leader));
   });
 
   test('unchanged records are shared with the old state, and readers of the agents go on with the new one', () => {

@@ -4,7 +4,6 @@ import type { Decisions } from '../../../node/core/log/decisions.ts';
 import { GoneMembers } from '../../../node/core/membership/gone-members.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
-import { limitsOf } from '../../../node/core/state-machine/cluster-limits.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { proposals } from '../proposals.ts';
@@ -86,7 +85,8 @@ describe('a member that is gone', () => {
 
   test('gone members are removed at once when the cluster is nearly full', () => {
     const log = new Log();
-    const { membersMax } = limitsOf(log.state);
+    const membersMax = 500;
+    log.state.quotas = { ...log.state.quotas, membersMax };
     for (let i = 0; i < 2 * membersMax; i++) {
       expect(log.join(`n${i}`), `n${i}`).toMatchObject({ ok: true });
       log.die(`n${i}`);

@@ -149,7 +149,7 @@ describe('a plan changes nothing', () => {
 
   test('an agent that is moving for its group keeps the new requirements on its target', () => {
     const log = new Log(2);
-    const group = { kind: 'groupSet', group: 'web', source: 's', versioned: true, ...idle, replicas: 1 } as const;
+    const group = { kind: 'groupSet', group: 'web', source: 's', ...idle, replicas: 1 } as const;
     const since = (): number => log.state.groups.get('web')?.since ?? 0;
     const constraints = { ports: [9_000] };
     log.apply(group);
@@ -327,7 +327,7 @@ test.each([
   { node: 'n9', to: 'n2' },
 ])('the plan of a loss places an outdated agent by the new requirements if a node meets them: %o', ({ node, to }) => {
   const log = new Log(3);
-  const group = { kind: 'groupSet', ...idle, source: 'x', versioned: true, group: 'web', replicas: 1 } as const;
+  const group = { kind: 'groupSet', ...idle, source: 'x', group: 'web', replicas: 1 } as const;
   log.apply(group);
   log.apply(createAgent('web-1', { holders: 3, group: { name: 'web', since: log.state.index } }));
   log.run('web-1', 'n1', 'n2', 'n3').run('other', 'n3');

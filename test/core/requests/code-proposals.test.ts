@@ -5,7 +5,7 @@ import type { Result } from '../../../node/core/state-machine/applied.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 
 const spec = { agentType: 'trading', strategy: 'least_loaded', capabilities: [], holders: 3 };
-const draft = { kind: 'groupSet' as const, versioned: true as const, group: 'web', replicas: 1, ...spec, source: 'a' };
+const draft = { kind: 'groupSet' as const, group: 'web', replicas: 1, ...spec, source: 'a' };
 
 test('requests wait for an upload up to a limit, and all get an answer when the leadership is lost', () => {
   let endUpload: ((result: Result) => void) | undefined;

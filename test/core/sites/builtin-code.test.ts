@@ -12,7 +12,7 @@ test.each([
   const { state } = pair.site;
   const proposed: Draft[] = [];
   const proposals = new CodeProposals({ state, propose: (draft) => void proposed.push(draft) });
-  const group = { kind: 'groupSet', versioned: true, group: 'own', replicas: 1, agentType: 'trading' } as const;
+  const group = { kind: 'groupSet', group: 'own', replicas: 1, agentType: 'trading' } as const;
   const askForBuiltin = (): void => proposals.propose({ ...group, ...needs, source: 'of the site' }, true, () => {});
 
   if (isBefore) askForBuiltin();

@@ -79,7 +79,6 @@ export class Side {
       views: { agent },
       guard: new DeletionGuard(this.context, decisions, (operation, done) => this.#ask(operation, done)),
       preview: undecided,
-      logUpgrade: { raiseUnasked: () => undefined },
       ask: (operation, done) => this.#ask(operation, done),
       builtinTypes: new Map([['trading', 'of the site']]),
     });

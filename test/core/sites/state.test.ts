@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
-import { logVersionFor } from '../../../node/core/model/settings.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { Addressing } from '../../../node/core/requests/addressing.ts';
@@ -65,7 +64,6 @@ describe("home's log", () => {
 
   it('takes nothing from a removed site that says it has left', () => {
     const { home } = new Pair();
-    home.state.logVersion = logVersionFor.sites;
     const proposed: unknown[] = [];
     const at = { decisions: { state: home.state, propose: (draft: unknown) => proposed.push(draft) } };
     const tell = (): void => noteSiteLeft(at as unknown as SiteParts, 's1', () => {});
@@ -181,7 +179,7 @@ describe("a site's log", () => {
   it("lets home neither change nor see the owner's agents, groups and types", () => {
     const pair = new Pair({ code: true });
     deployOfOwner(pair, 'ledger', 'books', 'secret');
-    pair.site.apply({ kind: 'groupSet', ...needs, agentType: 'books', group: 'clerks', replicas: 1, versioned: true });
+    pair.site.apply({ kind: 'groupSet', ...needs, agentType: 'books', group: 'clerks', replicas: 1 });
     pair.fill('clerks');
     expect(pair.order({ kind: 'delete', name: 'ledger' })).toBe('home has no group or agent ledger at the site');
     expect(pair.order({ kind: 'delete', name: 'clerks' })).toMatch(/home has no group/);
@@ -216,7 +214,7 @@ describe("a site's log", () => {
     site.apply({ kind: 'agentDelete', agent: 'a-1', surplusOf: 'a' });
     site.apply({ kind: 'agentGone', agent: 'a-1', index: site.state.index });
     deployOfOwner(pair, 'a-1', 'trading');
-    site.apply({ kind: 'groupSet', ...needs, agentType: 'trading', group: 'b', replicas: 1, versioned: true });
+    site.apply({ kind: 'groupSet', ...needs, agentType: 'trading', group: 'b', replicas: 1 });
     expect([site.state.agents.size, site.state.home.agents.size, site.state.home.groups.size]).toEqual([2, 0, 0]);
     const events = pair.run().home.eventsOf('siteEvent');
     expect(events.map(({ details }) => details.event).slice(2)).toEqual([

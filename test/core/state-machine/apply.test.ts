@@ -34,7 +34,7 @@ class Log {
   /** An agent with a type of its own, or a group without agents. */
   define(type: string, isGroup = false) {
     const wanted = { agentType: type, source: type, strategy: 'least_loaded', capabilities: [], holders: 1 };
-    if (isGroup) return this.apply({ kind: 'groupSet', ...wanted, group: type, replicas: 0, versioned: true });
+    if (isGroup) return this.apply({ kind: 'groupSet', ...wanted, group: type, replicas: 0 });
     const named = { request: undefined, name: type, base: type, count: 1 };
     return this.apply({ kind: 'agentsCreate', ...wanted, ...named });
   }

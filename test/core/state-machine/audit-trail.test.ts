@@ -4,15 +4,6 @@ import { AuditTrail } from '../../../node/core/state-machine/access/audit-trail.
 import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 
-test("an older node's snapshot leaves the entries and marks a gap, which later snapshots keep", () => {
-  const trail = new AuditTrail();
-  trail.add({ index: 5, atMs: 1, kind: 'agentDeleted', text: 'a deleted' }, 10);
-  trail.load(undefined, 90);
-  const copy = new AuditTrail();
-  copy.load(JSON.parse(JSON.stringify(trail.encode())), 120);
-  expect(copy.page({}, 10)).toMatchObject({ entries: [{ index: 5, requester: undefined }], gapThrough: 90 });
-});
-
 test('a name cannot pose as another field of the requester, and survives the way to other nodes', () => {
   const given = { requestId: 'r', address: '::1', node: 'n', tokenId: 'a\tadmin', name: `${'x'.repeat(127)}😀` };
   const line = encodeRequester(given);
@@ -26,7 +17,7 @@ test('the note of a run is an event once, also after a snapshot of the trail', (
   const earlier = new AuditTrail();
   earlier.add({ index: 5, atMs: 1, kind: note.event, text: note.text, key: note.key }, 10);
   const state = new ClusterState();
-  state.trail.load(JSON.parse(JSON.stringify(earlier.encode())), 5);
+  state.trail.load(JSON.parse(JSON.stringify(earlier.encode())));
   const newsOf = (key: string) => applyOnce(state, { kind: 'runNote', atMs: 2, note: { ...note, key } }, 6).news?.kind;
   expect([newsOf('one'), newsOf('two')]).toEqual([undefined, 'runCancelled']);
 });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { logVersionFor } from '../../../node/core/model/settings.ts';
+import { logVersion } from '../../../node/core/model/settings.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
-import { limitsOf } from '../../../node/core/state-machine/cluster-limits.ts';
+import { agentsMaxOf } from '../../../node/core/state-machine/cluster-limits.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
@@ -19,7 +19,7 @@ const join = (node: string, program: 'old' | 'new', boot = 1): Draft => ({
   node,
   boot,
   start: `${node}/${boot}`,
-  profile: program === 'old' ? profile : { ...profile, logVersion: logVersionFor.largeCluster },
+  profile: { ...profile, logVersion: program === 'old' ? logVersion : logVersion + 1 },
 });
 
 const spec = { agentType: 't', source: 'code', strategy: 'least_loaded', capabilities: [], holders: 1 };
@@ -32,36 +32,31 @@ const create = (count: number): Draft => ({
   request: undefined,
 });
 
-const raise: Draft = { kind: 'logVersionRaise', version: logVersionFor.largeCluster };
+const raise: Draft = { kind: 'logVersionRaise', version: logVersion + 1 };
 
 function fill(state: ClusterState, members: number): void {
   while (state.members.size < members) expect(refusalOf(state, join(`n${state.members.size}`, 'new'))).toBeUndefined();
 }
 
 describe('the limits of a cluster', () => {
-  test('a cluster takes 1,000 members, and 5,000 once its log has version 2', () => {
+  test('a cluster takes 5,000 members', () => {
     const state = new ClusterState();
-    fill(state, 1_000);
-    expect(refusalOf(state, join('late', 'new'))).toContain('limit of 1000 members');
-    refusalOf(state, raise);
     fill(state, 5_000);
     expect(refusalOf(state, join('late', 'new'))).toContain('limit of 5000 members');
   });
 
-  test('a cluster takes 50,000 agents, and more once its log has version 2', () => {
+  test('a cluster takes a million agents', () => {
     const state = new ClusterState();
-    expect(refusalOf(state, create(50_000))).toBeUndefined();
-    expect(refusalOf(state, create(1))).toContain('limit of 50000 agents');
-    refusalOf(state, raise);
+    expect(agentsMaxOf(state)).toBe(1_000_000);
     expect(refusalOf(state, create(1))).toBeUndefined();
-    expect(limitsOf(state).agentsMax).toBe(1_000_000);
+    expect(refusalOf(state, create(1_000_000))).toContain('limit of 1000000 agents');
   });
 
-  test('a log of version 2 admits no old program, also after a snapshot', () => {
+  test('a cluster admits no program that does not know its version, also after a snapshot', () => {
     const [raised, state] = [new ClusterState(), new ClusterState()];
     for (const draft of [join('n', 'new'), raise]) refusalOf(raised, draft);
     loadState(state, encodeState(raised));
-    expect(refusalOf(state, join('old', 'old'))).toContain('too old to read a log of version 2');
-    expect(refusalOf(state, join('n', 'old', 2))).toContain('too old to read a log of version 2');
+    expect(refusalOf(state, join('old', 'old'))).toContain(`too old to read a log of version ${logVersion + 1}`);
+    expect(refusalOf(state, join('n', 'old', 2))).toContain(`too old to read a log of version ${logVersion + 1}`);
   });
 });

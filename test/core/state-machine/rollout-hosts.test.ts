@@ -34,7 +34,6 @@ class Scene {
     const decisions = { state, ...proposals(() => {}) } as unknown as Decisions;
     this.rollouts = new RolloutController(this.context as Context, decisions, migrations, reasons, {
       isBeingRemoved: (node) => beingRemoved.has(node),
-      logUpgrade: { raiseUnasked: () => 'a member is too old' },
     });
     for (const [node, images] of [
       ['n1', ['box:1', 'box:2']],

@@ -1,16 +1,21 @@
+import type { Applied } from '../../../node/core/state-machine/applied.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import type { Draft } from '../../../node/core/state-machine/command.ts';
+import type { Command, Draft } from '../../../node/core/state-machine/command.ts';
 import { versionOf } from '../../../node/core/state-machine/type-version.ts';
 
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
 /** A log in which three agents of a type run on the only node. */
 export class Log {
-  readonly state = new ClusterState();
+  readonly state: ClusterState;
   index = 0;
+  readonly #apply: (state: ClusterState, command: Command, index: number) => Applied;
 
-  constructor() {
+  /** The arguments are those of another state machine, such as that of a release. */
+  constructor(state = new ClusterState(), applyCommand = apply) {
+    this.state = state;
+    this.#apply = applyCommand;
     const profile = { name: 'n1', addresses: [], site: 'a', capabilities: [], admin: '', agentsMax: 100 };
     this.apply({ kind: 'memberJoin', node: 'n1', boot: 1, start: 's', profile });
     this.deploy('v1', ['a', 'b', 'c']);
@@ -19,7 +24,7 @@ export class Log {
   apply(draft: Draft) {
     this.index += 1;
     this.state.index = this.index;
-    return apply(this.state, { ...draft, atMs: 7 }, this.index);
+    return this.#apply(this.state, { ...draft, atMs: 7 }, this.index);
   }
 
   deploy(source: string | undefined, names: string[]) {

@@ -254,16 +254,12 @@ describe('versions of a type', () => {
     expect([log.versions(), codeOf(log.type, 1)?.source]).toEqual(['a1 b1 c1 d2 e2', 'v1']);
   });
 
-  test.each([
-    [6, 'a1 b1 c1 d2 e3 f4'],
-    [7, 'a1 b1 c1 d2 e1 f2'],
-  ])('at log version %i, deployments that return to kept code give the versions %s', (version, versions) => {
+  test('deployments that return to kept code give it its old version', () => {
     const log = new Log();
-    log.apply({ kind: 'logVersionRaise', version });
     log.deploy('v2', ['d']);
     log.deploy('v1', ['e']);
     log.deploy('v2', ['f']);
-    expect(log.versions()).toBe(versions);
+    expect(log.versions()).toBe('a1 b1 c1 d2 e1 f2');
   });
 
   test('a version is kept if it may have written the state of an agent that did not answer in an older one', () => {
@@ -352,9 +348,8 @@ describe('an agent that a return has left with the state of a newer version', ()
   }
 
   /** The agent a is in version 1, with a state of version 2. */
-  function afterReturn(logVersion: number): Log {
+  function afterReturn(): Log {
     const log = new Log();
-    log.apply({ kind: 'logVersionRaise', version: logVersion });
     rollOut(log, 'v2', 2);
     rollOutWithoutA(log, undefined, 1);
     return log;
@@ -362,21 +357,18 @@ describe('an agent that a return has left with the state of a newer version', ()
 
   const kept = (log: Log): number[] => typeView(log.state, log.type).versions.map(({ version }) => version);
 
-  test.each([
-    { logVersion: 10, versions: [1, 3] },
-    { logVersion: 11, versions: [1, 2, 3] },
-  ])('at log version $logVersion, an upgrade and a return without it keep the versions $versions', (row) => {
-    const log = afterReturn(row.logVersion);
+  test('an upgrade and a return without it keep the first and the last version that may have written it', () => {
+    const log = afterReturn();
     rollOutWithoutA(log, 'v3', 3);
     rollOutWithoutA(log, undefined, 1);
-    expect([log.agent('a').writtenBy, kept(log)]).toEqual([3, row.versions]);
+    expect([log.agent('a').writtenBy, kept(log)]).toEqual([3, [1, 2, 3]]);
     const copy = new ClusterState();
     loadState(copy, encodeState(log.state));
     expect(copy.agents.get('a')).toEqual(log.agent('a'));
   });
 
   test('however many rollouts end without it, two versions are kept for it, until one ends with it', () => {
-    const log = afterReturn(11);
+    const log = afterReturn();
     for (let version = 3; version <= 12; version++) {
       rollOutWithoutA(log, `v${version}`, version);
       rollOutWithoutA(log, undefined, 1);
@@ -390,13 +382,10 @@ describe('an agent that a return has left with the state of a newer version', ()
     expect(kept(log)).toEqual([13, 14]);
   });
 
-  test.each([
-    { logVersion: 10, away: 'its type is being upgraded', answering: 'its type is being upgraded; move it afterwards' },
-    { logVersion: 11, away: 'move it once it answers again', answering: undefined },
-  ])('at log version $logVersion, a move to a site is refused with "$away"', (row) => {
-    const log = afterReturn(row.logVersion);
-    expect(whyImmovable(log.state, log.agent('a'))).toContain(row.away);
+  test('a move to a site is refused until it answers again', () => {
+    const log = afterReturn();
+    expect(whyImmovable(log.state, log.agent('a'))).toContain('move it once it answers again');
     log.place('a');
-    expect(whyImmovable(log.state, log.agent('a'))).toBe(row.answering);
+    expect(whyImmovable(log.state, log.agent('a'))).toBeUndefined();
   });
 });

@@ -39,14 +39,7 @@ describe('the list of tokens', () => {
     expect(revokedIn(state)).toEqual(['a']);
   });
 
-  test('a full list takes tokens again a week after others have expired', () => {
-    const state = new ClusterState();
-    for (let n = 0; n < limits.tokensMax; n++) refusalOf(state, list(`t${n}`));
-    expect(refusalOf(state, list('late'), 7 * dayMs)).toContain('lists 1000 tokens');
-    expect(refusalOf(state, list('late'), 9 * dayMs)).toBeUndefined();
-  });
-
-  test('a full list drops expired tokens for one with rights, and keeps those that were revoked', () => {
+  test('a full list drops expired tokens, and keeps those that were revoked', () => {
     const state = new ClusterState();
     for (let n = 0; n < limits.tokensMax; n++) refusalOf(state, list(`t${n}`));
     refusalOf(state, revoke('t0'));

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { nodeCodeSource } from '../../../node/core/model/flows/node-code.ts';
-import { logVersionFor } from '../../../node/core/model/settings.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
 import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
 import { Log } from './rollout-log.ts';
@@ -10,9 +9,8 @@ const spec = { strategy: 'least_loaded', capabilities: [], holders: 1 };
 
 test('a type keeps its kind in a deployment, a group and a rollout', () => {
   const log = new Log();
-  log.apply({ kind: 'logVersionRaise', version: logVersionFor.flows });
   const setGroup = (agentType: string, source: string) =>
-    log.apply({ kind: 'groupSet', versioned: true, group: agentType, agentType, replicas: 1, source, ...spec });
+    log.apply({ kind: 'groupSet', group: agentType, agentType, replicas: 1, source, ...spec });
   const upgrade = (type: string, source: string) =>
     log.apply({ kind: 'rolloutBegin', type, source, maxFailures: 0, settleMs: 1 });
   expect(setGroup('f', flows(1)).ok).toBe(true);
@@ -31,10 +29,8 @@ test('a type keeps its kind in a deployment, a group and a rollout', () => {
 
 test('agents of flows are never autonomous, and move to no site', () => {
   const log = new Log();
-  log.apply({ kind: 'logVersionRaise', version: logVersionFor.flows });
   const group = {
     kind: 'groupSet',
-    versioned: true,
     group: 'f',
     agentType: 'f',
     replicas: 1,

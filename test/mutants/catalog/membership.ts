@@ -96,8 +96,10 @@ export const membership: readonly Mutant[] = [
     name: 'log-version-follows-the-leader',
     area,
     what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
-    file: 'node/core/membership/log-upgrade.ts',
-    edits: [{ from: 'const reason = this.#whoIsTooOld(feature, excuses);', to: 'const reason = undefined;' }],
+    file: 'node/core/membership/cluster-version.ts',
+    edits: [
+      { from: 'Math.min(version, profile.logVersion ?? logVersion)', to: 'Math.max(version, profile.logVersion ?? 0)' },
+    ],
     foundAfter: 18,
   },
   {

@@ -41,7 +41,6 @@ test('the receiver gets no change of a key, and nothing below its level', () => 
   expect(receiving([5], 'warn').isUpToDate).toBe(true);
 });
 
-test('the webhook stays off only if a member may be too old for it', () => {
+test('a webhook that stays off is not up to date', () => {
   expect(new Notified('info').isUpToDate).toBe(false);
-  expect(new Notified('info', true).isUpToDate).toBe(true);
 });

@@ -26,7 +26,8 @@ test('a leader that overlooks earlier loans is a violation', () => {
 test('a batch of usage that counts again when it is repeated is a violation', () => {
   const { count } = UsageLedger.prototype;
   vi.spyOn(UsageLedger.prototype, 'count').mockImplementation(function (this: UsageLedger, batch) {
-    count.call(this, batch, () => false, false);
+    this.batches.clear();
+    count.call(this, batch, () => true);
   });
   expect(runPlan(plan).violation?.what).toMatch(/is counted [2-9] times/);
 });

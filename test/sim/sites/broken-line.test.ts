@@ -25,8 +25,7 @@ test('plans with sites have every part of ordinary plans that is not left out, a
   const ordinary = partsOf(seeds.map((seed) => drawPlan(seed, { nodes: 3, minutes: 0.01 })));
   expect([...partsOf(plans), ...leftOutWithSites]).toEqual(expect.arrayContaining(ordinary));
   expect(partsOf(plans)).toEqual(expect.arrayContaining(['mixedSettings', 'isKeyless', 'isTraced', 'extensions']));
-  expect(partsOf(plans)).toEqual(expect.arrayContaining(['picky', 'backups', 'tallies']));
-  expect(new Set(plans.flatMap(({ upgrades }) => upgrades?.from ?? []))).toEqual(new Set([4, 5, 6, 7, 8, 9, 10]));
+  expect(partsOf(plans)).toEqual(expect.arrayContaining(['picky', 'backups', 'tallies', 'upgrades']));
   expect(new Set(plans.map(({ workload }) => workload.holders)).size).toBe(5);
   expect(new Set(plans.flatMap(({ remoteSites }) => remoteSites?.brokenLine?.how ?? []))).toEqual(new Set(lineBreaks));
   expect(plans.some(({ remoteSites }) => remoteSites?.movesBuiltinType)).toBe(true);

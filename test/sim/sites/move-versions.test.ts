@@ -1,5 +1,4 @@
 import { expect, test } from 'vitest';
-import { logVersionFor } from '../../../node/core/model/settings.ts';
 import { isRollback } from '../../../node/core/model/version-change.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
@@ -112,7 +111,6 @@ test('an agent that a rollback has left moves to a site once it answers again', 
   home.result({ type: 'upgrade', ...upgrade });
   failInNewVersion(home);
   expect(roaming.move('eu-1')).toContain('move it once it answers again');
-  expect(home.result({ type: 'status' }).logVersion).toBe(logVersionFor.sites);
   repair();
   expect(roaming.move('eu-1')).toBe('ok');
   expect(roaming.miscounted()).toEqual([]);
@@ -139,22 +137,15 @@ test('an agent does not move before its code has converted its state, which the 
   expect(roaming.miscounted()).toEqual([]);
 });
 
-test('a site whose log is too old to release such an agent says so, and the advised upgrade frees the agent', () => {
+test('an agent that a rollback at its site has left moves home once it answers again', () => {
   const { roaming, failInNewVersion, repair } = withFailures('left at the site');
-  const { home, site, sites } = roaming;
+  const { home, site } = roaming;
   roaming.progress(1);
   expect(roaming.move('eu-1')).toBe('ok');
   home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'upgrade', ...upgrade } });
   failInNewVersion(site);
   expect(roaming.move(undefined)).toContain('a rollout has ended without it; move it once it answers again');
   repair();
-  expect(roaming.move(undefined)).toMatch(/the site's log is below version 11; upgrade its type at the site/);
-  expect(site.result({ type: 'status' }).logVersion).toBe(logVersionFor.sites);
-
-  const corrected = { ...upgrade, source: 'corrected', settleMs: 100 };
-  home.result({ type: 'upgrade', ...corrected });
-  home.result({ type: 'siteOrder', site: 'eu-1', order: { kind: 'upgrade', ...corrected } });
-  sites.runFor(5_000);
   expect(roaming.move(undefined)).toBe('ok');
   expect(roaming.miscounted()).toEqual([]);
 });

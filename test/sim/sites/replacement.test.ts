@@ -53,12 +53,6 @@ test.each([roamer, 'envoy-1'])("%s stays home's, and confined, when a restore at
   if (agent === roamer) expect(roaming.move(undefined)).toBe('ok');
 });
 
-test("a site does not replace home's agent while a member would take it from home", () => {
-  const roaming = new Roaming('too old', { nodes: 1, plan: { settings: { logVersionMax: 8 } } });
-  expect(roaming.move('eu-1')).toBe('ok');
-  expect(said(roaming.site.ask(backUp(roaming, roamer).operation))).toMatch(/^commandInvalid.*log version 9/);
-});
-
 test('a site does not replace an agent whose seal for a move home is proposed', () => {
   const roaming = new Roaming('replaced at the seal');
   const { home, site, sites } = roaming;

@@ -155,17 +155,16 @@ export type RestoreCommand =
   | { kind: 'indexRaise'; above: number }
   /** Forgets the oldest unused types until the wanted ones fit; none if too few may go. */
   | ({ kind: 'typesForget' } & TypeRoom)
-  /** `pauses` is missing for a move between clusters, and in the entries of earlier releases. */
+  /** `pauses` is missing for a move between clusters. */
   | ({ kind: 'agentsRestore'; pauses?: true } & AgentsRestoration)
   /** A majority of these holders has the checkpoint of the agent that was created at that index. */
   | { kind: 'agentArrive'; agent: string; created: number; holders: string[] }
-  | { kind: 'restoreBegin'; source: RestoreSource; pauses?: true }
+  | { kind: 'restoreBegin'; source: RestoreSource }
   /** `batch` counts from 0. */
   | { kind: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
   /** `inUse`: the keys that verify tokens on the leader, which may come from its file. */
   | { kind: 'restoreAccess'; id: string; records: RestoredRecord[]; keys?: RestoredKeys | undefined; inUse: string[] }
-  /** Only the entries of earlier releases have `keys` and `inUse`. */
-  | { kind: 'restoreEnd'; id: string; keys?: RestoredKeys; inUse?: string[] }
+  | { kind: 'restoreEnd'; id: string }
   | ({ kind: 'restoreResume' } & RestoreTarget)
   | ({ kind: 'restoreAbandon' } & RestoreTarget)
   /** Removes the rest of an abandoned restore, once its agents are deleted. */

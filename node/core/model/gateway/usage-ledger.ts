@@ -52,26 +52,21 @@ export const addedRows = (row: UsageRow, before: UsageRow | undefined): UsageRow
 /** What the calls of models have cost, by day, type and agent. */
 export class UsageLedger {
   readonly #days = new Map<string, Map<string, UsageRow>>();
-  /** The id of each node's last batch. Where former members are remembered, the newest batch comes last. */
-  readonly #batches = new Map<NodeId, string>();
+  /** The id of each node's last batch, the newest last. Only `count` and migrations change the map. */
+  readonly batches = new Map<NodeId, string>();
 
   /** From the oldest day on. */
   rows(): UsageRow[] {
     return [...this.#days.keys()].sort().flatMap((day) => [...(this.#days.get(day)?.values() ?? [])]);
   }
 
-  /** The nodes that have reported usage and are no members any more. */
-  formerMembers(isMember: (node: NodeId) => boolean): NodeId[] {
-    return [...this.#batches.keys().filter((node) => !isMember(node))];
-  }
-
-  /** A batch counts once, however often it comes. Older log versions remember no former member. */
-  count({ node, id, rows }: UsageBatch, isMember: (node: NodeId) => boolean, remembersFormer: boolean): void {
-    if (this.#batches.get(node) === id) return;
-    const former = this.formerMembers(isMember);
-    for (const other of remembersFormer ? former.slice(0, -formerMembersMax) : former) this.#batches.delete(other);
-    if (remembersFormer) this.#batches.delete(node);
-    this.#batches.set(node, id);
+  /** A batch counts once, however often it comes, also from one of the last `formerMembersMax` forgotten members. */
+  count({ node, id, rows }: UsageBatch, isMember: (node: NodeId) => boolean): void {
+    if (this.batches.get(node) === id) return;
+    const former = [...this.batches.keys().filter((other) => !isMember(other))];
+    for (const other of former.slice(0, -formerMembersMax)) this.batches.delete(other);
+    this.batches.delete(node);
+    this.batches.set(node, id);
     for (const row of rows) {
       const day = this.#dayOf(row);
       const own = day.has(usageKeyOf(row)) || day.size < agentsOfDayMax ? row : { ...row, agent: '' };
@@ -88,14 +83,14 @@ export class UsageLedger {
   }
 
   encode(): StoredUsage {
-    return { rows: this.rows(), batches: [...this.#batches] };
+    return { rows: this.rows(), batches: [...this.batches] };
   }
 
   load({ rows, batches }: StoredUsage): void {
     this.#days.clear();
-    this.#batches.clear();
+    this.batches.clear();
     for (const row of rows) this.#dayOf(row).set(usageKeyOf(row), row);
-    for (const [node, id] of batches) this.#batches.set(node, id);
+    for (const [node, id] of batches) this.batches.set(node, id);
   }
 
   #dayOf({ day }: UsageRow): Map<string, UsageRow> {

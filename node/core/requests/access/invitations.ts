@@ -14,12 +14,10 @@ import { errors, refusal } from '../../model/errors.ts';
 import { whyNotRedeem } from '../../state-machine/access/invitation-apply.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { refuseInLog } from '../conclusion.ts';
-import type { Operator } from '../operator.ts';
 
 interface Leader {
   context: Context;
   decisions: Decisions;
-  operator: Operator;
   keys: KeyRotation;
 }
 
@@ -46,11 +44,11 @@ function outcomeOf({ context, decisions }: Leader, id: string): Outcome<'invite'
 }
 
 export function invite(at: Leader, { invitation, validMs }: OperationOf<'invite'>, by: Serial, done: Done<'invite'>) {
-  const reason =
-    at.keys.inUse.ring.network.length === 0
-      ? 'the cluster runs without a network key and takes no invitations: any node can join with CONCLAVE_JOIN'
-      : at.operator.raiseLogVersion('access');
-  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  if (at.keys.inUse.ring.network.length === 0) {
+    const reason =
+      'the cluster runs without a network key and takes no invitations: any node can join with CONCLAVE_JOIN';
+    return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  }
   at.decisions.propose({ kind: 'invitationCreate', invitation, validMs, by }, (result) =>
     done(result.ok ? outcomeOf(at, invitation.id) : result),
   );

@@ -5,15 +5,12 @@ import type { Decisions } from '../../log/decisions.ts';
 import type { KeyRotation } from '../../membership/key-rotation.ts';
 import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
 import { type ErrorBody, errors } from '../../model/errors.ts';
-import { logVersionFor } from '../../model/settings.ts';
-import { holdersBelow, neverRotatedText, withFileKeys } from '../../state-machine/access/key-apply.ts';
+import { holdersBelow, withFileKeys } from '../../state-machine/access/key-apply.ts';
 import { nameOf } from '../../state-machine/member-name.ts';
 import { refuseInLog } from '../conclusion.ts';
-import type { Operator } from '../operator.ts';
 
 interface KeyParts {
   decisions: Decisions;
-  operator: Operator;
   keys: KeyRotation;
 }
 
@@ -64,11 +61,10 @@ export function rotateKey(at: KeyParts, asked: OperationOf<'rotateKey'>, by: Ser
   const { keys, admissions } = at.decisions.state;
   const newest = asked.kind === 'join' ? admissions.joinKey : keys.signing.at(-1);
   if (asked.kind !== 'network' && newest?.key === asked.publicKey) return done({ ok: true, result: keysView(at) });
-  const reason =
-    asked.kind === 'network' && ring.network.length === 0
-      ? 'the cluster runs without a network key, so there is none to replace'
-      : at.operator.raiseLogVersion('access');
-  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  if (asked.kind === 'network' && ring.network.length === 0) {
+    const reason = 'the cluster runs without a network key, so there is none to replace';
+    return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  }
   if (asked.kind === 'join') return propose(at, { kind: 'joinKeySet', key: asked.publicKey }, by, done);
   const command: KeyCommand =
     asked.kind === 'network' ? { kind: 'networkKeyOrder' } : { kind: 'signingKeyAdd', key: asked.publicKey, inUse };
@@ -81,9 +77,6 @@ export function retireKeys(
   by: Serial,
   done: Done<'retireKeys'>,
 ): void {
-  // Such a cluster has never rotated a key, and its older nodes would not understand the command.
-  if (at.decisions.state.logVersion < logVersionFor.access)
-    return refuseInLog(at.decisions, errors.commandInvalid({ reason: neverRotatedText(kind) }), by, done);
   // A rotation has copied the key from the file into the log, where a retirement spares only the newest.
   const isSuperseded =
     at.decisions.state.keys.signing.slice(0, -1).some(({ key }) => key === spares) ||

@@ -60,12 +60,8 @@ export class Removals {
     // The log has refused an earlier copy, and answers this one the same way.
     if (this.#decisions.state.isDecided(by)) return this.#refuse(asked, errors.outcomeUnknown({ what: 'removal' }));
     // A removal that cannot follow must not cost the node its vote.
-    const reason = this.#manager.logUpgrade.whoIsTooOld('access', node);
     const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);
-    const error =
-      reason === undefined
-        ? whyNotRemove(this.#decisions.state, this.#commandFor(order), isSilent)
-        : errors.commandInvalid({ reason });
+    const error = whyNotRemove(this.#decisions.state, this.#commandFor(order), isSilent);
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
     this.#advance(asked);
@@ -107,10 +103,7 @@ export class Removals {
   #prepare(node: NodeId): (() => ConclaveError) | undefined {
     const { state } = this.#decisions;
     const name = nameOf(state, node);
-    if (!this.#votes(node)) {
-      const reason = this.#manager.logUpgrade.raise('access', node);
-      return reason === undefined ? undefined : () => errors.commandInvalid({ reason });
-    }
+    if (!this.#votes(node)) return undefined;
     const silent = this.#manager.voters.silentWithout(node);
     if (silent !== undefined)
       return () => errors.removalLosesMajority({ node: name, silent: silent.map((voter) => nameOf(state, voter)) });

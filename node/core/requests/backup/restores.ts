@@ -5,12 +5,9 @@ import type { Context } from '../../interface/context.ts';
 import type { Done, OperationOf } from '../../interface/operation.ts';
 import type { RestoreStatus } from '../../interface/restore-operations.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import type { RestoredRecord } from '../../model/backup/restore.ts';
 import { indexAfterBackup } from '../../model/backup/restore.ts';
 import type { Clearance } from '../../model/deletion.ts';
 import { errors } from '../../model/errors.ts';
-import { needsBlobs } from '../../model/flows/blob-references.ts';
-import type { LogFeature } from '../../model/settings.ts';
 import { needsRoom } from '../../placement/type-room.ts';
 import type { Holder } from '../../replication/holder.ts';
 import type { Result } from '../../state-machine/applied.ts';
@@ -22,18 +19,17 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
-import { hasNewMembers, whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
+import { whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
 import type { CodeProposals } from '../code-proposals.ts';
-import { conclude, refuseInLog } from '../conclusion.ts';
+import { conclude } from '../conclusion.ts';
 import { Uploads } from './uploads.ts';
 
 type Declared = Omit<OperationOf<'restoreAgents'>, 'type'>;
 type StatusDone = Done<'restoreStatus'>;
 type OnResult = (result: Result) => void;
-type OnRefusal = Parameters<typeof refuseInLog>[3];
 
 /** Maximum number of times that a step of a restore waits for proposed commands. */
 const waitsMax = 16;
@@ -45,7 +41,6 @@ export class Restores {
   readonly uploads: Uploads;
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #manager: Pick<Manager, 'logUpgrade'>;
   readonly #codeProposals: CodeProposals;
   readonly #guard: DeletionGuard;
   /** Number of `restoreBegin` commands on their way to the log. */
@@ -63,7 +58,6 @@ export class Restores {
     this.#codeProposals = codeProposals;
     this.#context = context;
     this.#decisions = decisions;
-    this.#manager = manager;
     this.uploads = new Uploads(context, decisions, holder, manager);
   }
 
@@ -106,22 +100,19 @@ export class Restores {
     if (taken !== undefined) return conclude(this.#decisions, errors.agentExists({ agent: taken }), by, answer);
     const moving = this.#movingIn(restoration);
     if (moving !== undefined) return conclude(this.#decisions, errors.agentSealed({ agent: moving }), by, answer);
-    const replaced = replacedBy(state, restoration);
-    const isOfHome = replaced !== undefined && state.home.agents.has(replaced.id);
-    const feature = isOfHome ? 'replacedAgentsOfHome' : featureOf([{ kind: 'code', code }]);
     const added = newAgentsOf(state, restoration);
     const isNew = added.length > 0;
     // No type is forgotten for a command that the log will refuse.
     const needsType = isNew && whyNotRestore(state, restoration, added) === undefined;
-    if (needsType && !this.#makeRoom([code.type], by, answer)) return;
-    if (!this.#prepare(isNew ? above : undefined, by, answer, feature)) return;
+    if (needsType) this.#makeRoom([code.type]);
+    if (isNew) this.#raiseIndex(above);
     const draft = { kind: 'agentsRestore', id, above, code, agents, replaces, pauses: true, by, cleared } as const;
     this.#codeProposals.proposeWithCode(code.type, draft, answer);
   }
 
   /**
    * The replaced agent, if a move needs it. Its replacement would not be sealed, and would run beside the agent on the
-   * other side. The leader checks this, since nodes of all versions must apply an entry alike.
+   * other side.
    */
   #movingIn(restoration: Declared): string | undefined {
     const { state } = this.#decisions;
@@ -141,37 +132,34 @@ export class Restores {
     const isNew = !isHeld(state, source.id);
     const refused = isNew ? whyNotBegin(state) : undefined;
     if (refused !== undefined) return conclude(this.#decisions, refused, by, this.#withStatus(done));
-    const above = isNew ? indexAfterBackup(source, this.#context.wallMs) : undefined;
-    if (!this.#makeRoom(types, by, done) || !this.#prepare(above, by, done)) return;
+    this.#makeRoom(types);
+    if (isNew) this.#raiseIndex(indexAfterBackup(source, this.#context.wallMs));
     this.#beginning += 1;
-    this.#propose({ kind: 'restoreBegin', source, pauses: true, by }, (outcome) => {
+    this.#propose({ kind: 'restoreBegin', source, by }, (outcome) => {
       this.#beginning -= 1;
       done(outcome);
     });
   }
 
   addRecords({ id, batch, records }: OperationOf<'restoreRecords'>, by: Serial, done: StatusDone): void {
-    const feature = marksSecret(this.#decisions, records) ? 'restoredProviderKeys' : featureOf(records);
-    if (this.#prepare(undefined, by, done, feature))
-      this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
+    this.#propose({ kind: 'restoreRecords', id, batch, records, by }, done);
   }
 
   end({ id }: OperationOf<'restoreEnd'>, by: Serial, done: StatusDone): void {
     // All agents start at once (ADR 47).
     this.#decisions.raft.expectLoad(this.#context.nowMs);
-    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreEnd', id, by }, done);
+    this.#propose({ kind: 'restoreEnd', id, by }, done);
   }
 
   addAccess({ id, records, keys }: OperationOf<'restoreAccess'>, inUse: string[], by: Serial, done: StatusDone): void {
-    if (this.#prepare(undefined, by, done))
-      this.#propose({ kind: 'restoreAccess', id, records, keys, inUse, by }, done);
+    this.#propose({ kind: 'restoreAccess', id, records, keys, inUse, by }, done);
   }
 
   endPause(operation: OperationOf<'restoreResume' | 'restoreAbandon'>, by: Serial, done: StatusDone): void {
     const { type: kind, id, name, created } = operation;
     // The code of all agents starts at once (ADR 47).
     if (name === undefined) this.#decisions.raft.expectLoad(this.#context.nowMs);
-    if (this.#prepare(undefined, by, done)) this.#propose({ kind, id, name, created, by }, done);
+    this.#propose({ kind, id, name, created, by }, done);
   }
 
   addTies(operation: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
@@ -180,15 +168,11 @@ export class Restores {
   }
 
   #addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
-    // This is checked before the proposal: a new rule in the state machine would make older nodes diverge.
     const reason = whyNotTakeOver(this.#decisions.state, ties);
     if (reason !== undefined)
       return conclude(this.#decisions, errors.restoreRefused({ reason }), by, this.#withStatus(done));
     const left = ties.map((tie) => withoutOwners(this.#decisions.state, tie));
-    // Beside an older node the take-over goes on, and those agents stay the owner's.
-    if (left.some((tie) => hasNewMembers(this.#decisions.state, tie)))
-      this.#manager.logUpgrade.raiseUnasked('takenOverMembers');
-    if (this.#prepare(undefined, by, done)) this.#propose({ kind: 'restoreTies', id, ties: left, by }, done);
+    this.#propose({ kind: 'restoreTies', id, ties: left, by }, done);
   }
 
   status(name?: string): RestoreStatus {
@@ -218,21 +202,14 @@ export class Restores {
     attempt(0);
   }
 
-  /** Proposes to forget unused types if the wanted ones would exceed the limit. Returns false after a refusal. */
-  #makeRoom(wanted: string[], by: Serial, done: OnRefusal): boolean {
-    if (!needsRoom(this.#decisions, { wanted })) return true;
-    if (!this.#prepare(undefined, by, done, 'typesForgotten')) return false;
-    this.#decisions.propose({ kind: 'typesForget', wanted });
-    return true;
+  /** Proposes to forget unused types if the wanted ones would exceed the limit. */
+  #makeRoom(wanted: string[]): void {
+    if (needsRoom(this.#decisions, { wanted })) this.#decisions.propose({ kind: 'typesForget', wanted });
   }
 
-  /** Proposes the version and the index that the next command needs. Returns false after a refusal. */
-  #prepare(above: number | undefined, by: Serial, done: OnRefusal, feature: LogFeature = 'restore'): boolean {
-    const reason = this.#manager.logUpgrade.raise(feature);
-    if (reason !== undefined) refuseInLog(this.#decisions, errors.commandInvalid({ reason }), by, done);
-    else if (above !== undefined && above > this.#decisions.state.index)
-      this.#decisions.propose({ kind: 'indexRaise', above });
-    return reason === undefined;
+  /** Proposes to skip log indexes, so that the next command has an index above `above`. */
+  #raiseIndex(above: number): void {
+    if (above > this.#decisions.state.index) this.#decisions.propose({ kind: 'indexRaise', above });
   }
 
   #propose(draft: Draft, done: StatusDone): void {
@@ -246,28 +223,3 @@ export class Restores {
 
 const replacedBy = (state: ClusterState, { agents, replaces }: Declared): AgentRecord | undefined =>
   agents.map(({ name }) => state.agents.get(name)).find((agent) => agent?.created === replaces);
-
-/**
- * Whether the records have a provider's key under whose name this cluster has a secret that agents would get. A provider
- * that is restored with it marks that secret in every version of the log.
- */
-function marksSecret(decisions: Decisions, records: readonly RestoredRecord[]): boolean {
-  const { secrets, providers } = decisions.state.gateway;
-  const put = [...decisions.proposedDrafts()].flatMap((draft) => (draft.kind === 'secretPut' ? [draft.secret] : []));
-  const open = new Set([...secrets.filter(({ isForProvider }) => !isForProvider), ...put].map(({ name }) => name));
-  for (const record of records) {
-    if (record.kind === 'secret' && record.isForProvider && open.has(record.name)) return true;
-    if (record.kind === 'provider' && providers.every(({ name }) => name !== record.provider.name))
-      open.delete(record.provider.secret ?? '');
-  }
-  return false;
-}
-
-/** A backup without flows, blobs, secrets and providers leaves the way back to an older program open. */
-function featureOf(records: readonly RestoredRecord[]): LogFeature {
-  const isOfFlows = (record: RestoredRecord): boolean =>
-    record.kind === 'code'
-      ? needsBlobs(record.code.source ?? '')
-      : ['provider', 'secret', 'usage'].includes(record.kind);
-  return records.some(isOfFlows) ? 'flows' : 'restore';
-}

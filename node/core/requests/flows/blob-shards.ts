@@ -4,7 +4,7 @@ import type { Decisions } from '../../log/decisions.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
 import { nodeCodeSource } from '../../model/flows/node-code.ts';
-import { type LogFeature, limits } from '../../model/settings.ts';
+import { limits } from '../../model/settings.ts';
 import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { hasRecoveryQuorum } from '../../state-machine/sealing.ts';
@@ -13,19 +13,10 @@ import { hasRecoveryQuorum } from '../../state-machine/sealing.ts';
  * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the
  * answer to the task, which is then sent again; undefined if the operation creates no shard here.
  */
-export function createShard(
-  operation: Operation,
-  {
-    decisions,
-    operator,
-  }: { decisions: Decisions; operator: { raiseLogVersion(feature: LogFeature): string | undefined } },
-): ConclaveError | undefined {
+export function createShard(operation: Operation, { decisions }: { decisions: Decisions }): ConclaveError | undefined {
   if (operation.type !== 'task' || !isCommandTask(operation.task)) return undefined;
   const { agent } = operation;
   if (shardOf(agent) === undefined || !decisions.mayLead()) return undefined;
-  // An older node could not run the shard.
-  const reason = operator.raiseLogVersion('flows');
-  if (reason !== undefined) return errors.commandInvalid({ reason });
   const { state } = decisions;
   // The request is sent again and again, and each refused command would stay in the log.
   if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, blobsType) === undefined) {
@@ -41,8 +32,6 @@ export function createShard(
       holders: 3,
       // Other agents need their code from it, so it is placed first and never preempted.
       priority: limits.agentPriorityMax,
-      versioned: true,
-      replacesType: true,
     });
   }
   return errors.agentNotReady({ agent });

@@ -2,10 +2,8 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Done, OperationOf } from '../../interface/operation.ts';
 import type { Check } from '../../interface/operation-check.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import { errors, refusal } from '../../model/errors.ts';
 import { type RunNote, runNoteEvents } from '../../model/flows/run-note.ts';
 import { isObject } from '../../primitives/plain-json.ts';
-import type { Operator } from '../operator.ts';
 
 const noteLengthMax = 4_096;
 
@@ -20,13 +18,11 @@ export const checkRunNote: Check = ({ note }) =>
     : 'note';
 
 export function noteRun(
-  { decisions, operator }: { decisions: Decisions; operator: Operator },
+  { decisions }: { decisions: Decisions },
   { note }: OperationOf<'noteRun'>,
   by: Serial,
   done: Done<'noteRun'>,
 ): void {
-  const reason = operator.raiseLogVersion('flows');
-  if (reason !== undefined) return done(refusal(errors.commandInvalid({ reason })));
   decisions.propose({ kind: 'runNote', note, by }, (result) =>
     done(result.ok ? { ok: true, result: { key: note.key } } : result),
   );

@@ -5,13 +5,10 @@ import { errors } from '../../model/errors.ts';
 import { defaultProvider, type Provider } from '../../model/gateway/provider.ts';
 import { deleteCommand } from '../../model/gateway/secret.ts';
 import type { UsageRow } from '../../model/gateway/usage-ledger.ts';
-import { logVersionFor } from '../../model/settings.ts';
 import { secretViews } from '../../state-machine/appliers/gateway-apply.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import type { GatewayCommand } from '../../state-machine/gateway-table.ts';
-import type { NodeId } from '../../wire/message.ts';
 import { refuseInLog } from '../conclusion.ts';
-import type { Operator } from '../operator.ts';
 
 type Change = OperationOf<
   'putSecret' | 'deleteSecret' | 'setProvider' | 'deleteProvider' | 'shareSecretKey' | 'reportUsage'
@@ -67,40 +64,14 @@ function whyKeyWouldLeak(decisions: Decisions, change: Change): string | undefin
   );
 }
 
-/** Whether the next batch of usage would make an older log version drop the last batch of a forgotten node. */
-function wouldDropBatch(decisions: Decisions): boolean {
-  const { logVersion, gateway, members } = decisions.state;
-  if (logVersion >= logVersionFor.usageOfFormerMembers) return false;
-  const drafts = [...decisions.proposedDrafts()];
-  const forgotten = drafts.flatMap((draft) => (draft.kind === 'membersForget' ? draft.members : []));
-  const stays = (node: NodeId): boolean => members.has(node) && !forgotten.some((one) => one.node === node);
-  const isProposed = drafts.some((draft) => draft.kind === 'usageReport' && !stays(draft.batch.node));
-  return isProposed || gateway.usage.formerMembers(stays).length > 0;
-}
-
 export function changeGateway<T extends Change['type']>(
-  { decisions, operator }: { decisions: Decisions; operator: Operator },
+  { decisions }: { decisions: Decisions },
   change: Change,
   by: Serial,
   done: Done<T>,
 ): void {
-  // Such a cluster has nothing to delete, so the request must not shut older programs out.
-  if (decisions.state.logVersion < logVersionFor.flows) {
-    if (change.type === 'deleteProvider')
-      return refuseInLog(decisions, errors.providerUnknown({ name: change.name }), by, done);
-    if (change.type === 'deleteSecret')
-      return refuseInLog(
-        decisions,
-        errors.secretUnknown({ name: change.name, type: change.agentType ?? null }),
-        by,
-        done,
-      );
-  }
-  const reason = whyKeyWouldLeak(decisions, change) ?? operator.raiseLogVersion('flows');
+  const reason = whyKeyWouldLeak(decisions, change);
   if (reason !== undefined) return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
-  // If an older member blocks the new log version, the batch is proposed anyway: a repetition may then count twice.
-  if (change.type === 'reportUsage' && wouldDropBatch(decisions))
-    operator.raiseLogVersionUnasked('usageOfFormerMembers');
   decisions.propose({ ...commandOf(change), by }, (result) =>
     done(result.ok ? { ok: true, result: resultOf(change, decisions.state) as Results[T] } : result),
   );

@@ -2,7 +2,6 @@ import { containerOf, inboxType, operatorsInbox } from '../../hub/inbox-name.ts'
 import type { Context } from '../../interface/context.ts';
 import type { Results } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import type { LogUpgrade } from '../../membership/log-upgrade.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
 import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
@@ -26,15 +25,13 @@ export function isOrphan(state: ClusterState, agent: string): boolean {
 export class Inboxes {
   readonly #context: Context;
   readonly #decisions: Decisions;
-  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
   /** Since when this leader has seen each inbox without its container, ms. */
   #orphans = new Map<string, number>();
   #sweptMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, decisions: Decisions, logUpgrade: Pick<LogUpgrade, 'raise'>) {
+  constructor(context: Context, decisions: Decisions) {
     this.#context = context;
     this.#decisions = decisions;
-    this.#logUpgrade = logUpgrade;
   }
 
   /**
@@ -46,9 +43,6 @@ export class Inboxes {
     const { inboxSource } = this.#context.settings;
     const isWanted = agent === operatorsInbox || state.registrants.has(containerOf(agent) ?? '');
     if (!isWanted || inboxSource === undefined || !this.#decisions.mayLead()) return undefined;
-    // An older node would let every token read the inbox.
-    const reason = this.#logUpgrade.raise('registrants');
-    if (reason !== undefined) return errors.commandInvalid({ reason });
     // The request is sent again and again, and each refused command would stay in the log.
     if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, inboxType) === undefined) {
       this.#decisions.proposeOnce('inboxCreate', agent, {
@@ -62,8 +56,6 @@ export class Inboxes {
         strategy: 'least_loaded',
         capabilities: [],
         holders: 3,
-        versioned: true,
-        replacesType: true,
       });
     }
     return errors.agentNotReady({ agent });

@@ -1,7 +1,6 @@
 import type { Hosting } from '../../hosting/hosting.ts';
 import type { Context } from '../../interface/context.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import type { LogUpgrade } from '../../membership/log-upgrade.ts';
 import { Inboxes } from './inboxes.ts';
 import { NodeCalls } from './node-calls.ts';
 import { StepWaits } from './step-waits.ts';
@@ -12,8 +11,8 @@ export class HubParts {
   readonly stepWaits: StepWaits;
   readonly nodeCalls: NodeCalls;
 
-  constructor(context: Context, decisions: Decisions, hosting: Hosting, logUpgrade: LogUpgrade) {
-    this.inboxes = new Inboxes(context, decisions, logUpgrade);
+  constructor(context: Context, decisions: Decisions, hosting: Hosting) {
+    this.inboxes = new Inboxes(context, decisions);
     this.stepWaits = new StepWaits(context, hosting);
     this.nodeCalls = new NodeCalls(context);
   }

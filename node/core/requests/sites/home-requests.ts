@@ -3,10 +3,9 @@ import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import { errors, refusal } from '../../model/errors.ts';
 import { allowanceDefault, changedAllowance } from '../../model/sites/allowance.ts';
 import type { HomeCommand } from '../../model/sites/home.ts';
-import type { Result } from '../../state-machine/applied.ts';
 import { afterEffect, refuseInLog } from '../conclusion.ts';
 import { homeLine } from './home-line.ts';
-import { neverHadSites, type SiteParts } from './site-requests.ts';
+import { type SiteParts } from './site-requests.ts';
 
 export function readHome({ decisions, sites }: SiteParts): Outcome<'home'> {
   const { record, agents, lastEvent, eventsFrom } = decisions.state.home;
@@ -23,18 +22,17 @@ export function readHome({ decisions, sites }: SiteParts): Outcome<'home'> {
 
 export function joinHome(at: SiteParts, operation: OperationOf<'homeJoin'>, by: Serial, done: Done<'homeJoin'>): void {
   const { home } = operation;
-  const isOwn = home.cluster === at.context.out.cluster;
-  const reason = isOwn ? 'a cluster cannot be a site of itself' : at.operator.raiseLogVersion('sites');
-  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
+  if (home.cluster === at.context.out.cluster)
+    return refuseInLog(
+      at.decisions,
+      errors.commandInvalid({ reason: 'a cluster cannot be a site of itself' }),
+      by,
+      done,
+    );
   const allow = changedAllowance(allowanceDefault, operation.allow ?? {});
   at.decisions.propose({ kind: 'homeJoin', home, allow, by }, (result) =>
     done(result.ok ? afterEffect(readHome(at)) : result),
   );
-}
-
-function propose({ decisions }: SiteParts, command: HomeCommand, by: Serial, done: (result: Result) => void): void {
-  if (neverHadSites(decisions.state)) refuseInLog(decisions, errors.homeUnknown({}), by, done);
-  else decisions.propose({ ...command, by }, done);
 }
 
 export function changeHome(
@@ -52,11 +50,11 @@ export function changeHome(
           credentials: operation.credentials,
           ...(operation.siteId !== undefined && { siteId: operation.siteId }),
         };
-  propose(at, command, by, (result) => done(result.ok ? afterEffect(readHome(at)) : result));
+  at.decisions.propose({ ...command, by }, (result) => done(result.ok ? afterEffect(readHome(at)) : result));
 }
 
 export function leaveHome(at: SiteParts, _: OperationOf<'homeLeave'>, by: Serial, done: Done<'homeLeave'>): void {
   const { record, agents } = at.decisions.state.home;
   const left = { site: record?.site ?? '', agents: [...agents] };
-  propose(at, { kind: 'homeLeave' }, by, (result) => done(result.ok ? { ok: true, result: left } : result));
+  at.decisions.propose({ kind: 'homeLeave', by }, (result) => done(result.ok ? { ok: true, result: left } : result));
 }

@@ -2,9 +2,7 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Context } from '../../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
-import type { LogUpgrade } from '../../membership/log-upgrade.ts';
 import { errors, refusal } from '../../model/errors.ts';
-import { logVersionFor } from '../../model/settings.ts';
 import { hasEnded } from '../../model/sites/move.ts';
 import { lostIn } from '../../primitives/loss-text.ts';
 import type { Result } from '../../state-machine/applied.ts';
@@ -29,20 +27,13 @@ export class SiteAgentRequests {
   readonly #decisions: Decisions;
   readonly #state: ClusterState;
   readonly #views: { agent(id: string): AgentView | undefined };
-  readonly #logUpgrade: Pick<LogUpgrade, 'raise'>;
   #waiters: { untilMs: number; answer: Waiter }[] = [];
 
-  constructor(
-    context: Context,
-    decisions: Decisions,
-    views: { agent(id: string): AgentView | undefined },
-    logUpgrade: Pick<LogUpgrade, 'raise'>,
-  ) {
+  constructor(context: Context, decisions: Decisions, views: { agent(id: string): AgentView | undefined }) {
     this.#context = context;
     this.#decisions = decisions;
     this.#state = decisions.state;
     this.#views = views;
-    this.#logUpgrade = logUpgrade;
   }
 
   #viewOf(agent: string): Outcome<'siteMove'> {
@@ -72,13 +63,9 @@ export class SiteAgentRequests {
     const isThere = site === undefined ? away === undefined && isAtHome : away?.site.name === site;
     if (same !== undefined || (isThere && !isMoving(this.#state, agent)))
       return conclude(this.#decisions, undefined, by, onResult);
-    // Also keeps the command out of a log whose readers may not know it: a cluster with a site has the version.
-    const found = siteToMove(this.#state, agent, site, logVersionFor.recoveredAgentsMove);
+    const found = siteToMove(this.#state, agent, site);
     if ('code' in found) return conclude(this.#decisions, found, by, onResult);
-    const reason =
-      agents.get(agent)?.writtenBy === undefined ? undefined : this.#logUpgrade.raise('recoveredAgentsMove');
-    if (reason !== undefined) conclude(this.#decisions, errors.agentImmovable({ agent, reason }), by, onResult);
-    else this.#decisions.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
+    this.#decisions.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
   }
 
   /** Cancels a move, or unseals a copy whose move can no longer end. Returns false if there is neither. */

@@ -4,7 +4,6 @@ import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import { errors, refusal, toErrorBody } from '../../model/errors.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
-import { logVersionFor } from '../../model/settings.ts';
 import type { Order } from '../../model/sites/intent.ts';
 import { type Site, type SiteKey, type SiteView, stateOfSite } from '../../model/sites/site.ts';
 import { hasCode, runtimeOf } from '../../model/type-capability.ts';
@@ -17,13 +16,11 @@ import { intentsOf, isJoined, redeemable } from '../../state-machine/sites/site-
 import { atSite } from '../../state-machine/sites/site-names.ts';
 import type { NodeId } from '../../wire/message.ts';
 import { afterEffect, refuseInLog } from '../conclusion.ts';
-import type { Operator } from '../operator.ts';
 
 /** The parts of a node that the operations about sites need. */
 export interface SiteParts {
   context: Context;
   decisions: Decisions;
-  operator: Operator;
   sites: Sites;
 }
 
@@ -67,8 +64,6 @@ export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey 
 
 export function inviteSite(at: SiteParts, operation: OperationOf<'siteInvite'>, by: Serial, done: Done<'siteInvite'>) {
   const { invitation, validMs } = operation;
-  const reason = at.operator.raiseLogVersion('sites');
-  if (reason !== undefined) return refuseInLog(at.decisions, errors.commandInvalid({ reason }), by, done);
   at.decisions.propose({ kind: 'siteInvite', invitation, validMs, homeCluster: at.context.out.cluster, by }, (result) =>
     done(result.ok ? afterEffect(readSite(at, invitation.site)) : result),
   );
@@ -91,9 +86,6 @@ export function redeemSiteInvitation(
     decisions.propose({ kind: 'siteRedeem', ...redemption, by }, (result) => done(result.ok ? joined : result));
   });
 }
-
-/** The log of a cluster that never had a site may have readers that do not know the commands about sites. */
-export const neverHadSites = ({ logVersion }: ClusterState): boolean => logVersion < logVersionFor.sites;
 
 /** An order that names a type without code gets home's code of it, if home has the type. */
 function withCode({ types }: ClusterState, order: Order): Order {
@@ -126,7 +118,6 @@ export function orderAtSite(
 ): void {
   const { site, order: asked, request, contentHash } = operation;
   const { state } = decisions;
-  if (neverHadSites(state)) return refuseInLog(decisions, errors.remoteSiteUnknown({ site }), by, done);
   const order = withCode(state, asked);
   if ('source' in order && needsBlobs(order.source ?? '')) {
     const reason =
@@ -151,7 +142,6 @@ export function orderAtSite(
 
 export function removeSite(at: SiteParts, { site }: OperationOf<'siteRemove'>, by: Serial, done: Done<'siteRemove'>) {
   const { state } = at.decisions;
-  if (neverHadSites(state)) return refuseInLog(at.decisions, errors.remoteSiteUnknown({ site }), by, done);
   const agents = state.sites.get(site)?.status?.agents.map(({ id }) => id) ?? [];
   at.decisions.propose({ kind: 'siteRemove', site, by }, (result) =>
     done(result.ok ? { ok: true, result: { site, agents } } : result),

@@ -47,13 +47,9 @@ export class AuditTrail {
     return { kinds: [...this.#kinds], gapThrough: this.#gapThrough };
   }
 
-  /**
-   * Takes the trail of a snapshot at a log index. The snapshot of an older node has none: this node then keeps the
-   * entries that it has, and notes that it has not seen the changes up to that index.
-   */
-  load(stored: StoredTrail | undefined, index: number): void {
-    if (stored !== undefined) this.#kinds = new Map(stored.kinds);
-    this.#gapThrough = stored?.gapThrough ?? index;
+  load({ kinds, gapThrough }: StoredTrail): void {
+    this.#kinds = new Map(kinds);
+    this.#gapThrough = gapThrough;
   }
 }
 

@@ -182,5 +182,5 @@ export const keyAppliers = {
   },
 };
 
-export const neverRotatedText = (kind: string): string =>
+const neverRotatedText = (kind: string): string =>
   `the ${kind} key was never rotated. Run "conclave keys rotate ${kind}"`;

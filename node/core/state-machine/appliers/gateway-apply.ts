@@ -9,7 +9,6 @@ import {
   type SecretView,
   secretsMax,
 } from '../../model/gateway/secret.ts';
-import { logVersionFor } from '../../model/settings.ts';
 import type { NodeId } from '../../wire/message.ts';
 import { type Applied, accepted, refuse, unreported } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
@@ -142,8 +141,8 @@ export const gatewayAppliers = {
     return accepted('providerDeleted', `the provider ${name} was deleted`, { name });
   },
 
-  usageReport({ gateway, members, logVersion }: ClusterState, { batch }: Of<'usageReport'>): Applied {
-    gateway.usage.count(batch, (node) => members.has(node), logVersion >= logVersionFor.usageOfFormerMembers);
+  usageReport({ gateway, members }: ClusterState, { batch }: Of<'usageReport'>): Applied {
+    gateway.usage.count(batch, (node) => members.has(node));
     return unreported;
   },
 

@@ -1,7 +1,7 @@
 import { askedBefore } from '../../model/asked-before.ts';
 import { errors } from '../../model/errors.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../../model/rollout.ts';
-import { limits, logVersionFor } from '../../model/settings.ts';
+import { limits } from '../../model/settings.ts';
 import { runtimeName, runtimeOf } from '../../model/type-capability.ts';
 import { type Applied, accepted, refuse } from '../applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../cluster-state.ts';
@@ -179,15 +179,14 @@ function end(state: ClusterState, type: TypeRecord, rollout: Rollout, agents: re
 function endUpgrade(state: ClusterState, agent: AgentRecord, rollout: Rollout): void {
   if ((agent.upgrade ?? agent.writtenBy ?? agent.firstWrittenBy) === undefined) return;
   const { writtenBy, firstWrittenBy } = writersAfterRollout(state, agent, rollout);
-  const keepsFirst = state.logVersion >= logVersionFor.firstWriter;
-  state.changeAgent(agent, { upgrade: undefined, writtenBy, ...(keepsFirst && { firstWrittenBy }) });
+  state.changeAgent(agent, { upgrade: undefined, writtenBy, firstWrittenBy });
 }
 
 /**
  * The versions that are kept for an agent's state once a rollout has ended. An agent that does not answer may have state
  * written by the newer version that it came from.
  */
-export function writersAfterRollout(
+function writersAfterRollout(
   state: ClusterState,
   agent: AgentRecord,
   rollout: Rollout,
@@ -229,7 +228,7 @@ function addVersion(
     const problem = `the type ${known.type} uses ${runtimeName(known)}; use another type for code with another runtime`;
     return refuse(problem);
   }
-  const otherKind = whyNotKind(state, known, source);
+  const otherKind = whyNotKind(known, source);
   if (otherKind !== undefined) return refuse(otherKind);
   const found = withCode(state, known, code);
   return found instanceof Error ? { ok: false, error: found } : { type: found.type, to: found.version };

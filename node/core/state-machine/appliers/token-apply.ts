@@ -19,8 +19,8 @@ export const tokenAppliers = {
     const { tokens } = state;
     const { id, name, role = null, rights, listedBy } = token;
     if (tokens.has(id)) return refuse(`a token with the id ${id} is listed already`);
-    // Only a revocation has to outlast its token. Entries without `rights` are from older logs, and replay as they did.
-    const isShortOfRoom = rights !== undefined && tokens.size >= limits.tokensMax;
+    // Only a revocation has to outlast its token.
+    const isShortOfRoom = tokens.size >= limits.tokensMax;
     const expired = [...tokens.values()].filter(
       ({ expiresMs, revokedMs }) => expiresMs + (isShortOfRoom && revokedMs === undefined ? 0 : keptMs) < atMs,
     );

@@ -3,7 +3,7 @@ import { auditLimits } from '../../model/access/audit.ts';
 import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
 import type { Brought, RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
-import { limits, logVersionFor } from '../../model/settings.ts';
+import { limits } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
 import { type Applied, accepted, unreported } from '../applied.ts';
 import { isSameSecret, markForProvider, storeProvider, storeSecret } from '../appliers/gateway-apply.ts';
@@ -70,8 +70,7 @@ const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
     return isKnown || storeProvider(state, provider) ? undefined : full('providers');
   },
   secret(state, secret) {
-    if (secret.isForProvider && state.logVersion >= logVersionFor.restoredProviderKeys)
-      markForProvider(state.gateway, secret.name);
+    if (secret.isForProvider) markForProvider(state.gateway, secret.name);
     const isKnown = state.gateway.secrets.some((other) => isSameSecret(other, secret));
     return isKnown || storeSecret(state, { ...secret, key: '', sealed: '' }) ? undefined : full('secrets');
   },
@@ -80,7 +79,12 @@ const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
 };
 
 /** The old keys become older generations of the signing key. The network key is never restored. */
-function restoreKeys(state: ClusterState, { verifying, retired }: RestoredKeys, inUse: string[], atMs: number): void {
+export function restoreKeys(
+  state: ClusterState,
+  { verifying, retired }: RestoredKeys,
+  inUse: string[],
+  atMs: number,
+): void {
   const { keys } = state;
   const own = withFileKeys(keys, inUse);
   const isNew = (key: string): boolean => !keys.retired.includes(key) && own.every((one) => one.key !== key);
@@ -130,7 +134,7 @@ function restoreAll(state: ClusterState, records: readonly RestoredRecord[], ind
 export const clusterRestoreAppliers = {
   restoreTies: applyRestoreTies,
 
-  restoreBegin(state: ClusterState, { source, pauses }: CommandOf<'restoreBegin'>, index: number): Applied {
+  restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
     const { id, cluster, takenMs } = source;
     const { restore } = state;
     const isResumed = isHeld(state, id);
@@ -138,8 +142,8 @@ export const clusterRestoreAppliers = {
     if (problem !== undefined) return { ok: false, error: problem };
     if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
     const batches = isResumed ? (restore?.batches ?? 0) : 0;
-    const pause = pauses && { isPaused: pauses, brought: (isResumed && restore?.brought) || nothingBrought };
-    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, ...pause };
+    const brought = (isResumed && restore?.brought) || nothingBrought;
+    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, isPaused: true, brought };
     const text = `the restore of ${id} ${isResumed ? 'is resumed' : 'begins'}; its agents wait for the end`;
     return accepted('restoreBegun', text, { id, from: cluster, takenMs });
   },
@@ -165,7 +169,7 @@ export const clusterRestoreAppliers = {
     return accepted('accessRestored', `tokens and accounts of ${id} count in this cluster`, { id });
   },
 
-  restoreEnd(state: ClusterState, { id, keys, inUse = [], atMs }: CommandOf<'restoreEnd'>): Applied {
+  restoreEnd(state: ClusterState, { id }: CommandOf<'restoreEnd'>): Applied {
     const { restore } = state;
     if (restore?.id === id && restore.isDone) return unreported;
     if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
@@ -173,7 +177,6 @@ export const clusterRestoreAppliers = {
     const waiting = agents.find((agent) => awaitsState(state, agent));
     if (waiting !== undefined) return refuse(`the checkpoint of ${waiting.id} is missing`);
     for (const agent of agents) state.changeAgent(agent, arrived);
-    if (keys !== undefined) restoreKeys(state, keys, inUse, atMs);
     state.restore = { ...restore, isDone: true };
     const { cluster: from, takenMs } = restore;
     const text = `the cluster is restored from ${id}, with ${agents.length} agents${restore.isPaused ? ', and paused' : ''}`;

@@ -4,7 +4,7 @@ import { type ConclaveError, errors } from '../../model/errors.ts';
 import { firstVersion } from '../../model/mailbox.ts';
 import { remoteSpecOf } from '../../model/registrants/remote-spec.ts';
 import { type Applied, accepted, refuse, unreported } from '../applied.ts';
-import { limitsOf, roomForAgents, typesMaxOf } from '../cluster-limits.ts';
+import { agentsMaxOf, roomForAgents, typesMaxOf } from '../cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { nameOf } from '../member-name.ts';
@@ -69,7 +69,7 @@ export function whyNotRestore(
   if (paused !== undefined) return errors.clusterPaused({ reason: paused });
   const taken = takenName(state, command);
   if (taken !== undefined) return errors.agentExists({ agent: taken });
-  if (agents.length > roomForAgents(state)) return errors.agentsTooMany({ agentsMax: limitsOf(state).agentsMax });
+  if (agents.length > roomForAgents(state)) return errors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
   if (new Set(agents.map(({ name }) => name)).size < agents.length)
     return errors.restoreRefused({ reason: 'an agent is named twice' });
   const empty = agents.find(({ step }) => step === undefined);

@@ -1,6 +1,5 @@
 import type { RestoredTie } from '../../model/backup/restore.ts';
 import { errors } from '../../model/errors.ts';
-import { logVersionFor } from '../../model/settings.ts';
 import { siteLimits } from '../../model/sites/limits.ts';
 import { type Applied, accepted } from '../applied.ts';
 import type { ClusterState } from '../cluster-state.ts';
@@ -67,15 +66,6 @@ export function withoutOwners(state: ClusterState, tie: RestoredTie): RestoredTi
   return { ...tie, groups, types, agents: tie.agents.filter((id) => !released.has(agents.get(id)?.group?.name ?? '')) };
 }
 
-/** Whether a group of home has got agents since the restore, or is about to. The tie names only those of the backup. */
-export function hasNewMembers({ agents, groups }: ClusterState, tie: RestoredTie): boolean {
-  const isChanged = (name: string): boolean => {
-    const members = agents.ofGroup(name);
-    return members.length < (groups.get(name)?.replicas ?? 0) || members.some(({ origin }) => origin === undefined);
-  };
-  return tie.kind === 'home' && tie.groups.some(isChanged);
-}
-
 type Tied = Pick<ClusterState, 'sites' | 'home' | 'agents'>;
 
 /** Each may be repeated. Returns why it is not possible. */
@@ -112,8 +102,7 @@ export function applyRestoreTies(state: ClusterState, { id, ties, atMs }: Comman
     const reason = restoreTie(state, tie, atMs);
     if (reason !== undefined) return refuse(reason);
   }
-  if (state.logVersion >= logVersionFor.takenOverMembers)
-    for (const group of state.home.groups) for (const { id } of state.agents.ofGroup(group)) state.home.agents.add(id);
+  for (const group of state.home.groups) for (const { id } of state.agents.ofGroup(group)) state.home.agents.add(id);
   const sites = ties.flatMap((tie) => (tie.kind === 'site' ? [tie.site.name] : []));
   const home = ties.some(({ kind }) => kind === 'home');
   const what = [...sites.map((site) => `the site ${site}`), ...(home ? ['the link to home'] : [])].join(', ');

@@ -1,4 +1,3 @@
-import { logVersionFor } from '../../model/settings.ts';
 import { siteLimits } from '../../model/sites/limits.ts';
 import { hasCode } from '../../model/type-capability.ts';
 import type { Applied } from '../applied.ts';
@@ -17,8 +16,7 @@ export function noteForHome(state: ClusterState, command: Command, news: News): 
   const { home } = state;
   if (home.record === undefined) return;
   // A restore has replaced the agent, and only its old record is deleted. Home keeps the agent and gets no event.
-  const isReplaced = command.kind === 'agentGone' && state.agents.has(command.agent);
-  if (isReplaced && state.logVersion >= logVersionFor.replacedAgentsOfHome) return;
+  if (command.kind === 'agentGone' && state.agents.has(command.agent)) return;
   if (command.kind === 'agentsCreate' && home.groups.has(command.group?.name ?? ''))
     for (const agent of news.agents) home.agents.add(agent);
   const agents = agentsOfHome(state, command, news);

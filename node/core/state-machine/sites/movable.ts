@@ -2,7 +2,6 @@ import { isInbox } from '../../hub/inbox-name.ts';
 import { needsBlobs } from '../../model/flows/blob-references.ts';
 import { isOfBlobs } from '../../model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../model/flows/node-code.ts';
-import { logVersionFor } from '../../model/settings.ts';
 import { isAway } from '../appliers/rollout-apply.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { isPaused } from '../pauses.ts';
@@ -11,11 +10,7 @@ export const ofGroup = (group: string): string =>
   `it belongs to the group ${group}, which would replace it; scale groups on both sides instead`;
 
 /** Why an agent cannot move to another cluster; undefined when it can. */
-export function whyImmovable(
-  state: ClusterState,
-  agent: AgentRecord,
-  logVersion = state.logVersion,
-): string | undefined {
+export function whyImmovable(state: ClusterState, agent: AgentRecord): string | undefined {
   const { types } = state;
   const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
   if (isPaused(state, agent)) return 'it is paused after its restore; resume it first';
@@ -33,8 +28,7 @@ export function whyImmovable(
   if (topics.length > 0) return 'it subscribes to topics, which do not reach another cluster; remove them first';
   if (active === undefined || arrival !== undefined) return 'it has not run yet';
   const isUpgrading = types.get(agent.type)?.rollout !== undefined || upgrade?.settled === false;
-  if (isUpgrading || (writtenBy !== undefined && logVersion < logVersionFor.recoveredAgentsMove))
-    return 'its type is being upgraded; move it afterwards';
+  if (isUpgrading) return 'its type is being upgraded; move it afterwards';
   // An agent that answers has converted its state. A sealed one runs no code, so it could not do that later.
   const mayNeedOtherCode = (writtenBy ?? agent.firstWrittenBy) !== undefined && isAway(state, agent);
   return mayNeedOtherCode ? 'a rollout has ended without it; move it once it answers again' : undefined;

@@ -51,12 +51,7 @@ export const isNeededByMove = (state: ClusterState, agent: AgentRecord): boolean
   isMoving(state, agent.id) || (agent.sealedFor !== undefined && !isOrphaned(state, agent));
 
 /** The site between which and home the agent would move; otherwise why it cannot. */
-export function siteToMove(
-  state: ClusterState,
-  agent: string,
-  to: string | undefined,
-  logVersion = state.logVersion,
-): Site | ConclaveError {
+export function siteToMove(state: ClusterState, agent: string, to: string | undefined): Site | ConclaveError {
   const cannot = (reason: string): ConclaveError => errors.agentImmovable({ agent, reason });
   const away = atSite(state, agent);
   const record = state.agents.get(agent);
@@ -66,15 +61,15 @@ export function siteToMove(
   if (!isJoined(site)) return cannot(`the site ${site.name} has not joined, or has left`);
   const isBusy = isMoving(state, agent) || state.siteMoves.openOf(agent).some(({ siteId }) => siteId === site.id);
   if (isBusy || record?.sealedFor !== undefined) return errors.agentSealed({ agent });
-  const reason = away === undefined ? whyNotOut(state, record as AgentRecord, logVersion) : whyNotIn(state, agent, to);
+  const reason = away === undefined ? whyNotOut(state, record as AgentRecord) : whyNotIn(state, agent, to);
   if (reason !== undefined) return cannot(reason);
   if (site.link === undefined) return errors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs });
   const { openMax: max } = moveLimits;
   return state.siteMoves.open.length < max ? site : errors.backlogFull({ what: 'moves to and from sites', max });
 }
 
-const whyNotOut = (state: ClusterState, agent: AgentRecord, logVersion: number): string | undefined =>
-  state.home.agents.has(agent.id) ? 'it belongs to the home of this cluster' : whyImmovable(state, agent, logVersion);
+const whyNotOut = (state: ClusterState, agent: AgentRecord): string | undefined =>
+  state.home.agents.has(agent.id) ? 'it belongs to the home of this cluster' : whyImmovable(state, agent);
 
 function whyNotIn(state: ClusterState, name: string, to: string | undefined): string | undefined {
   const { site, agent } = atSite(state, name) ?? {};

@@ -37,12 +37,10 @@ export function whyNotArrive(scope: Omit<OrderScope, 'run'>, mover: Mover): stri
 }
 
 /** The agent that home wants back; otherwise why it may not leave this site. */
-export function leaving(state: ClusterState, { allow }: Home, name: string, logVersion?: number): AgentRecord | string {
+export function leaving(state: ClusterState, { allow }: Home, name: string): AgentRecord | string {
   if (!allow.movesOut) return notAllowed('agents to move out', '--moves-out');
   const agent = agentOfHome(state, name);
-  return agent === undefined
-    ? `home has no agent ${name} at the site`
-    : (whyImmovable(state, agent, logVersion) ?? agent);
+  return agent === undefined ? `home has no agent ${name} at the site` : (whyImmovable(state, agent) ?? agent);
 }
 
 /** A site's part in a move. Intents take effect in order, so no step of an earlier move can follow one of a later move. */

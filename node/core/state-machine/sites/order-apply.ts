@@ -42,7 +42,6 @@ const orderAppliers: { [K in Order['kind']]: (order: OrderOf<K>, scope: OrderSco
       group,
       replicas,
       ifReplicas,
-      versioned: true,
     });
     if (applied.ok) state.home.groups.add(group);
     if (applied.ok && isNew && bringsCode) state.home.types.add(type);

@@ -10,7 +10,7 @@ interface Start {
 
 /**
  * A type keeps its code under one number, so two agents that run the same code at one time run the same version. With
- * two numbers, an upgrade would call `migrate` twice or not at all. This holds only where no member has an older program.
+ * two numbers, an upgrade would call `migrate` twice or not at all.
  */
 export class OneNumber implements Checker {
   readonly name = 'anytime-one-number';

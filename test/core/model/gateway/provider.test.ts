@@ -29,7 +29,7 @@ test('the ledger of usage sums up the agents beyond its limit, and forgets the o
   const count = (day: number, agent: string): void => {
     const row = { agentType: 't', agent, requests: 1, inputTokens: 2, outputTokens: 3, usd: 4 };
     const rows = [{ ...row, day: new Date(day * 86_400_000).toISOString().slice(0, 10) }];
-    ledger.count({ node: 'n1', id: `${day}-${agent}`, rows }, () => true, true);
+    ledger.count({ node: 'n1', id: `${day}-${agent}`, rows }, () => true);
   };
   for (let agent = 0; agent < agentsOfDayMax + 5; agent++) count(0, `a${agent}`);
   expect(ledger.rows().slice(agentsOfDayMax)).toMatchObject([{ agent: '', requests: 5, usd: 20 }]);
@@ -40,12 +40,12 @@ test('the ledger of usage sums up the agents beyond its limit, and forgets the o
 test('the ledger of usage remembers the former members that have reported last, also through a snapshot', () => {
   const before = new UsageLedger();
   const isMember = (node: string): boolean => node === 'member';
-  before.count({ node: 'old', id: '1', rows: [] }, () => true, true);
-  for (let at = 0; at < formerMembersMax; at++) before.count({ node: `n${at}`, id: '1', rows: [] }, () => true, true);
-  before.count({ node: 'old', id: '2', rows: [] }, () => true, true);
+  before.count({ node: 'old', id: '1', rows: [] }, () => true);
+  for (let at = 0; at < formerMembersMax; at++) before.count({ node: `n${at}`, id: '1', rows: [] }, () => true);
+  before.count({ node: 'old', id: '2', rows: [] }, () => true);
   const ledger = new UsageLedger();
   ledger.load(before.encode());
-  ledger.count({ node: 'member', id: '1', rows: [] }, isMember, true);
-  const former = ledger.formerMembers(isMember);
+  ledger.count({ node: 'member', id: '1', rows: [] }, isMember);
+  const former = [...ledger.batches.keys().filter((node) => !isMember(node))];
   expect([former.length, former[0], former.at(-1)]).toEqual([formerMembersMax, 'n1', 'old']);
 });

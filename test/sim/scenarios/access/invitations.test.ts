@@ -100,7 +100,6 @@ describe('invitations in a cluster', () => {
     const asked = world.request('n1', { type: 'invite', invitation: draft('i'), validMs: 60_000 });
     world.runUntil(() => asked.outcome !== undefined, 5_000, 'an answer');
     expect(asked.outcome).toMatchObject({ error: { message: expect.stringContaining('without a network key') } });
-    expect(world.reports.get('n1')?.map(({ kind }) => kind)).not.toContain('logVersionRaised');
   });
 });
 
@@ -130,7 +129,7 @@ describe('invitations in the state', () => {
       node,
       boot: 1,
       start: node,
-      profile: { ...profileOf(name, address), logVersion: 3 },
+      profile: profileOf(name, address),
     });
     const commands: Draft[] = [
       create('i', { uses: 2, site: 'eu', mayVote: false }),

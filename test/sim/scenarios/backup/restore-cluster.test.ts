@@ -127,18 +127,6 @@ describe('a restore at the limit of types', () => {
     result(cluster, guest);
     expect(['type-2', 'newer', 'guest'].map(versionOf)).toEqual([undefined, 1, 5]);
   });
-
-  test('does not begin while a member cannot forget types', () => {
-    const cluster = new Cluster('too old', { nodes: 1, settings: { logVersionMax: 7 } });
-    awaitSettled(cluster.world, [], 30_000);
-    leaveTypes(cluster, ['older', 'newer']);
-    const outcome = cluster.ask('n1', {
-      type: 'restoreBegin',
-      source: full.source,
-      types: [...full.state.types.keys()],
-    });
-    expect(outcome).toMatchObject({ error: { message: expect.stringContaining('log version 8') } });
-  });
 });
 
 describe('the restore of a whole cluster', () => {
@@ -156,7 +144,6 @@ describe('the restore of a whole cluster', () => {
     expect(result(cluster, { type: 'providers' })).toMatchObject([{ name: 'mock', secret: 'KEY' }]);
     expect(result(cluster, { type: 'secrets' })).toMatchObject([{ name: 'KEY', isForProvider: true, isLost: true }]);
     expect(result(cluster, { type: 'usage', from: usage.day })).toEqual([usage]);
-    expect(result(cluster, { type: 'status' }).logVersion).toBe(5);
     const kinds = result(cluster, { type: 'audit', filter: {}, limit: 100 }).entries.map(({ kind }) => kind);
     expect(kinds).toEqual(expect.arrayContaining(['tokenRevoked', 'restoreBegun', 'clusterRestored']));
     expect(result(cluster, { type: 'sites' })).toEqual([]);
@@ -166,21 +153,17 @@ describe('the restore of a whole cluster', () => {
   });
 
   test.each([
-    ['has', undefined, 5],
-    ['had', undefined, 8],
-    ['had', 'counter', 8],
-  ])(
-    'keeps from agents the key that a provider %s, if it was put before for the type %s',
-    (tense, agentType, version) => {
-      const from = tense === 'has' ? backup : withoutProviders;
-      const cluster = newCluster('put before');
-      const key = { id: 'k2', copies: [['n1', 'AAAA']] as [string, string][] };
-      result(cluster, { type: 'putSecret', secret: { name: 'KEY', agentType, sealed: 'AAAA', key } });
-      expect(restore(cluster, from)).toBeUndefined();
-      expect(result(cluster, { type: 'secrets' }).find(({ isLost }) => !isLost)).toMatchObject({ isForProvider: true });
-      expect(result(cluster, { type: 'status' }).logVersion).toBe(version);
-    },
-  );
+    ['has', undefined],
+    ['had', undefined],
+    ['had', 'counter'],
+  ])('keeps from agents the key that a provider %s, if it was put before for the type %s', (tense, agentType) => {
+    const from = tense === 'has' ? backup : withoutProviders;
+    const cluster = newCluster('put before');
+    const key = { id: 'k2', copies: [['n1', 'AAAA']] as [string, string][] };
+    result(cluster, { type: 'putSecret', secret: { name: 'KEY', agentType, sealed: 'AAAA', key } });
+    expect(restore(cluster, from)).toBeUndefined();
+    expect(result(cluster, { type: 'secrets' }).find(({ isLost }) => !isLost)).toMatchObject({ isForProvider: true });
+  });
 
   test('takes no site over whose agent has the name of one that was deployed since the restore', () => {
     const cluster = newCluster('namesake');
@@ -309,7 +292,7 @@ describe('the restore of a whole cluster', () => {
     result(cluster, { type: 'kvPut', key: 'own', value: toBytes('') });
     expect(restore(cluster)).toMatchObject({ code: 'clusterNotEmpty', details: { contents: '1 key' } });
     const kinds = cluster.world.reports.get('n1')?.map(({ kind }) => kind);
-    expect(kinds?.filter((kind) => kind === 'indexRaised' || kind === 'logVersionRaised')).toEqual([]);
+    expect(kinds).not.toContain('indexRaised');
   });
 
   test('starts no agent while it is interrupted, admits no other backup, and is finished by a repetition', () => {

@@ -75,7 +75,7 @@ describe('a backup of a running cluster', () => {
     expect(relays.acknowledged.at(-1)?.route).toEqual(['a', 'b']);
   });
 
-  test('has the replicated state and a large state in pieces, and leaves the log version as it is', () => {
+  test('has the replicated state and a large state in pieces', () => {
     const relays = new Relays('backup-large', { nodes: 3 });
     const { cluster } = relays;
     for (const letter of 'xyz') relays.sendAndWait({ route: ['a'], padding: letter.repeat(200_000) });
@@ -84,7 +84,7 @@ describe('a backup of a running cluster', () => {
     expect(textOf(backup, 'a')).toContain('z'.repeat(200_000));
     const state = new ClusterState();
     loadState(state, joined(backup.cut.state));
-    expect(state).toMatchObject({ index: backup.cut.index, logVersion: 1 });
+    expect(state).toMatchObject({ index: backup.cut.index });
     expect(state.kv.get('k')?.value).toEqual(Uint8Array.of(7));
     expect([...state.agents.keys()]).toEqual([...backup.checkpoints.keys()]);
   });
@@ -291,7 +291,7 @@ describe('a backup of a running cluster', () => {
 });
 
 describe('the schedule of backups', () => {
-  test('gives each time one outcome, also across leaders, and raises the log version only when it is set', () => {
+  test('gives each time one outcome, also across leaders', () => {
     const { cluster } = new Relays('backup-schedule', { nodes: 3 });
     const { world, leader } = cluster;
     const kinds: string[] = [];
@@ -313,6 +313,6 @@ describe('the schedule of backups', () => {
       result: { backups: { last: outcome, failure: { reason: 'full' } } },
     });
     world.runFor(500);
-    expect(kinds).toEqual(['logVersionRaised', 'backupScheduleChanged', 'backupDone', 'backupFailed']);
+    expect(kinds).toEqual(['backupScheduleChanged', 'backupDone', 'backupFailed']);
   });
 });

@@ -66,7 +66,6 @@ const homeJoin: Operation = {
   type: 'homeJoin',
   home: { cluster: 'home', site: 'far', siteId: 'a', credentials: 'a', addresses: ['home.invalid:1'] },
 };
-const restoreBegin: Operation = { type: 'restoreBegin', source: { id: 'a', cluster: 'old', index: 1, takenMs: 0 } };
 
 /** `first` finds nothing to change in a new cluster. Later it would undo `second`, which `read` shows. */
 const undoings: { first: Operation; second: Operation; read: Operation }[] = [
@@ -193,30 +192,6 @@ describe('a forwarded command', () => {
     repeat(cluster, entryNode, frames[0] as Frame);
     expect(resultOf(cluster, other, commands.read)).toEqual(acknowledged);
   });
-
-  test.each([rotateKey, invite, register, siteInvite, homeJoin, restoreBegin])(
-    '$type has no effect if it arrives after an older member was the reason to refuse it',
-    (command) => {
-      const cluster = new Cluster('held-refusal', { nodes: 3 }, { agents: 0, clients: 0 });
-      const { world, simulation } = cluster;
-      const older = new Set(world.nodes.slice(-1));
-      simulation.aroundNode = (init, create) =>
-        create(older.has(init.id) ? { ...init, settings: { ...init.settings, logVersionMax: 1 } } : init);
-      cluster.settle();
-      const [entryNode, other] = entryNodesOf(cluster);
-      const frames = framesOf(cluster, entryNode);
-      expect(cluster.ask(entryNode, command)).toMatchObject({
-        error: { message: expect.stringContaining(`upgrade ${other} first`) },
-      });
-      const before = resultOf(cluster, entryNode, trail);
-      older.clear();
-      world.crash(other);
-      world.restart(other);
-      cluster.settle();
-      repeat(cluster, entryNode, frames[0] as Frame);
-      expect(resultOf(cluster, entryNode, trail)).toEqual(before);
-    },
-  );
 
   test.each(removals)('$first.type is not reported as refused if $second.type precedes its retry', (commands) => {
     const cluster = new Cluster('lost-answer', { nodes: 3 }, { agents: 1, clients: 0 }).begin();

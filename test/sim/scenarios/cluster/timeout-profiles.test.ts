@@ -105,10 +105,10 @@ describe('timeout profiles', () => {
     expect(kinds).toContain('timeoutsOverridden');
   });
 
-  test('a request for lan in a cluster without a profile leaves the version of the log', () => {
+  test('a request for lan in a cluster without a profile changes nothing', () => {
     const cluster = new Cluster('default profile', { nodes: 3 }).begin();
     const kinds = eventsOf(cluster);
     expect(cluster.ask(cluster.leader, { type: 'setTimeouts', profile: 'lan' }).ok).toBe(true);
-    expect(kinds).not.toContain('logVersionRaised');
+    expect(kinds).not.toContain('timeoutsChanged');
   });
 });

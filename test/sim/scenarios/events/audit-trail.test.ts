@@ -81,6 +81,5 @@ describe('the audit trail', () => {
     const written = trailAt(cluster, leader, { token: 'feed' }).entries.map(({ requester }) => requester?.requestId);
     expect([written.length, new Set(written).size]).toEqual([500, 500]);
     expect(trailAt(cluster, leader, { token: 'ann' }).entries).toMatchObject([{ kind: 'agentsCreated' }]);
-    expect((world.reports.get(leader) ?? []).map(({ kind }) => kind)).not.toContain('logVersionRaised');
   });
 });

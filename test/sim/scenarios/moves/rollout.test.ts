@@ -1,7 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView, Operation, Outcome, StatusView } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { TypeView } from '../../../../node/core/model/rollout.ts';
-import { logVersionFor } from '../../../../node/core/model/settings.ts';
 import { fromBytes } from '../../../../node/core/primitives/text.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
@@ -43,11 +42,7 @@ function begin(seed: string, plan: Partial<Plan> = {}) {
       const outcome = cluster.ask(asked, { type: 'agent', agent, consistency: 'leader' });
       return outcome.ok ? (outcome.result as AgentView).version : undefined;
     });
-  const logVersion = (): number | undefined => {
-    const outcome = cluster.ask(asked, { type: 'status' });
-    return outcome.ok ? (outcome.result as StatusView).logVersion : undefined;
-  };
-  return { cluster, world, asked, upgrade, view, over, versions, logVersion };
+  return { cluster, world, asked, upgrade, view, over, versions };
 }
 
 describe('a new version of the code', () => {
@@ -598,7 +593,7 @@ describe('an agent that cannot start, while the others take longer to settle tha
   });
 
   test('its state can still be converted back after it has failed through a return, an upgrade and a return', () => {
-    const { cluster, asked, agent, upgrade, over, versions, logVersion, repair } = failAfterUpgrade('to and fro');
+    const { cluster, asked, agent, upgrade, over, versions, repair } = failAfterUpgrade('to and fro');
     const goBack = (): void => {
       cluster.ask(asked, quickReturn);
       expect(over().rolloutEnd).toMatchObject({ to: 1, outcome: 'complete', left: [{ agent }] });
@@ -606,13 +601,10 @@ describe('an agent that cannot start, while the others take longer to settle tha
     goBack();
     upgrade({ serial: 2 }, { settleMs: 40_000 } as Partial<Operation>);
     expect(over(200_000).rolloutEnd).toMatchObject({ to: 3, outcome: 'complete', left: [{ agent }] });
-    // The nodes can still go back to an earlier program.
-    expect(logVersion()).toBe(1);
     goBack();
     repair();
     cluster.progress(10, 120_000, agent);
     expect(versions()).toEqual([1, 1, 1]);
-    expect(logVersion()).toBe(logVersionFor.firstWriter);
     cluster.finish();
   });
 

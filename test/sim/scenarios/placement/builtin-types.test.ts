@@ -23,8 +23,6 @@ const restoreOf = (type: string): Operation => ({
 function race(first: Operation, second: Operation) {
   const cluster = new Cluster('built-in').begin();
   const { world, leader } = cluster;
-  // The first restore of a cluster waits for a newer log version.
-  if (first.type === 'restoreAgents') cluster.ask(leader, restoreOf('desk'));
   const asked = [first, second].map((operation) => world.request(leader, operation));
   world.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 30_000, 'both answers');
   const type = cluster.ask(leader, { type: 'agentType', agentType, consistency: 'leader' });

@@ -1,0 +1,84 @@
+import { readFileSync } from 'node:fs';
+import { brotliDecompressSync } from 'node:zlib';
+import { describe, expect, test } from 'vitest';
+import { entryKinds } from '../../consensus/entry.ts';
+import { firstLogVersion } from '../../node/core/model/settings.ts';
+import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import { applyOnce } from '../../node/core/state-machine/apply-once.ts';
+import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
+import { encodeCommand } from '../../node/core/state-machine/command.ts';
+import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
+import { replayEntry } from '../../node/migrations/log.ts';
+import { migrateSnapshot } from '../../node/migrations/snapshots.ts';
+import type { OldLogs } from './record-logs.ts';
+
+const logs: OldLogs = JSON.parse(
+  brotliDecompressSync(readFileSync(new URL('old-logs.json.br', import.meta.url))).toString(),
+);
+
+function loaded(snapshot: Uint8Array): ClusterState {
+  const state = new ClusterState();
+  loadState(state, migrateSnapshot(snapshot));
+  return state;
+}
+
+function replay(state: ClusterState, entries: readonly (string | Uint8Array)[]): ClusterState {
+  for (const entry of entries) {
+    const data = typeof entry === 'string' ? toBytes(entry) : entry;
+    replayEntry(state, { index: state.raftIndex + 1, term: 1, kind: entryKinds.command, data });
+  }
+  return state;
+}
+
+const textOf = (state: ClusterState): string => fromBytes(encodeState(state).subarray(4));
+const oldState = (name: string): ClusterState => loaded(Buffer.from(logs[name]?.snapshot ?? '', 'latin1'));
+
+describe.each(Object.entries(logs))('a log of eefb72b7 with %s', (name, { commands }) => {
+  test('replays to the state in the snapshot that eefb72b7 made of it', () => {
+    expect(textOf(replay(new ClusterState(), commands))).toBe(textOf(oldState(name)));
+  });
+
+  test('replays to that state also from a snapshot that this program took among the old entries', () => {
+    for (let cut = Math.max(0, commands.length - 50); cut < commands.length; cut++) {
+      if (commands.length > 100 && cut < commands.length - 3) continue;
+      const snapshot = encodeState(replay(new ClusterState(), commands.slice(0, cut)));
+      expect(textOf(replay(loaded(snapshot), commands.slice(cut)))).toBe(textOf(oldState(name)));
+    }
+  });
+
+  test('would lead to another state by the present rules', () => {
+    const [state, old] = [new ClusterState(), oldState(name)];
+    for (const command of commands) applyOnce(state, JSON.parse(command), ++state.index);
+    state.logVersion = old.logVersion;
+    expect(textOf(state) === textOf(old)).toBe(false);
+  });
+});
+
+test('the first command of this program ends the old rules, and a key between old entries does not', () => {
+  const state = oldState('deployments that return to kept code');
+  replay(state, [encodeCommand({ kind: 'kvPut', key: 'k', value: Uint8Array.of(1), atMs: 0 })]);
+  expect(state.logVersion).toBe(6);
+  const spec = { agentType: 't', source: 'v2', strategy: 'least_loaded', capabilities: [], holders: 1 };
+  const { lastVersion } = state.types.get('t') ?? {};
+  replay(state, [encodeCommand({ kind: 'groupSet', group: 'h', replicas: 0, ...spec, atMs: 0 })]);
+  expect([state.logVersion, state.types.get('t')?.lastVersion]).toEqual([firstLogVersion, lastVersion]);
+});
+
+test('a snapshot of the first release has no audit trail, which has a gap up to its index', () => {
+  const head = toBytes(logs['the first limit of agents']?.snapshot.replace('"trail":', '"other":').slice(4) ?? '');
+  const length = Buffer.from(logs['the first limit of agents']?.snapshot.slice(0, 4) ?? '', 'latin1');
+  const state = loaded(Buffer.concat([length, head]));
+  expect([state.logVersion, loaded(encodeState(state)).trail.page({}, 1).gapThrough]).toEqual([1, state.index]);
+});
+
+test('a snapshot of the present format is left as it is, and one of a later format is refused', () => {
+  const snapshot = encodeState(new ClusterState());
+  expect(migrateSnapshot(snapshot)).toBe(snapshot);
+  const later = Buffer.from(
+    Buffer.from(snapshot)
+      .toString('latin1')
+      .replace(/"format":\d/, '"format":9'),
+    'latin1',
+  );
+  expect(() => loaded(later)).toThrow('unknown format 9');
+});
