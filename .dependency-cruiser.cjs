@@ -286,7 +286,7 @@ module.exports = {
       comment: 'docker/ and web/ speak to a node over Docker and HTTP.',
       severity: 'error',
       from: { path: '^(docker|web)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/api|timeline)/' },
+      to: { path: ours, pathNot: '^($1|node/core|node/api|sdk/client|timeline)/' },
     },
     {
       name: 'cli-stays-outside',

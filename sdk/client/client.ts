@@ -1,5 +1,6 @@
 import type { AsInput, AsJson, Flow } from '../flow/flow.ts';
-import { type Nodes, newId } from './nodes.ts';
+import { newId } from './connection.ts';
+import type { Nodes } from './nodes.ts';
 import { type CallOptions, RunHandle } from './run-handle.ts';
 import type { ApprovalList, FlowInfo, RunInfo, RunList, RunStatus } from './wire.ts';
 

@@ -1,5 +1,6 @@
+import { newId } from './connection.ts';
 import { RunFailed } from './errors.ts';
-import { type Nodes, newId } from './nodes.ts';
+import type { Nodes } from './nodes.ts';
 import { followRun, type PositionedEvent } from './run-events.ts';
 import { type TextOptions, textOf } from './run-text.ts';
 import type { RunDetail, RunInfo } from './wire.ts';

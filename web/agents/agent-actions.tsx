@@ -1,10 +1,10 @@
 import { lossesOf, lossesText, type UnfinishedWork } from '../../node/core/primitives/loss-text.ts';
+import { pause } from '../../sdk/client/connection.ts';
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent } from '../client/answers.ts';
 import { may } from '../client/caller.ts';
 import { isCurrent } from '../client/connection.ts';
 import { nodeName, nodes } from '../client/nodes.ts';
-import { pause } from '../client/refresher.ts';
 import { agentPath, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';

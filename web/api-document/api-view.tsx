@@ -1,7 +1,7 @@
 import './api-view.css';
 import { useEffect, useState } from 'preact/hooks';
+import { ConclaveError } from '../../sdk/client/errors.ts';
 import { address } from '../client/address.ts';
-import { RequestFailed } from '../client/request.ts';
 import type { Answer } from '../client/use-answer.ts';
 import { Answered } from '../parts/answered.tsx';
 import { matcherOf, Search } from '../parts/fields.tsx';
@@ -120,7 +120,7 @@ function Routes({ document: { tags, paths, components } }: { document: ApiDocume
 export function ApiView() {
   const [answer, setAnswer] = useState<Answer<ApiDocument>>({});
   useEffect(() => {
-    const error = new RequestFailed('unreachable', 'The node does not answer. Load the page again when it is back.');
+    const error = new ConclaveError('unreachable', 'The node does not answer. Load the page again when it is back.');
     fetch('openapi.json')
       .then((response) => (response.ok ? response.json() : Promise.reject(error)))
       .then((value: ApiDocument) => setAnswer({ value }))

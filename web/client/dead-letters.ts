@@ -1,7 +1,8 @@
 import { signal } from '@preact/signals';
+import { ConclaveError } from '../../sdk/client/errors.ts';
 import type { ClusterEvent, Tasks } from './answers.ts';
 import { events } from './events.ts';
-import { agentPath, RequestFailed, request } from './request.ts';
+import { agentPath, request } from './request.ts';
 
 export interface DeadLetters {
   agent: string;
@@ -19,7 +20,7 @@ async function deadLettersOf(agent: string, stop: AbortSignal): Promise<DeadLett
   try {
     return { agent, tasks: (await request<Tasks>(agentPath(agent, '/tasks'), { signal: stop })).set_aside };
   } catch (error) {
-    if (error instanceof RequestFailed && error.code === 'agentUnknown') return { agent, tasks: [] };
+    if (error instanceof ConclaveError && error.code === 'agentUnknown') return { agent, tasks: [] };
     throw error;
   }
 }

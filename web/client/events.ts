@@ -1,12 +1,10 @@
 import { signal } from '@preact/signals';
-import { createParser, type EventSourceMessage } from 'eventsource-parser';
+import type { ServerEvent } from '../../sdk/client/connection.ts';
 import type { ClusterEvent } from './answers.ts';
 import { request, send } from './request.ts';
 
 /** Twice what a node remembers. */
 const eventsMax = 20_000;
-/** A node sends a comment at least every 15 s, so a longer silence means that the connection is dead. */
-const silenceMsMax = 35_000;
 
 /** The events that the page knows, oldest first: the stored warnings, all since it opened, and the history once asked for. */
 export const events = signal<readonly ClusterEvent[]>([]);
@@ -105,26 +103,11 @@ export function followEvents(since: number, stop: AbortSignal, listener: Listene
 }
 
 /** Reads server-sent events until the connection ends. `EventSource` could not send the token. */
-export async function readStream(
-  path: string,
-  stop: AbortSignal,
-  { onOpen, onBytes, onEvent }: Listener<EventSourceMessage>,
-): Promise<void> {
-  const silent = new AbortController();
-  let timer = setTimeout(() => silent.abort(), silenceMsMax);
-  try {
-    const { body } = await send(path, { signal: AbortSignal.any([stop, silent.signal]) });
-    if (body === null) return;
-    onOpen?.();
-    const parser = createParser({ onEvent });
-    const reader = body.pipeThrough(new TextDecoderStream()).getReader();
-    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-      clearTimeout(timer);
-      timer = setTimeout(() => silent.abort(), silenceMsMax);
-      onBytes?.();
-      parser.feed(chunk.value);
+export const readStream = (path: string, stop: AbortSignal, listener: Listener<ServerEvent>): Promise<void> =>
+  send(path, { signal: stop }, async (connection) => {
+    listener.onOpen?.();
+    for await (const event of connection.events()) {
+      listener.onBytes?.();
+      if (event.data !== '') listener.onEvent(event);
     }
-  } finally {
-    clearTimeout(timer);
-  }
-}
+  });

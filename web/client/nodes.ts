@@ -16,12 +16,12 @@ export const nodeName = (id: string): string => nodesById.value.get(id)?.name ??
 const leaderWithinMs = 2_000;
 
 /** Returns the log index of the answer. */
-async function load(query: string, stop: AbortSignal): Promise<number> {
-  const response = await send(`/nodes${query}`, { signal: stop });
-  nodes.value = ((await response.json()) as { nodes: ClusterNode[] }).nodes;
-  self.value = response.headers.get('x-conclave-node') ?? '';
-  return Number(response.headers.get('conclave-log-index'));
-}
+const load = (query: string, stop: AbortSignal): Promise<number> =>
+  send(`/nodes${query}`, { signal: stop }, async (connection) => {
+    nodes.value = (await connection.json<{ nodes: ClusterNode[] }>()).nodes;
+    self.value = connection.header('x-conclave-node') ?? '';
+    return Number(connection.header('conclave-log-index') ?? 0);
+  });
 
 /** Loads the nodes as the page's own node sees them, which needs no leader. Returns the log index of the answer. */
 export const loadNodesHere = (stop: AbortSignal): Promise<number> => load('', stop);

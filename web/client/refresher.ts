@@ -1,3 +1,5 @@
+import { pause } from '../../sdk/client/connection.ts';
+
 interface Job {
   refresh(stop: AbortSignal): Promise<void>;
   /** The least time between two refreshes. */
@@ -37,5 +39,3 @@ export class Refresher {
     this.#isRunning = false;
   }
 }
-
-export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -1,20 +1,12 @@
 import { parseExactly } from '../../node/core/primitives/exact-json.ts';
+import { Connection, requestOf } from '../../sdk/client/connection.ts';
+import { ConclaveError } from '../../sdk/client/errors.ts';
 import { logOut, token } from './token.ts';
 
 /** Relative, so that the page also works below a path of a proxy. */
-export const base = 'api/v1/cluster';
-/** Longer than any operation waits for a leader. */
-const answerTimeoutMs = 40_000;
-
-/** A request that failed. `code` is the node's, or `unreachable` if no node answered. */
-export class RequestFailed extends Error {
-  readonly code: string;
-
-  constructor(code: string, message: string) {
-    super(message);
-    this.code = code;
-  }
-}
+const base = 'api/v1/cluster';
+/** Longer than any operation waits for a leader, and than the pause between the heartbeats of a stream. */
+const silenceMs = 40_000;
 
 export interface RequestOptions {
   method?: 'GET' | 'POST' | 'PUT' | 'DELETE';
@@ -26,44 +18,36 @@ export interface RequestOptions {
   exact?: boolean;
 }
 
-const unreachable = (method: string): RequestFailed =>
-  new RequestFailed(
-    'unreachable',
-    `The node does not answer.${method === 'GET' ? '' : ' Whether the request took effect is unknown.'}`,
-  );
-
-/** Sends a request with the token. Throws `RequestFailed` unless it succeeds; a refused token logs out. */
-export async function send(path: string, options: RequestOptions): Promise<Response> {
-  const { method = 'GET', body, signal, idempotencyKey } = options;
+/**
+ * Sends a request for a path below `/api/v1/cluster`, once: the page has one node, and shows when that is lost. Throws
+ * `ConclaveError`, with the code `unreachable` if the node did not answer. A refused token logs out.
+ */
+export async function send<T>(
+  path: string,
+  { method = 'GET', body, signal, idempotencyKey: id }: RequestOptions,
+  read: (connection: Connection) => Promise<T>,
+): Promise<T> {
   const sentToken = token.peek();
-  const response = await fetch(base + path, {
-    method,
-    headers: {
-      authorization: `Bearer ${sentToken}`,
-      ...(body !== undefined && { 'content-type': 'application/json' }),
-      ...(idempotencyKey !== undefined && { 'idempotency-key': idempotencyKey }),
-    },
-    body: body === undefined ? null : JSON.stringify(body),
-    signal: signal ?? null,
-  }).catch(() => Promise.reject(unreachable(method)));
-  if (response.ok) return response;
-  const { error } = (await response.json().catch(() => ({}))) as { error?: { code: string; message: string } };
-  // Without an error of ours, a proxy answered in place of the node.
-  if (error === undefined) throw unreachable(method);
-  if (response.status === 401 && token.peek() === sentToken) logOut(error.message);
-  throw new RequestFailed(error.code, error.message);
+  const connection = new Connection(base, silenceMs, signal);
+  try {
+    await connection.open(fetch, path, requestOf({ method, id, body }, sentToken ?? ''));
+    return await read(connection);
+  } catch (error) {
+    // With `notANode`, a proxy has answered in place of the node.
+    if (!(error instanceof ConclaveError) || error.code === 'notANode') {
+      const effect = method === 'GET' ? '' : ' Whether the request took effect is unknown.';
+      throw new ConclaveError('unreachable', `The node does not answer.${effect}`, { cause: error });
+    }
+    if (error.status === 401 && token.peek() === sentToken) logOut(error.message);
+    throw error;
+  } finally {
+    connection.close();
+  }
 }
 
-/** Returns the JSON answer to a request for a path below `/api/v1/cluster`. Throws `RequestFailed`. */
-export async function request<T>(path: string, options: RequestOptions = {}): Promise<T> {
-  const signal = AbortSignal.any([AbortSignal.timeout(answerTimeoutMs), ...(options.signal ? [options.signal] : [])]);
-  const response = await send(path, { ...options, signal });
-  const text = await response.text().catch(() => Promise.reject(unreachable(options.method ?? 'GET')));
-  return (options.exact ? parseExactly(text) : JSON.parse(text)) as T;
-}
-
-/** A key of 128 random bits. Browsers have no `crypto.randomUUID` on plain HTTP. */
-export const newIdempotencyKey = (): string => crypto.getRandomValues(new Uint32Array(4)).join('-');
+/** Like `send`, for an answer of JSON. */
+export const request = <T>(path: string, options: RequestOptions = {}): Promise<T> =>
+  send(path, options, (connection) => connection.json(options.exact ? parseExactly : JSON.parse));
 
 /** The path of an agent, or of a part of it such as `/state`. */
 export const agentPath = (agent: string, part = ''): string => `/agents/${encodeURIComponent(agent)}${part}`;

@@ -1,7 +1,8 @@
 import { signal } from '@preact/signals';
+import { ConclaveError } from '../../sdk/client/errors.ts';
 import type { ClusterEvent, Home, RemoteSite } from './answers.ts';
 import { notReady } from './nodes.ts';
-import { RequestFailed, request } from './request.ts';
+import { request } from './request.ts';
 
 /** The remote sites of this cluster; undefined until the first answer. */
 export const sites = signal<readonly RemoteSite[] | undefined>(undefined);
@@ -16,7 +17,7 @@ export const consistencyQuery = (): string => (notReady.peek() === undefined ? '
 export async function refreshSites(stop: AbortSignal): Promise<void> {
   const query = consistencyQuery();
   const unlessNoSite = (error: unknown): undefined => {
-    if (error instanceof RequestFailed && error.code === 'homeUnknown') return undefined;
+    if (error instanceof ConclaveError && error.code === 'homeUnknown') return undefined;
     throw error;
   };
   const [list, own] = await Promise.all([

@@ -1,10 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
-import { type RequestFailed, type RequestOptions, request } from './request.ts';
+import type { ConclaveError } from '../../sdk/client/errors.ts';
+import { type RequestOptions, request } from './request.ts';
 
 /** The latest answer to a request. Both fields are missing at first; after a failure the earlier value stays. */
 export interface Answer<T> {
   value?: T;
-  error?: RequestFailed;
+  error?: ConclaveError;
 }
 
 interface AnswerOptions extends Omit<RequestOptions, 'signal'> {
@@ -24,7 +25,7 @@ export function useAnswer<T>(path: string, { everyMs, version, ...options }: Ans
     const ask = async (): Promise<void> => {
       const answer: Answer<T> = await request<T>(path, { ...options, signal: stop.signal }).then(
         (value) => ({ value }),
-        (error: RequestFailed) => ({ error }),
+        (error: ConclaveError) => ({ error }),
       );
       if (stop.signal.aborted) return;
       setLast((before) => ({ ...(answer.error && before?.key === key && before), ...answer, key }));

@@ -1,4 +1,6 @@
 import { effect, signal } from '@preact/signals';
+import { pause } from '../../sdk/client/connection.ts';
+import { ConclaveError } from '../../sdk/client/errors.ts';
 import { address } from './address.ts';
 import { AgentList, agents } from './agents.ts';
 import type { ClusterEvent } from './answers.ts';
@@ -7,8 +9,8 @@ import { lost } from './connection.ts';
 import { deadLetters, refreshDeadLetters } from './dead-letters.ts';
 import { addEvents, followEvents, forgetEvents, loadEvents, silenceOf } from './events.ts';
 import { loadNodesHere, loadReadiness, nodes, notReady, refreshNodes, self } from './nodes.ts';
-import { pause, Refresher } from './refresher.ts';
-import { RequestFailed, request } from './request.ts';
+import { Refresher } from './refresher.ts';
+import { request } from './request.ts';
 import { home, isAboutSites, refreshSites, sites } from './sites.ts';
 import { logOut, token } from './token.ts';
 
@@ -56,7 +58,7 @@ class Watch {
     while (!this.#stop.aborted) {
       const reason = await this.#connect().then(
         () => 'The node closed the connection.',
-        (error: unknown) => (error instanceof RequestFailed ? error.message : noAnswer),
+        (error: unknown) => (error instanceof ConclaveError ? error.message : noAnswer),
       );
       if (this.#stop.aborted) return;
       waitMs = lost.peek() === undefined ? reconnectMsMin : Math.min(waitMs * 2, reconnectMsMax);

@@ -1,8 +1,9 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { newId } from '../../sdk/client/connection.ts';
 import type { Approvals } from '../client/answers.ts';
-import { apiPath, newIdempotencyKey, request } from '../client/request.ts';
+import { apiPath, request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
 import { plainText, timeText } from '../parts/format.ts';
@@ -31,7 +32,7 @@ interface ApprovalProps {
 export function Approval({ id, run, question, children }: ApprovalProps) {
   const [version, setVersion] = useState(0);
   // The key tells a repetition after a lost answer from the answer of another person with a token of the same name.
-  const [idempotencyKey] = useState(newIdempotencyKey);
+  const [idempotencyKey] = useState(newId);
   const answer = useAnswer<Approvals>(apiPath(`/approvals?partial=true&run=${encodeURIComponent(run)}`), {
     exact: true,
     version,

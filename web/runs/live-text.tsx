@@ -1,7 +1,8 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import { pause } from '../../sdk/client/connection.ts';
 import type { RunEvent } from '../client/answers.ts';
 import { readStream } from '../client/events.ts';
-import { pause, Refresher } from '../client/refresher.ts';
+import { Refresher } from '../client/refresher.ts';
 import { plainText } from '../parts/format.ts';
 import { LongText } from './run-parts.tsx';
 
@@ -29,7 +30,7 @@ async function follow(path: string, stop: AbortSignal, show: (texts: Texts) => v
     await readStream(`${path}/events?after=${at.position}`, signal, {
       onEvent({ id, event, data }) {
         at.isOver = event === 'over';
-        if (id === undefined) return;
+        if (id === '') return;
         at.position = id;
         take(texts, JSON.parse(data) as RunEvent);
         drawing.want();

@@ -1,8 +1,10 @@
 import { useMemo, useState } from 'preact/hooks';
+import { newId } from '../../sdk/client/connection.ts';
+import type { ConclaveError } from '../../sdk/client/errors.ts';
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent, Change, Plan } from '../client/answers.ts';
 import { nodeName } from '../client/nodes.ts';
-import { newIdempotencyKey, type RequestFailed, request } from '../client/request.ts';
+import { request } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Action } from '../parts/action.tsx';
 import { Answered } from '../parts/answered.tsx';
@@ -36,7 +38,7 @@ function pendingText(deployed: readonly Agent[]): string {
 
 function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
   // One key for each plan: without it, a repeat after a lost answer would be refused as outdated by its own effect.
-  const idempotencyKey = useMemo(newIdempotencyKey, [plan]);
+  const idempotencyKey = useMemo(newId, [plan]);
   const application = applicationOf(plan);
   if (application === undefined) return null;
   const { verb, what, more, done, next } = application;
@@ -47,7 +49,7 @@ function Apply({ plan, onOutdated }: { plan: Plan; onOutdated(): void }) {
       method: 'POST',
       body,
       idempotencyKey,
-    }).catch((error: RequestFailed) => {
+    }).catch((error: ConclaveError) => {
       if (error.code !== 'planOutdated') throw error;
       onOutdated();
       throw new Error('The cluster has changed since this plan was made. Nothing was changed. Go back for a new plan.');

@@ -1,20 +1,14 @@
 import { randomUUID } from 'node:crypto';
-import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { setTimeout as delay } from 'node:timers/promises';
-import type { ErrorBody } from '../../core/model/errors.ts';
+import { Connection, type HttpRequest, pause, requestOf, Silence } from '../../../sdk/client/connection.ts';
+import { ConclaveError } from '../../../sdk/client/errors.ts';
+import { Attempts, type Call, Failover, type Retry } from '../../../sdk/client/failover.ts';
+import type { ErrorCode } from '../../core/model/errors.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
-import {
-  type HttpRequest,
-  openRequest,
-  probe,
-  readBytes,
-  readServerEvents,
-  readText,
-} from '../local-cluster/http-request.ts';
+import { checkedTransport, probe, readBytes } from '../local-cluster/http-request.ts';
 import { signer } from '../local-cluster/token.ts';
-import { CertificateRefused, trustAdvice } from '../local-cluster/trust.ts';
+import { trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
 import { readAddresses, readToken } from './access.ts';
 import { localAddresses } from './local-addresses.ts';
@@ -37,7 +31,7 @@ export interface ClientTimes {
   watchIntervalMs: number;
   /** Time limit for a health or readiness check; a node that exceeds it is skipped. */
   probeTimeoutMs: number;
-  /** Pause between two tries. */
+  /** Pause between two attempts. */
   pauseMs: number;
 }
 
@@ -51,16 +45,15 @@ const timesDefault: ClientTimes = {
 const answerGraceMs = 5_000;
 /** Time limit for an answer from the leader. An election mostly takes less. */
 const leaderWithinMs = 1_500;
-const apiBase = '/api/v1';
-const base = `${apiBase}/cluster`;
+const base = '/cluster';
 /**
  * Statuses that are retried. 408: the node had just closed the connection; 429: the node says when it may have
  * capacity.
  */
 const retriedStatus = new Set([408, 429, 502, 503]);
-const adminsMax = 100;
-/** A node that sends nothing of a download for this long is taken for frozen. */
-const silenceMsMax = 60_000;
+/** A node that sends nothing of an answer for this long is taken for frozen. */
+const silenceMs = 60_000;
+const transport = checkedTransport();
 
 /** What to do when no node answers. */
 const startNodes = '"conclave up" starts those that are down.';
@@ -76,38 +69,23 @@ export function givenAddresses({ admin }: Pick<ClientOptions, 'admin'>): string[
 
 /** An answer that is not parsed. */
 export interface RawAnswer {
-  headers: IncomingHttpHeaders;
+  header(name: string): string | undefined;
   bytes: Buffer;
 }
 
-interface Call {
-  method: string;
-  /** Path from the root of the server. */
-  path: string;
-  /** Body of the request: bytes are sent unchanged, everything else as JSON. */
-  body: unknown;
-  /** Time that the node may work on the request, ms. */
-  workMs: number;
-  /** Time limit for retries where it differs from the usual one, ms. */
-  withinMs?: number;
-  /** Requests the answer as a stream, and receives the events before its end. */
-  onEvent?: OnTaskEvent;
-  /** Ends a try early. */
-  signal?: AbortSignal | undefined;
-}
-
 /**
- * Talks to a cluster through any of its nodes, and switches to another node when one does not answer or cannot serve
- * now. Every try of a call carries the same idempotency key, so that a retry does not repeat an earlier try.
+ * The SDK's client with the policy of the command line, whose user waits: it asks nodes that say they are ready, finds a
+ * frozen one by health checks, and reports an unknown outcome instead of repeating the call. Throws `CallRefused` and
+ * `ClusterUnreachable`.
  */
-export class Client {
-  readonly #admins: readonly string[];
+export class Client extends Failover {
   readonly #token: () => Promise<string>;
   readonly #times: ClientTimes;
   readonly #advice: string;
-  #current: number | undefined;
-  /** Index of the node that has just failed. Another node is chosen if there is one. */
-  #failedIndex: number | undefined;
+  /** The node that gets requests until it fails. */
+  #chosen: string | undefined;
+  /** The node that failed last. Another one is chosen if there is one. */
+  #failed: string | undefined;
 
   /**
    * `admins`: at least one address. `token`: a long-lived token, or a function that returns a valid one. `advice`: what
@@ -119,9 +97,10 @@ export class Client {
     times: Partial<ClientTimes> = {},
     advice = startNodes,
   ) {
-    this.#admins = admins.slice(0, adminsMax);
+    const allTimes = { ...timesDefault, ...times };
+    super({ addresses: admins, transport, timeoutMs: allTimes.giveUpAfterMs, silenceMs });
     this.#token = typeof token === 'string' ? async () => token : token;
-    this.#times = { ...timesDefault, ...times };
+    this.#times = allTimes;
     this.#advice = advice;
   }
 
@@ -145,11 +124,6 @@ export class Client {
     return new Client(own, bearer, times);
   }
 
-  /** The addresses that this client asks. */
-  get addresses(): readonly string[] {
-    return this.#admins;
-  }
-
   /** A token that is valid now. */
   token(): Promise<string> {
     return this.#token();
@@ -162,35 +136,37 @@ export class Client {
 
   /** Returns a client for the same nodes with another token. */
   withToken(token: string): Client {
-    return new Client(this.#admins, token, this.#times, this.#advice);
+    return new Client(this.addresses, token, this.#times, this.#advice);
   }
 
   /** Sends one GET to one node, without a retry. `path` begins at the root of the server. */
-  getOnce(admin: string, path: string, withinMs: number, signal?: AbortSignal): Promise<RawAnswer> {
-    return this.#try(admin, { method: 'GET', path, body: undefined, workMs: 0, signal }, randomUUID(), withinMs);
-  }
-
-  /** The address of the node that gets the next request. */
-  address(): Promise<string> {
-    return this.#choose();
+  async getOnce(admin: string, path: string, withinMs: number, signal?: AbortSignal): Promise<RawAnswer> {
+    const timeout = AbortSignal.timeout(Math.ceil(withinMs));
+    const connection = this.connect(admin, signal ? AbortSignal.any([timeout, signal]) : timeout);
+    try {
+      await connection.open(transport, path, await this.requestOf({ method: 'GET', path }));
+      return await readRaw(connection);
+    } catch (error) {
+      throw isRefusal(error) ? refusedBy(error) : error;
+    } finally {
+      connection.close();
+    }
   }
 
   get<T>(path: string): Promise<T> {
-    return this.#json({ method: 'GET', path: base + path, body: undefined, workMs: 0 });
+    return this.api('GET', base + path);
   }
 
   /** Asks the leader, which knows more than other nodes, and asks any node when the leader does not answer soon. */
-  async getFromLeader<T>(path: string): Promise<T> {
-    const { giveUpAfterMs } = this.#times;
+  getFromLeader<T>(path: string): Promise<T> {
     const whole = `${base}${path}${path.includes('?') ? '&' : '?'}consistency=leader`;
-    const withinMs = Math.min(leaderWithinMs, giveUpAfterMs);
-    const fromLeader = this.#json<T>({ method: 'GET', path: whole, body: undefined, workMs: 0, withinMs });
-    return fromLeader.catch(() => this.get(path));
+    const withinMs = Math.min(leaderWithinMs, this.timeoutMs);
+    return this.#call({ method: 'GET', path: whole, withinMs }, readJson<T>).catch(() => this.get(path));
   }
 
   /** `workMs`: how long the node may need, when that is longer than the time limit for retries. */
   post<T>(path: string, body: unknown, workMs = 0): Promise<T> {
-    return this.#json({ method: 'POST', path: base + path, body, workMs });
+    return this.api('POST', base + path, body, workMs);
   }
 
   /**
@@ -198,72 +174,55 @@ export class Client {
    * repeated.
    */
   follow<T>(path: string, body: unknown, workMs: number, onEvent: OnTaskEvent): Promise<T> {
-    return this.#json({ method: 'POST', path: base + path, body, workMs, onEvent });
+    const headers = { accept: 'text/event-stream' };
+    const call = { method: 'POST', path: base + path, body, headers, withinMs: Math.max(this.timeoutMs, workMs) };
+    return this.#call(call, async (connection) => {
+      for await (const { event, data } of connection.events()) {
+        if (event === 'result') return parseExactly(data) as T;
+        if (event === 'progress' || event === 'dropped') onEvent(event, parseExactly(data));
+      }
+      throw new Error('the answer broke off');
+    });
   }
 
   put<T>(path: string, body: unknown): Promise<T> {
-    return this.#json({ method: 'PUT', path: base + path, body, workMs: 0 });
+    return this.api('PUT', base + path, body);
   }
 
   delete<T>(path: string): Promise<T> {
-    return this.#json({ method: 'DELETE', path: base + path, body: undefined, workMs: 0 });
+    return this.api('DELETE', base + path);
   }
 
   /** `path` is relative to `/api/v1`. */
   api<T>(method: string, path: string, body?: unknown, workMs = 0): Promise<T> {
-    return this.#json({ method, path: apiBase + path, body, workMs });
+    const withinMs = Math.max(this.timeoutMs, workMs);
+    return this.#call({ method, path, body, withinMs }, readJson<T>).catch((error: unknown) => {
+      if (error instanceof AlreadyDeleted) return error.body.details as T;
+      throw error;
+    });
   }
 
   /** `path` is relative to `/api/v1/kv`. */
   kv(method: 'GET' | 'PUT' | 'DELETE', path: string, body?: Uint8Array): Promise<RawAnswer> {
-    return this.#call({ method, path: `${apiBase}/kv${path}`, body, workMs: 0 });
-  }
-
-  async #json<T>(call: Call): Promise<T> {
-    const text = (await this.#call(call)).bytes.toString('utf8');
-    try {
-      return parseExactly(text) as T;
-    } catch {
-      throw noNode(this.#admins[this.#current ?? 0] ?? '', 200);
-    }
+    return this.#call({ method, path: `/kv${path}`, body }, readRaw);
   }
 
   /**
-   * Passes the answer of a node to `use` as a stream. When the node dies, another node takes over, with the headers of
-   * that moment, until `signal` is aborted. Throws `ClusterUnreachable` when no node answers for long enough.
+   * Passes on the JSON of the cluster's events after the log index that `since` returns, until `signal` is aborted. When
+   * the node is lost, another one takes over.
    */
-  async stream(
-    path: string,
-    headers: () => Record<string, string>,
-    use: (answer: IncomingMessage) => Promise<void>,
+  async followEvents(
+    query: string,
+    since: () => number | undefined,
+    take: (json: string) => void,
     signal: AbortSignal,
-    root: typeof base | typeof apiBase = base,
-  ): Promise<void> {
-    let lostMs = performance.now();
-    while (!signal.aborted) {
-      const admin = await this.#choose();
-      let failure: Error = new Error('the stream ended');
-      try {
-        await this.#whileAlive(admin, signal, async (alive) => {
-          const answer = await openRequest(`${admin}${root}${path}`, {
-            headers: { ...(await this.#headers()), ...headers() },
-            signal: alive,
-          });
-          if (answer.statusCode !== 200) throw refusalOf(answer.statusCode ?? 0, await readText(answer), admin);
-          try {
-            await use(answer);
-          } finally {
-            lostMs = performance.now();
-          }
-        });
-      } catch (error) {
-        failure = error as Error;
-        if (error instanceof CallRefused && !retriedCode(error)) throw error;
-      }
-      if (signal.aborted) return;
-      if (performance.now() - lostMs > this.#times.giveUpAfterMs) throw this.#inTheEnd(failure);
-      this.#passOver();
-      await delay(this.#times.pauseMs, undefined, { signal }).catch(() => {});
+  ) {
+    const path = `${base}/events${query}`;
+    const resume = (): Call => ({ method: 'GET', path, headers: { 'last-event-id': String(since()) }, signal });
+    try {
+      for await (const json of this.events(resume, ({ data }) => data || undefined)) take(json);
+    } catch (error) {
+      if (!signal.aborted) throw error;
     }
   }
 
@@ -272,158 +231,107 @@ export class Client {
    * as they come.
    */
   async *download(path: string, body: unknown, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const admin = await this.#choose();
-    const headers = { ...(await this.#headers()), 'content-type': 'application/json' };
-    const silent = new AbortController();
-    // Only the node's silence counts, not the time that the caller takes for a piece.
-    const watch = () => setTimeout(() => silent.abort(), silenceMsMax);
-    let timer = watch();
+    const call = { method: 'POST', path: `/api/v1${base}${path}`, body };
+    const request = await this.requestOf(call);
+    const connection = new Connection(await this.address(), silenceMs, signal);
     try {
-      const request = {
-        method: 'POST',
-        headers,
-        body: JSON.stringify(body),
-        signal: AbortSignal.any([signal, silent.signal]),
-      };
-      const answer = await openRequest(`${admin}${base}${path}`, request).catch((error: Error) => {
-        throw this.#inTheEnd(error);
+      await connection.open(transport, call.path, request).catch((error: unknown) => {
+        const attempts = new Attempts(call, 0);
+        attempts.add(error);
+        throw this.errorOf(attempts);
       });
-      if (answer.statusCode !== 200) throw refusalOf(answer.statusCode ?? 0, await readText(answer), admin);
-      for await (const piece of answer) {
-        clearTimeout(timer);
-        yield piece;
-        timer = watch();
-      }
+      yield* connection.chunks();
     } catch (error) {
-      throw codeOf(error as Error) === 'ECONNRESET' ? new Error(`the answer of ${admin} broke off`) : error;
+      throw codeOf(error) === 'ECONNRESET' ? new Error(`the answer of ${connection.node} broke off`) : error;
     } finally {
-      clearTimeout(timer);
+      connection.close();
     }
   }
 
-  async #call(call: Call): Promise<RawAnswer> {
-    const { giveUpAfterMs, pauseMs } = this.#times;
-    const deadlineMs = performance.now() + Math.max(call.withinMs ?? giveUpAfterMs, call.workMs);
-    const key = randomUUID();
-    /** Whether a try that may have reached a node got no answer. */
-    let lost = false;
-    let refused: CallRefused | undefined;
-    const untrusted = new Set<string>();
-    for (;;) {
-      const admin = await this.#choose();
-      let failure: Error;
-      try {
-        return await this.#try(admin, call, key, Math.max(deadlineMs - performance.now(), 0) + answerGraceMs);
-      } catch (error) {
-        failure = error as Error;
-      }
-      if (failure instanceof CallRefused) {
-        // The try whose answer was lost has already deleted the object.
-        if (lost && hasDeleted(call, failure)) {
-          return { headers: {}, bytes: Buffer.from(JSON.stringify(failure.body.details)) };
-        }
-        if (lost && call.method !== 'GET' && failure.body.code in ownDoing) throw uncertain(failure);
-        if (!retriedCode(failure)) throw failure;
-        refused = failure;
-      } else lost ||= !wasNeverSent(failure);
-      if (failure instanceof CertificateRefused) untrusted.add(admin);
-      // After the deadline, a node's earlier refusal says more than the time-out of the last try.
-      if (performance.now() >= deadlineMs || untrusted.size === this.#admins.length) {
-        const last = wasCutShort(failure) ? (refused ?? failure) : failure;
-        throw this.#inTheEnd(last, lost && call.method !== 'GET');
-      }
-      this.#passOver();
-      await delay(Math.min(pauseAfter(failure) ?? pauseMs, Math.max(0, deadlineMs - performance.now())));
-    }
+  /** Every attempt carries the same idempotency key, so that a retry does not repeat the effect of an earlier attempt. */
+  #call<T>(call: Call, read: (connection: Connection) => Promise<T>): Promise<T> {
+    return this.send({ ...call, id: randomUUID() }, read);
   }
 
-  async #try(admin: string, call: Call, key: string, withinMs: number): Promise<RawAnswer> {
-    const { method, path, body, onEvent } = call;
-    const headers: Record<string, string> = { ...(await this.#headers()), 'idempotency-key': key };
-    const isBytes = body instanceof Uint8Array;
-    if (body !== undefined) headers['content-type'] = isBytes ? 'application/octet-stream' : 'application/json';
-    const timeout = AbortSignal.timeout(Math.ceil(withinMs));
-    return this.#whileAlive(admin, call.signal ? AbortSignal.any([timeout, call.signal]) : timeout, async (signal) => {
-      const request: HttpRequest = {
-        method,
-        headers,
-        signal,
-        ...(body !== undefined && { body: isBytes ? body : JSON.stringify(body) }),
-      };
-      if (onEvent !== undefined) headers['accept'] = 'text/event-stream';
-      const answer = await openRequest(`${admin}${path}`, request);
-      if (onEvent !== undefined && answer.statusCode === 200) return await lastOf(answer, onEvent, admin);
-      const bytes = await readBytes(answer);
-      const status = answer.statusCode ?? 0;
-      if (status < 200 || status > 299) throw refusalOf(status, bytes.toString('utf8'), admin);
-      return { headers: answer.headers, bytes };
-    });
+  protected async requestOf(call: Call): Promise<HttpRequest> {
+    return requestOf(call, await this.#token());
   }
 
-  /**
-   * Runs `work` while the node passes health checks. A frozen process keeps its connections open, so only a check finds
-   * it.
-   */
-  async #whileAlive<T>(admin: string, outer: AbortSignal, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
-    const ended = new AbortController();
-    const dead = new AbortController();
-    const watch = async (): Promise<void> => {
-      for (;;) {
-        await delay(this.#times.watchIntervalMs, undefined, { signal: ended.signal });
-        const lives = await probe(`${admin}/health/live`, this.#times.probeTimeoutMs).catch(() => 0);
-        if (lives === 0) dead.abort();
-      }
+  protected answerWithinMs(attempts: Attempts): number {
+    return Math.max(attempts.leftMs(), 0) + answerGraceMs;
+  }
+
+  /** A cut link is the same on every node, and only the first error knows whether the request had reached the site. */
+  protected isRetried({ status, code }: ConclaveError): boolean {
+    return retriedStatus.has(status) && code !== 'siteUnreachable';
+  }
+
+  /** The last attempt is made when the time limit is reached. */
+  protected retryOf({ error }: Attempts, leftMs: number): Retry {
+    return {
+      mayHaveHappened: !(error instanceof ConclaveError) && !neverSentCodes.has(codeOf(error) ?? ''),
+      pauseMs: Math.min(pauseAfter(error) ?? this.#times.pauseMs, Math.max(0, leftMs)),
+      pausesAll: true,
+      keepsNode: false,
     };
-    watch().catch(() => {});
-    try {
-      return await work(AbortSignal.any([outer, dead.signal]));
-    } catch (error) {
-      throw dead.signal.aborted ? new Error(`${admin} stopped answering`) : error;
-    } finally {
-      ended.abort();
-    }
+  }
+
+  protected errorOf({ call, error, refusal, isUnsure }: Attempts): Error {
+    // After the time limit, a node's earlier refusal says more than the silence of the last attempt.
+    const failure = error instanceof Silence && isRefusal(refusal) ? refusal : (error as Error);
+    if (!isRefusal(failure)) return this.#unreachable(failure, isUnsure);
+    const refused = refusedBy(failure);
+    if (!isUnsure) return refused;
+    if (hasDeleted(call, failure)) return new AlreadyDeleted(refused.body, refused.status);
+    return failure.code in ownDoing || this.isRetried(failure) ? uncertain(refused) : refused;
   }
 
   /** Chooses the node that served last, else the first other node that is ready, else the next in turn. */
-  async #choose(): Promise<string> {
-    const count = this.#admins.length;
-    if (this.#failedIndex !== undefined || this.#current === undefined) {
-      const next = ((this.#failedIndex ?? -1) + 1) % count;
-      this.#current = count === 1 ? 0 : ((await this.#firstReady()) ?? next);
-      this.#failedIndex = undefined;
-    }
-    return this.#admins[this.#current] ?? '';
+  protected override async choose(inTurn: string): Promise<string> {
+    this.#chosen ??= this.addresses.length === 1 ? inTurn : await this.#firstReady().catch(() => inTurn);
+    return this.#chosen;
   }
 
-  async #firstReady(): Promise<number | undefined> {
-    const probes = this.#admins.map(async (admin, index) => {
-      if (index === this.#failedIndex) throw new Error('skipped');
+  #firstReady(): Promise<string> {
+    const others = this.addresses.filter((admin) => admin !== this.#failed);
+    const probes = others.map(async (admin) => {
       if ((await probe(`${admin}/health/ready`, this.#times.probeTimeoutMs)) !== 200) throw new Error('not ready');
-      return index;
+      return admin;
     });
-    return Promise.any(probes).catch(() => undefined);
+    return Promise.any(probes);
   }
 
-  #passOver(): void {
-    this.#failedIndex = this.#current;
+  protected override leave(admin: string): void {
+    super.leave(admin);
+    this.#failed = admin;
+    if (this.#chosen === admin) this.#chosen = undefined;
   }
 
-  async #headers(): Promise<Record<string, string>> {
-    return { authorization: `Bearer ${await this.#token()}` };
+  /** A frozen process keeps its connections open, so only a health check finds it before the time limit. */
+  protected override connect(admin: string, signal: AbortSignal | undefined): Connection {
+    const connection = super.connect(admin, signal);
+    const watch = async (): Promise<void> => {
+      do await pause(this.#times.watchIntervalMs, connection.signal);
+      while (await probe(`${admin}/health/live`, this.#times.probeTimeoutMs).catch(() => 0));
+      connection.fail(new Error(`${admin} stopped answering`));
+    };
+    watch().catch(() => {});
+    return connection;
   }
 
-  #inTheEnd(failure: Error, isUnsure = false): Error {
-    if (failure instanceof CallRefused) return isUnsure ? uncertain(failure) : failure;
+  #unreachable(failure: Error, isUnsure: boolean): ClusterUnreachable {
     const effect = isUnsure ? 'It is not known whether the request took effect' : 'Nothing was changed';
-    if (failure instanceof CertificateRefused)
-      return new ClusterUnreachable(`The connection is not trusted: ${failure.message}. ${effect}. ${trustAdvice}`);
-    const admins = this.#admins.join(', ');
+    if (failure instanceof ConclaveError) {
+      const { message } = failure.cause as Error;
+      return new ClusterUnreachable(`The connection is not trusted: ${message}. ${effect}. ${trustAdvice}`);
+    }
+    const admins = this.addresses.join(', ');
     // The nodes may be up and busy: the advice to start them would mislead.
-    if (wasCutShort(failure))
+    if (failure instanceof Silence)
       return new ClusterUnreachable(`No answer came from ${admins} (${timeWasUp}). ${effect}. The nodes may be busy.`);
     const code = codeOf(failure);
     const cause = code ?? failure.message;
-    const mayNeedTls = code === 'ECONNRESET' && this.#admins.some((admin) => admin.startsWith('http:'));
+    const mayNeedTls = code === 'ECONNRESET' && this.addresses.some((admin) => admin.startsWith('http:'));
     const why =
       code === 'EPROTO'
         ? 'no TLS there: try http://'
@@ -432,16 +340,27 @@ export class Client {
   }
 }
 
-const codeOf = (failure: Error): string | undefined => (failure as NodeJS.ErrnoException).code;
+const readJson = <T>(connection: Connection): Promise<T> => connection.json(parseExactly);
 
-/** Whether the request cannot have reached a server. */
-const wasNeverSent = (failure: Error): boolean =>
-  ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT', 'ECERTIFICATE'].includes(
-    codeOf(failure) ?? '',
-  );
+const readRaw = async (connection: Connection): Promise<RawAnswer> => ({
+  header: (name) => connection.header(name),
+  bytes: await readBytes(connection.chunks()),
+});
 
-/** Whether the time limit ended the try before there was an answer. */
-const wasCutShort = (failure: Error): boolean => codeOf(failure) === 'ABORT_ERR' || failure.name === 'TimeoutError';
+/** Whether a server has answered. A refused certificate is the only other `ConclaveError` here. */
+const isRefusal = (error: unknown): error is ConclaveError & { code: ErrorCode | 'notANode' } =>
+  error instanceof ConclaveError && error.code !== 'untrusted';
+
+const refusedBy = ({ code, message, details, status }: ConclaveError): CallRefused =>
+  new CallRefused({ code: code === 'notANode' ? 'internal' : (code as ErrorCode), message, details }, status);
+
+const codeOf = (failure: unknown): string | undefined => (failure as NodeJS.ErrnoException).code;
+
+/** Errors with which a request cannot have reached a server. */
+const neverSentCodes = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'EHOSTUNREACH', 'ENETUNREACH', 'ETIMEDOUT']);
+
+/** The attempt whose answer was lost has deleted the object, so the deletion has succeeded. */
+class AlreadyDeleted extends CallRefused {}
 
 /** Error codes for the deletion of an object that is already deleted, by kind of object. */
 const goneCodes: Readonly<Record<string, string>> = {
@@ -450,19 +369,15 @@ const goneCodes: Readonly<Record<string, string>> = {
   forks: 'forkUnknown',
 };
 
-function hasDeleted({ method, path }: Call, { body }: CallRefused): boolean {
+function hasDeleted({ method, path }: Call, { code }: ConclaveError): boolean {
   const [kind = ''] = (path.split('?')[0] ?? '').split('/').slice(-2);
-  return method === 'DELETE' && goneCodes[kind] === body.code;
+  return method === 'DELETE' && goneCodes[kind] === code;
 }
 
-/** A cut line is the same on every node, and only the first error knows whether the request had reached the site. */
-const retriedCode = ({ status, body }: CallRefused): boolean =>
-  retriedStatus.has(status) && body.code !== 'siteUnreachable';
-
 /** Returns the time after which an overloaded node may have capacity, ms; undefined for other failures. */
-function pauseAfter(failure: Error): number | undefined {
-  if (!(failure instanceof CallRefused) || failure.status !== 429) return undefined;
-  const { retry_after_ms: ms } = failure.body.details;
+function pauseAfter(failure: unknown): number | undefined {
+  if (!(failure instanceof ConclaveError) || failure.status !== 429) return undefined;
+  const { retry_after_ms: ms } = failure.details;
   return typeof ms === 'number' ? ms : 1_000;
 }
 
@@ -472,19 +387,7 @@ function pauseAfter(failure: Error): number | undefined {
  */
 export type OnTaskEvent = (event: 'progress' | 'dropped', value: unknown) => void;
 
-/** Reads events up to the answer. Throws `CallRefused` when the answer is an error, and `Error` when there is none. */
-async function lastOf(answer: IncomingMessage, onEvent: OnTaskEvent, admin: string): Promise<RawAnswer> {
-  let last: { event: string; data: string } | undefined;
-  await readServerEvents(answer, ({ event = '', data }) => {
-    if (event === 'progress' || event === 'dropped') onEvent(event, parseExactly(data));
-    else last = { event, data };
-  });
-  if (last === undefined) throw new Error('the answer broke off');
-  if (last.event !== 'result') throw refusalOf((JSON.parse(last.data) as { status: number }).status, last.data, admin);
-  return { headers: answer.headers, bytes: Buffer.from(last.data) };
-}
-
-/** Refusals that the try with the lost answer may have caused itself → the object that shows whether it did. */
+/** Refusals that the attempt with the lost answer may have caused itself → the object that shows whether it did. */
 const ownDoing: Readonly<Record<string, string>> = {
   groupChanged: 'group',
   agentNotStuck: 'agent',
@@ -499,19 +402,4 @@ function uncertain({ body }: CallRefused): CallRefused {
     `The answer to one try was lost, and another was refused: ${body.message} It is not known whether the first one took effect. ` +
     (what === undefined ? 'Check the present state before you decide again.' : `Check the ${what} and decide again.`);
   return new CallRefused({ code: 'outcomeUnknown', message, details: body.details }, 504);
-}
-
-function refusalOf(status: number, text: string, admin: string): CallRefused {
-  try {
-    const { error } = JSON.parse(text) as { error?: ErrorBody };
-    if (typeof error?.code === 'string' && typeof error.message === 'string') return new CallRefused(error, status);
-  } catch {
-    // The answer comes from a proxy or from another program at that address.
-  }
-  return noNode(admin, status);
-}
-
-function noNode(admin: string, status: number): CallRefused {
-  const message = `${admin} answered with status ${status}, but not as a Conclave node does. Check which program listens there.`;
-  return new CallRefused({ code: 'internal', message, details: {} }, status);
 }

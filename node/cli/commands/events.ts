@@ -1,7 +1,6 @@
 import type { reportJson } from '../../api/json/report-json.ts';
 import type { EventLevel } from '../../core/model/event-codes.ts';
 import type { Client } from '../client/client.ts';
-import { readServerEvents } from '../local-cluster/http-request.ts';
 import { type Console, colors } from '../output/output.ts';
 import { printable } from '../output/printable.ts';
 
@@ -33,16 +32,11 @@ export async function followEvents(
   options: { since: number; level?: EventLevel; json: boolean | undefined; signal: AbortSignal },
 ): Promise<void> {
   let last = options.since;
-  const resume = (): Record<string, string> => ({ 'last-event-id': String(last) });
-  await client.stream(
-    options.level === undefined ? '/events' : `/events?level=${options.level}`,
-    resume,
-    (answer) =>
-      readServerEvents(answer, ({ data }) => {
-        const report = JSON.parse(data) as ReportJson;
-        last = Math.max(last, report.index);
-        console.out.write(`${options.json ? data : eventLine(report)}\n`);
-      }),
-    options.signal,
-  );
+  const print = (json: string): void => {
+    const report = JSON.parse(json) as ReportJson;
+    last = Math.max(last, report.index);
+    console.out.write(`${options.json ? json : eventLine(report)}\n`);
+  };
+  const query = options.level === undefined ? '' : `?level=${options.level}`;
+  await client.followEvents(query, () => last, print, options.signal);
 }

@@ -59,8 +59,8 @@ function registerReads(kv: Command, session: Session): void {
     )
     .action((key: string, { consistency }: { consistency: string }) =>
       session.withClient(async (client, { json }) => {
-        const { bytes, headers } = await client.kv('GET', pathOf(key, { consistency }));
-        const index = Number(headers['conclave-index']);
+        const { bytes, header } = await client.kv('GET', pathOf(key, { consistency }));
+        const index = Number(header('conclave-index'));
         if (json) return print(console, json, { key, index, ...textOrBase64(bytes) }, () => '');
         // The bytes are printed unchanged, because the output may go to a file.
         console.out.write(bytes);

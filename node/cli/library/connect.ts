@@ -1,14 +1,14 @@
 import { Client } from '../../../sdk/client/client.ts';
 import { ConclaveError } from '../../../sdk/client/errors.ts';
 import type { ConnectOptions, connect as declared, NodeClient } from '../../../sdk/client/in-node.ts';
-import { type ConnectOptions as Given, Nodes } from '../../../sdk/client/nodes.ts';
+import { Nodes, type NodesOptions } from '../../../sdk/client/nodes.ts';
 import { readAddresses, readToken } from '../client/access.ts';
 import { trustMembers } from '../client/member-trust.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
+import { checkedTransport, keptConnections } from '../local-cluster/http-request.ts';
 import { signer } from '../local-cluster/token.ts';
 import { readAuthorities, readFingerprints } from '../local-cluster/trust.ts';
-import { checkedFetch } from './checked-fetch.ts';
 import { loadCommandLine } from './command-line.ts';
 
 export * from '../../../sdk/client/exports.ts';
@@ -16,7 +16,7 @@ export * from '../../../sdk/client/exports.ts';
 /** An empty variable is as good as none. */
 const variable = (name: string): string | undefined => process.env[name] || undefined;
 
-async function find(options: ConnectOptions): Promise<Given> {
+async function find(options: ConnectOptions): Promise<NodesOptions> {
   const { name = 'conclave', nodes = variable('CONCLAVE_ADMIN'), token = variable('CONCLAVE_TOKEN') } = options;
   const { tlsFingerprint = variable('CONCLAVE_TLS_FINGERPRINT'), tlsCa = variable('CONCLAVE_TLS_CA') } = options;
   const trust = {
@@ -31,7 +31,7 @@ async function find(options: ConnectOptions): Promise<Given> {
     (await loadCommandLine()).localAddresses(name, isHttps, { withStopped: true });
   const addresses = nodes === undefined ? await ownNodes() : readAddresses(String(nodes), isTrustGiven);
   if (nodes !== undefined && !isTrustGiven) await trustMembers(openHome(home), ownNodes);
-  const fetch = options.fetch ?? checkedFetch(trust);
+  const fetch = options.fetch ?? checkedTransport({ trust, agent: keptConnections });
   return { ...options, nodes: addresses, token: bearer, fetch };
 }
 

@@ -1,5 +1,6 @@
 import { resolve } from 'node:path';
-import { type Nodes, newId } from '../../../sdk/client/nodes.ts';
+import { newId } from '../../../sdk/client/connection.ts';
+import type { Nodes } from '../../../sdk/client/nodes.ts';
 import type { Deployed } from '../../../sdk/client/wire.ts';
 import type { FullAgent } from '../../api/json/views.ts';
 import { codeBody, readModule } from '../packaging/bundle.ts';

@@ -1,8 +1,9 @@
-import { type Agent, type IncomingMessage, request as requestHttp } from 'node:http';
+import { Agent, type IncomingMessage, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import type { TLSSocket } from 'node:tls';
-import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { connectionOptions, type GivenTrust, whyUntrusted } from './trust.ts';
+import type { Transport } from '../../../sdk/client/connection.ts';
+import { ConclaveError } from '../../../sdk/client/errors.ts';
+import { CertificateRefused, connectionOptions, type GivenTrust, trustAdvice, whyUntrusted } from './trust.ts';
 
 /** Time limit for a connection. A running node on this machine or network accepts one in milliseconds. */
 const connectTimeoutMs = 1_000;
@@ -63,10 +64,10 @@ export function openRequest(
 }
 
 /** Reads the whole answer. Throws when it breaks off, or is larger than any answer of a node. */
-export async function readBytes(answer: IncomingMessage): Promise<Buffer> {
-  const parts: Buffer[] = [];
+export async function readBytes(answer: AsyncIterable<Uint8Array>): Promise<Buffer> {
+  const parts: Uint8Array[] = [];
   let bytes = 0;
-  for await (const part of answer as AsyncIterable<Buffer>) {
+  for await (const part of answer) {
     bytes += part.byteLength;
     if (bytes > answerBytesMax) throw new Error(`the answer is larger than ${answerBytesMax} bytes`);
     parts.push(part);
@@ -78,15 +79,28 @@ export async function readText(answer: IncomingMessage): Promise<string> {
   return (await readBytes(answer)).toString('utf8');
 }
 
-/** Calls `onEvent` for each server-sent event, until the answer ends. */
-export async function readServerEvents(
-  answer: IncomingMessage,
-  onEvent: (event: EventSourceMessage) => void,
-): Promise<void> {
-  const parser = createParser({ onEvent });
-  const decoder = new TextDecoder();
-  for await (const chunk of answer as AsyncIterable<Buffer>) parser.feed(decoder.decode(chunk, { stream: true }));
-}
+/** For a program that makes many calls. */
+export const keptConnections = new Agent({ keepAlive: true, timeout: 5_000 });
+
+/**
+ * The transport of the SDK's client in Node.js, whose own `fetch` cannot pin a certificate and refuses some ports. Without
+ * `trust`, that of the command's options applies.
+ */
+export const checkedTransport =
+  (options: Pick<HttpRequest, 'trust' | 'agent'> = {}): Transport =>
+  async (url, init) => {
+    const answer = await openRequest(url, { ...init, ...options }).catch((cause: Error) => {
+      if (!(cause instanceof CertificateRefused)) throw cause;
+      const message = `The connection is not trusted: ${cause.message}. No request was sent. ${trustAdvice}`;
+      throw new ConclaveError('untrusted', message, { cause });
+    });
+    const chunks = answer[Symbol.asyncIterator]();
+    return {
+      status: answer.statusCode ?? 502,
+      headers: { get: (name) => answer.headers[name]?.toString() ?? null },
+      body: { getReader: () => ({ read: () => chunks.next() }) },
+    };
+  };
 
 /** Returns the status of `GET url`; throws when there is no answer within `timeoutMs`. */
 export async function probe(url: string, timeoutMs: number): Promise<number> {

@@ -1,7 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { FullAgent } from '../../api/json/views.ts';
 import type { Client } from '../client/client.ts';
-import { readServerEvents } from '../local-cluster/http-request.ts';
 import { shortId } from '../output/cluster-table.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { type Picked, RunsReader } from './runs-reader.ts';
@@ -160,9 +159,9 @@ export class Monitor {
   async #readMetrics(): Promise<void> {
     const answered = new Set<string>();
     const read = async (address: string): Promise<void> => {
-      const { bytes, headers } = await this.#source.get(address, '/metrics', answerWithinMs);
+      const { bytes, header } = await this.#source.get(address, '/metrics', answerWithinMs);
       // Behind a load balancer, only the answer says which node it is from.
-      const node = String(headers['x-conclave-node']);
+      const node = String(header('x-conclave-node'));
       const scrape = readScrape(bytes.toString('utf8'));
       this.#meter.add(node, scrape, performance.now());
       answered.add(node);
@@ -178,19 +177,14 @@ export class Monitor {
       const address = this.#source.current?.address;
       const replaced = new AbortController();
       const watch = setInterval(() => address !== this.#source.current?.address && replaced.abort(), intervalMs);
-      const onEvent = ({ data }: { data: string }): void => {
-        this.#addEvent(JSON.parse(data) as EventRow);
+      const onEvent = (json: string): void => {
+        this.#addEvent(JSON.parse(json) as EventRow);
         onChange();
       };
       if (address !== undefined) {
         await this.#client
           .at([address], { giveUpAfterMs: 0 })
-          .stream(
-            '/events',
-            () => ({ 'last-event-id': String(this.#eventIndex) }),
-            (answer) => readServerEvents(answer, onEvent),
-            AbortSignal.any([this.#signal, replaced.signal]),
-          )
+          .followEvents('', () => this.#eventIndex, onEvent, AbortSignal.any([this.#signal, replaced.signal]))
           .catch(() => {});
       }
       clearInterval(watch);

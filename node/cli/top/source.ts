@@ -87,10 +87,10 @@ export class Source {
         ? await this.get(address, `${path}&consistency=leader`, leaderWithinMs).catch(() => undefined)
         : undefined;
       asksLeader &&= ofLeader !== undefined;
-      const { bytes, headers } = ofLeader ?? (await this.get(address, path, pageWithinMs));
+      const { bytes, header } = ofLeader ?? (await this.get(address, path, pageWithinMs));
       const page = JSON.parse(bytes.toString('utf8')) as Record<typeof kind, T[]> & { next?: string | null };
       list.items = list.items.concat(page[kind]);
-      list.index = Number(headers['conclave-log-index'] ?? 0);
+      list.index = Number(header('conclave-log-index') ?? 0);
       list.isComplete = !page.next || page[kind].length === 0;
       after = `&after=${encodeURIComponent(page.next ?? '')}`;
     }

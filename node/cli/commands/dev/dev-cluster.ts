@@ -6,11 +6,11 @@ import { freePort, isPortTaken } from '../../../../docker/host-port.ts';
 import { Nodes } from '../../../../sdk/client/nodes.ts';
 import { Client, givenAddresses } from '../../client/client.ts';
 import type { Globals } from '../../client/session.ts';
-import { checkedFetch } from '../../library/checked-fetch.ts';
 import { bringUp } from '../../local-cluster/bring-up.ts';
 import { type ChosenFleet, openFleet } from '../../local-cluster/fleet.ts';
 import { homeDirectory, openHome } from '../../local-cluster/home.ts';
 import { claimHome } from '../../local-cluster/home-claim.ts';
+import { checkedTransport, keptConnections } from '../../local-cluster/http-request.ts';
 import { signer } from '../../local-cluster/token.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import type { DevScreen } from './dev-screen.ts';
@@ -49,7 +49,12 @@ export async function openDevCluster(
     // A token in the environment is that of another cluster than the new one.
     const token = isOwn ? await signer(home) : () => client.token();
     const timeoutMs = globals.timeout === undefined ? retriesMs : globals.timeout * 1_000;
-    const nodes = new Nodes({ nodes: client.addresses, token, timeoutMs, fetch: checkedFetch() });
+    const nodes = new Nodes({
+      nodes: client.addresses,
+      token,
+      timeoutMs,
+      fetch: checkedTransport({ agent: keptConnections }),
+    });
     screen.note(`${isOwn ? 'Started a cluster of one node' : 'Using the cluster'} at ${client.addresses[0]}.`);
     const { joinAddress } = await home.hostSettings();
     return { nodes, isOwn, isOnLoopback: chosen?.fleet.kind === 'processes' && joinAddress === undefined, close };

@@ -1,9 +1,8 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { BuildContext, BuildFailure, BuildResult } from 'esbuild';
-import { pause } from '../../../../sdk/client/connection.ts';
+import { newId, pause } from '../../../../sdk/client/connection.ts';
 import { ConclaveError } from '../../../../sdk/client/errors.ts';
-import { newId } from '../../../../sdk/client/nodes.ts';
 import type { Deployed } from '../../../../sdk/client/wire.ts';
 import type { FullAgent } from '../../../api/json/views.ts';
 import { partOf } from '../../client/agent-path.ts';

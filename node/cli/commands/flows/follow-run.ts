@@ -1,11 +1,10 @@
+import { followRun as runEvents } from '../../../../sdk/client/run-events.ts';
 import { type NewText, StreamTexts } from '../../../../sdk/client/run-text.ts';
 import type { RunDetailAnswer, RunEventAnswer } from '../../../api/json/run-json.ts';
-import type { ErrorBody } from '../../../core/model/errors.ts';
 import type { Client } from '../../client/client.ts';
 import { runPath } from '../../client/run-path.ts';
 import type { Session } from '../../client/session.ts';
-import { readServerEvents } from '../../local-cluster/http-request.ts';
-import { CallRefused, CommandRefused } from '../../output/command-error.ts';
+import { CommandRefused } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
 import { type Console, colors, exitCodes, print } from '../../output/output.ts';
 import { printable, printableJson, printableText } from '../../output/printable.ts';
@@ -15,28 +14,13 @@ type OnEvent = (event: RunEventAnswer) => void;
 
 /** Passes on each event of a run once, from any node that answers. Returns false if `signal` ended it. */
 async function readEvents(client: Client, path: string, onEvent: OnEvent, signal: AbortSignal): Promise<boolean> {
-  const over = new AbortController();
-  let position = '0';
-  await client.stream(
-    `${path}/events`,
-    () => ({ 'last-event-id': position }),
-    (answer) =>
-      readServerEvents(answer, ({ id, event, data }) => {
-        if (signal.aborted) return;
-        if (event === 'over') over.abort();
-        else if (event === 'error') {
-          const { status, error } = JSON.parse(data) as { status: number; error: ErrorBody };
-          // The next connection has a new token, if the command line makes them.
-          if (status !== 401) throw new CallRefused(error, status);
-        } else if (id !== undefined) {
-          position = id;
-          onEvent(JSON.parse(data) as RunEventAnswer);
-        }
-      }),
-    AbortSignal.any([signal, over.signal]),
-    '/api/v1',
-  );
-  return over.signal.aborted;
+  try {
+    for await (const { position: _, ...event } of runEvents(client, path, 0, signal)) onEvent(event as RunEventAnswer);
+    return true;
+  } catch (error) {
+    if (signal.aborted) return false;
+    throw error;
+  }
 }
 
 /** Writes the text of streams to standard output, and all that is said about it to the error stream. */
