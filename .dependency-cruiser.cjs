@@ -172,6 +172,8 @@ module.exports = {
           '^($1|node/core|node/migrations|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
           '^node/outgoing/',
           recoveryDecisions,
+          '^node/lib/',
+          '^docker/engine-api\\.ts$',
         ],
       },
     },
@@ -286,7 +288,7 @@ module.exports = {
       comment: 'docker/ and web/ speak to a node over Docker and HTTP.',
       severity: 'error',
       from: { path: '^(docker|web)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/api|sdk/client|timeline)/' },
+      to: { path: ours, pathNot: '^($1|node/core|node/api|node/lib|node/outgoing|sdk/client|timeline)/' },
     },
     {
       name: 'cli-stays-outside',

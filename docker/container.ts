@@ -1,5 +1,6 @@
 import type { ContainerCreateOptions, ContainerInfo } from 'dockerode';
 import tar from 'tar-stream';
+import { FrameScanner } from '../node/lib/framing.ts';
 import { type AdminAddress, ownAddress } from './admin-address.ts';
 import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
 import type { Share } from './engines/layout.ts';
@@ -285,17 +286,20 @@ export function readContainer(info: ContainerInfo): FleetNode | undefined {
   };
 }
 
-/**
- * Extracts the text from the log of a container without a terminal. The engine sends frames: an 8-byte header (stream
- * number, three zeros, big-endian length) and that many bytes, with both streams interleaved in order.
- */
-export function readLogFrames(frames: Buffer): string {
-  const parts: Buffer[] = [];
-  let at = 0;
-  while (at + 8 <= frames.length) {
-    const end = at + 8 + frames.readUInt32BE(at + 4);
-    parts.push(frames.subarray(at + 8, end));
-    at = end;
+/** Takes the frames of every stream, also those in which the engine reports its own trouble with a log. */
+class LogFrames extends FrameScanner {
+  readonly parts: Uint8Array[] = [];
+
+  protected onHeader(): void {}
+
+  protected onPart(part: Uint8Array): void {
+    this.parts.push(part);
   }
-  return Buffer.concat(parts).toString('utf8');
+}
+
+/** Extracts the text from the log of a container without a terminal, with its streams interleaved in order. */
+export function readLogFrames(frames: Buffer): string {
+  const log = new LogFrames(4);
+  log.push(frames);
+  return Buffer.concat(log.parts).toString('utf8');
 }

@@ -17,7 +17,8 @@ import {
   secretsArchive,
   volumeOf,
 } from './container.ts';
-import { connectEngine, type Engine, engineMessage, engineStatus, unlessStatus } from './engine.ts';
+import { connectEngine, type Engine, engineMessage, engineStatus } from './engine.ts';
+import { unlessStatus } from './engine-api.ts';
 import type { Share } from './engines/layout.ts';
 import {
   checkClusterName,

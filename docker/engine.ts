@@ -1,14 +1,13 @@
 import { Agent, type IncomingMessage } from 'node:http';
 import { connect, isIP, type Socket } from 'node:net';
-import { text as readText } from 'node:stream/consumers';
+import { buffer } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
-import Docker, { type Container, type ContainerCreateOptions, type DockerOptions } from 'dockerode';
+import type Docker from 'dockerode';
 import { type Endpoint, EndpointError, type EndpointTls, findEndpoint } from './endpoint.ts';
+import { EngineApi, type EngineApiInit, EngineError } from './engine-api.ts';
 import { FleetError } from './fleet.ts';
 import { SshAgent } from './ssh-connection.ts';
 
-/** The newest version of the Engine API that this program was written for. */
-const apiVersionMax = '1.52';
 /**
  * Time limits for the first answer. An engine of this machine answers at once; `ssh` may have to ask the user for a
  * passphrase.
@@ -24,36 +23,119 @@ export interface EngineVersion {
   arch: string;
 }
 
-/** A connection to a Docker engine. */
-export class Engine extends Docker {
+export type Container = ReturnType<Engine['getContainer']>;
+export type Network = ReturnType<Engine['getNetwork']>;
+type Archive = NodeJS.ReadableStream;
+interface ListOptions {
+  all?: boolean;
+  filters?: Record<string, string[]> | string;
+}
+
+/** The calls of the Engine API that the command line needs. Their options and answers have the names of that API. */
+export class Engine {
   readonly endpoint: Endpoint;
   readonly spoken: EngineVersion;
+  readonly api: EngineApi;
 
-  constructor(endpoint: Endpoint, connection: DockerOptions, spoken: EngineVersion) {
-    super({ ...connection, version: `v${spoken.api}` });
+  constructor(endpoint: Endpoint, api: EngineApi, spoken: EngineVersion) {
     this.endpoint = endpoint;
+    this.api = api;
     this.spoken = spoken;
   }
 
-  /**
-   * Creates a container without starting it. The engine's warnings say what it will not do, such as enforce a limit.
-   */
-  async makeContainer(options: ContainerCreateOptions): Promise<{ container: Container; warnings: string[] }> {
-    const { name, ...body } = options;
-    const asked = {
-      path: '/containers/create?',
-      method: 'POST',
-      options: { _query: name === undefined ? {} : { name }, _body: body },
-      statusCodes: { 201: true },
-    };
-    const { Id, Warnings } = (await this.#dial(asked)) as { Id: string; Warnings?: string[] | null };
+  readonly info = (): Promise<unknown> => this.api.json('GET /info');
+  readonly listContainers = (query?: ListOptions) =>
+    this.api.json<Docker.ContainerInfo[]>('GET /containers/json', { query });
+  readonly listImages = (query?: ListOptions) => this.api.json<Docker.ImageInfo[]>('GET /images/json', { query });
+  readonly listNetworks = (query?: ListOptions) =>
+    this.api.json<Docker.NetworkInspectInfo[]>('GET /networks', { query });
+  readonly listVolumes = (query?: ListOptions) =>
+    this.api.json<{ Volumes: Docker.VolumeInspectInfo[] }>('GET /volumes', { query });
+
+  /** Creates a container without starting it. The engine's warnings say what it will not do, such as enforce a limit. */
+  async makeContainer({ name, ...json }: Docker.ContainerCreateOptions) {
+    type Made = { Id: string; Warnings?: string[] | null };
+    const { Id, Warnings } = await this.api.json<Made>('POST /containers/create', { query: { name }, json });
     return { container: this.getContainer(Id), warnings: Warnings ?? [] };
   }
 
-  #dial(asked: Parameters<Docker['modem']['dial']>[0]): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      this.modem.dial(asked, (error, answer) => (error ? reject(error) : resolve(answer)));
-    });
+  async createContainer(options: Docker.ContainerCreateOptions): Promise<Container> {
+    return (await this.makeContainer(options)).container;
+  }
+
+  getContainer(id: string) {
+    const { api } = this;
+    const at = `/containers/${id}` as const;
+    const action = (name: string) => (query?: object) => api.send(`POST ${at}/${name}`, { query });
+    return {
+      id,
+      start: action('start'),
+      stop: action('stop'),
+      kill: action('kill'),
+      pause: action('pause'),
+      unpause: action('unpause'),
+      wait: action('wait'),
+      inspect: () => api.json<Docker.ContainerInspectInfo>(`GET ${at}/json`),
+      remove: (query?: { force?: boolean; v?: boolean }) => api.send(`DELETE ${at}`, { query }),
+      logs: async (query: Docker.ContainerLogsOptions) => buffer(await api.stream(`GET ${at}/logs`, { query })),
+      getArchive: (query: { path: string }) => api.stream(`GET ${at}/archive`, { query }),
+      putArchive: (archive: Archive | Buffer, query: { path: string }) =>
+        api.send(`PUT ${at}/archive`, { query, archive }),
+      async exec(json: Docker.ExecCreateOptions) {
+        const { Id } = await api.json<{ Id: string }>(`POST ${at}/exec`, { json });
+        return {
+          start: (options: Docker.ExecStartOptions) => api.stream(`POST /exec/${Id}/start`, { json: options }),
+          inspect: () => api.json<Docker.ExecInspectInfo>(`GET /exec/${Id}/json`),
+        };
+      },
+    };
+  }
+
+  async createNetwork(json: Docker.NetworkCreateOptions): Promise<Network> {
+    return this.getNetwork((await this.api.json<{ Id: string }>('POST /networks/create', { json })).Id);
+  }
+
+  getNetwork(id: string) {
+    return {
+      id,
+      inspect: () => this.api.json<Docker.NetworkInspectInfo>(`GET /networks/${id}`),
+      remove: () => this.api.send(`DELETE /networks/${id}`),
+      connect: (json: Docker.NetworkConnectOptions) => this.api.send(`POST /networks/${id}/connect`, { json }),
+      disconnect: (json: { Container: string; Force?: boolean }) =>
+        this.api.send(`POST /networks/${id}/disconnect`, { json }),
+    };
+  }
+
+  getVolume(name: string) {
+    return { remove: () => this.api.send(`DELETE /volumes/${name}`) };
+  }
+
+  getImage(name: string) {
+    return {
+      inspect: () => this.api.json<Docker.ImageInspectInfo>(`GET /images/${name}/json`),
+      history: () => this.api.json(`GET /images/${name}/history`),
+      remove: (query?: { force: boolean }) => this.api.send(`DELETE /images/${name}`, { query }),
+      tag: (query: { repo: string; tag?: string }) => this.api.send(`POST /images/${name}/tag`, { query }),
+    };
+  }
+
+  /** Returns the progress for `readProgress`, as `importImage` and `pull` do. */
+  buildImage(archive: Archive, { abortSignal: signal, ...query }: Docker.ImageBuildOptions): Promise<IncomingMessage> {
+    return this.api.stream('POST /build', { query, archive, signal });
+  }
+
+  importImage(archive: Archive, options: object): Promise<IncomingMessage> {
+    return this.api.stream('POST /images/create', { query: { fromSrc: '-', ...options }, archive });
+  }
+
+  pull(image: string, { abortSignal, authconfig }: { abortSignal: AbortSignal; authconfig?: object }) {
+    // Without a tag or a digest, the engine would pull every tag.
+    const [, fromImage = image, tag = 'latest'] = /^(.+)@(.+)$/.exec(image) ?? /^(.+):([^/]+)$/.exec(image) ?? [];
+    // The engine wants base64url with padding, which Buffer leaves out.
+    const login =
+      authconfig && new TextEncoder().encode(JSON.stringify(authconfig)).toBase64({ alphabet: 'base64url' });
+    const headers = login === undefined ? {} : { 'x-registry-auth': login };
+    return this.api.stream('POST /images/create', { query: { fromImage, tag }, headers, signal: abortSignal });
   }
 }
 
@@ -85,24 +167,19 @@ export async function connectEngine(
   let endpoint: Endpoint | undefined;
   try {
     endpoint = await findEndpoint(env, source);
-    const connection = connectionTo(endpoint);
+    const api = new EngineApi(connectionTo(endpoint));
     const scheme = endpoint.host.slice(0, endpoint.host.indexOf(':')) as keyof typeof answerWithinMs;
-    return new Engine(endpoint, connection, await negotiate(connection, withinMs ?? answerWithinMs[scheme]));
+    return new Engine(endpoint, api, await negotiate(api, withinMs ?? answerWithinMs[scheme]));
   } catch (error) {
     if (endpoint === undefined && !(error instanceof EndpointError)) throw error;
     throw new EngineUnreachable(whyUnreachable(error, endpoint), { cause: error });
   }
 }
 
-/**
- * Returns the options with which dockerode connects to the engine, without an API version. Except for a local socket,
- * an `Agent` makes the connections, because those of dockerode would follow the environment instead of `endpoint`.
- */
-function connectionTo({ host, tls }: Endpoint): DockerOptions & { agent?: Agent } {
+function connectionTo({ host, tls }: Endpoint): EngineApiInit {
   const scheme = host.slice(0, host.indexOf(':'));
-  const shared = { host: undefined, protocol: 'http' as const };
-  if (scheme === 'unix' || scheme === 'npipe') return { ...shared, socketPath: host.slice(scheme.length + 3) };
-  return { ...shared, socketPath: host, agent: scheme === 'ssh' ? new SshAgent(host) : new TcpAgent(host, tls) };
+  if (scheme === 'unix' || scheme === 'npipe') return { socketPath: host.slice(scheme.length + 3) };
+  return { socketPath: host, agent: scheme === 'ssh' ? new SshAgent(host) : new TcpAgent(host, tls) };
 }
 
 class TcpAgent extends Agent {
@@ -126,57 +203,17 @@ class TcpAgent extends Agent {
 }
 
 /** Negotiates the API version, and asks for the engine's architecture. */
-async function negotiate(connection: DockerOptions, withinMs: number): Promise<EngineVersion> {
+async function negotiate(api: EngineApi, withinMs: number): Promise<EngineVersion> {
   const signal = AbortSignal.timeout(withinMs);
   try {
-    const { newest = apiVersionMax } = await get(new Docker(connection), '/_ping', signal);
-    const api = isOlder(newest, apiVersionMax) ? newest : apiVersionMax;
-    try {
-      return await askVersion(connection, api, signal);
-    } catch (error) {
-      // An engine that no longer supports this version names the oldest one that it supports.
-      const oldest = /Minimum supported API version is (\d+\.\d+)/i.exec(engineMessage(error))?.[1];
-      if (oldest === undefined) throw error;
-      return await askVersion(connection, oldest, signal);
-    }
+    await api.version(signal);
+    const { Arch: arch } = JSON.parse(String(await buffer(await api.stream('GET /version', { signal }))));
+    return { api: await api.version(), arch: typeof arch === 'string' ? arch : '' };
   } catch (error) {
     if (signal.aborted) throw new Error(`it does not answer within ${withinMs / 1_000} s`, { cause: error });
-    throw error;
-  }
-}
-
-async function askVersion(connection: DockerOptions, api: string, signal: AbortSignal): Promise<EngineVersion> {
-  const { text } = await get(new Docker({ ...connection, version: `v${api}` }), '/version', signal);
-  const { Arch: arch } = parseVersion(text);
-  return { api, arch: typeof arch === 'string' ? arch : '' };
-}
-
-function parseVersion(text: string): { Arch?: unknown } {
-  try {
-    return JSON.parse(text) as { Arch?: unknown };
-  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
     throw new Error('no Docker engine answers there, but another HTTP server', { cause: error });
   }
-}
-
-/**
- * Sends a GET request. Returns the text and the newest API version, which is in a header that dockerode does not
- * expose.
- */
-async function get(docker: Docker, path: string, abortSignal: AbortSignal): Promise<{ text: string; newest?: string }> {
-  const asked = { path, method: 'GET', isStream: true, abortSignal, statusCodes: { 200: true } };
-  const answer = await new Promise<IncomingMessage>((resolve, reject) => {
-    docker.modem.dial(asked, (error, stream) => (error ? reject(error) : resolve(stream as IncomingMessage)));
-  });
-  const { 'api-version': newest } = answer.headers;
-  // The answer has to be read to its end; otherwise its connection cannot be reused.
-  return { text: await readText(answer), ...(typeof newest === 'string' && { newest }) };
-}
-
-function isOlder(version: string, than: string): boolean {
-  const [major = 0, minor = 0] = version.split('.').map(Number);
-  const [majorOther = 0, minorOther = 0] = than.split('.').map(Number);
-  return major === majorOther ? minor < minorOther : major < majorOther;
 }
 
 function whyUnreachable(error: unknown, endpoint: Endpoint | undefined): string {
@@ -184,7 +221,7 @@ function whyUnreachable(error: unknown, endpoint: Endpoint | undefined): string 
   if (endpoint === undefined) return message;
   const { host, source } = endpoint;
   const at = source === 'default' ? host : `${host} (${source})`;
-  const { code, rawPacket } = error as NodeJS.ErrnoException & { rawPacket?: Buffer };
+  const { code, rawPacket } = ((error as Error).cause ?? {}) as { code?: string; rawPacket?: Buffer };
   let reason = message;
   if (code === 'EACCES') {
     reason = `this user may not use its socket (${message}); members of the socket's group may, on most systems "docker"`;
@@ -204,38 +241,20 @@ function whyUnreachable(error: unknown, endpoint: Endpoint | undefined): string 
 }
 
 /**
- * Whether another HTTP server answered. Every engine has the two paths that are requested first, and its errors are a
+ * Whether another HTTP server answered. Every engine has the path that is requested first, and its errors are a
  * sentence, not a page or JSON of another form.
  */
 function isOtherServer(status: number | undefined, message: string): boolean {
-  return status === 404 || (status !== undefined && /^(<|\[object )/.test(message));
+  return status === 404 || (status !== undefined && /^[<{[]/.test(message));
 }
 
 /** Returns the HTTP status of the engine's answer; undefined when the error is not an answer. */
-export function engineStatus(error: unknown): number | undefined {
-  const { statusCode } = error as { statusCode?: unknown };
-  return typeof statusCode === 'number' ? statusCode : undefined;
-}
+export const engineStatus = (error: unknown): number | undefined =>
+  error instanceof EngineError ? error.status : undefined;
 
-/** Returns the engine's own message, without the prefix of dockerode. */
-export function engineMessage(error: unknown): string {
-  const { json, message } = error as { json?: { message?: unknown }; message?: unknown };
-  return String(json?.message ?? message ?? error)
-    .replace(/^\(HTTP code \d+\) .*? - /, '')
-    .trim();
-}
-
-/**
- * Awaits `work` and ignores errors with these statuses, where nothing was left to do (304 in that state already, 404
- * gone).
- */
-export async function unlessStatus(work: Promise<unknown>, ...statuses: number[]): Promise<void> {
-  try {
-    await work;
-  } catch (error) {
-    if (!statuses.includes(engineStatus(error) ?? 0)) throw error;
-  }
-}
+/** Returns the engine's own message, or that of any other error. */
+export const engineMessage = (error: unknown): string =>
+  String(error instanceof EngineError ? error.reason : ((error as Error).message ?? error)).trim();
 
 /** A progress message of the engine while it pulls, builds or imports an image. */
 export interface EngineMessage {

@@ -38,18 +38,6 @@ const nativeLevel = {
 };
 
 /**
- * Parts of dockerode that nothing here uses, since the user's own `ssh` connects to other machines and images are built
- * without BuildKit. Loading them would take a third of the time in which a command starts.
- */
-const lessDockerode = {
-  name: 'less-dockerode',
-  setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^(@grpc\/.+|ssh2)$/ }, ({ path }) => ({ path, namespace: 'unused' }));
-    onLoad({ filter: /.*/, namespace: 'unused' }, () => ({ contents: 'module.exports = {};', loader: 'js' }));
-  },
-};
-
-/**
  * Loads Node's HTTP module as CommonJS. An `import` of it also loads a client, a WebSocket and more for their names, which
  * takes 50 ms of each start.
  */
@@ -146,7 +134,7 @@ function bundles() {
       entryPoints: ['node/cli/main.ts'],
       outfile: 'dist/cli.mjs',
       external: ['esbuild'],
-      plugins: [lessDockerode, lightHttp],
+      plugins: [lightHttp],
       ...smallest,
       keepNames: true,
       // Node prints the whole line of an uncaught error.

@@ -58,7 +58,6 @@ describe('installed packages', () => {
     '@chainsafe/libp2p-gossipsub': () => import('@chainsafe/libp2p-gossipsub'),
     '@chainsafe/libp2p-noise': () => import('@chainsafe/libp2p-noise'),
     '@libp2p/tcp': () => import('@libp2p/tcp'),
-    dockerode: () => import('dockerode'),
     level: () => import('level'),
     vitest: () => import('vitest'),
   };

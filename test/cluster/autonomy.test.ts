@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { hostOf } from '../../docker/container.ts';
 import type { DockerFleet } from '../../docker/docker-fleet.ts';
-import { unlessStatus } from '../../docker/engine.ts';
+import { unlessStatus } from '../../docker/engine-api.ts';
 import type { agentJson } from '../../node/api/json/views.ts';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../docker-engine.ts';

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { openRequest, readServerEvents } from '../../node/cli/local-cluster/http-request.ts';
+import { checkedTransport } from '../../node/cli/local-cluster/http-request.ts';
+import { Connection, requestOf } from '../../sdk/client/connection.ts';
 import { OutsideLedger } from './harness/outside-ledger.ts';
 import { settled } from './harness/storm.ts';
 import { Testbed } from './harness/testbed.ts';
@@ -38,20 +39,15 @@ class Followed {
 
   async #read({ testbed, ledger }: Stage, at: string, id: string): Promise<void> {
     const payload = { ledger: `http://127.0.0.1:${ledger.port}` };
-    const answer = await openRequest(`${nodeOf(testbed, at)}/api/v1/cluster/agents/${agent}/tasks`, {
-      method: 'POST',
-      headers: {
-        authorization: `Bearer ${testbed.token}`,
-        accept: 'text/event-stream',
-        'content-type': 'application/json',
-      },
-      body: JSON.stringify({ id, payload, ttl_ms: 120_000 }),
-      signal: AbortSignal.timeout(130_000),
-    });
-    await readServerEvents(answer, ({ event = '', data }) => {
+    const connection = new Connection(nodeOf(testbed, at), 130_000, AbortSignal.timeout(130_000));
+    const request = requestOf({ method: 'POST', body: { id, payload, ttl_ms: 120_000 } }, testbed.token);
+    request.headers['accept'] = 'text/event-stream';
+    await connection.open(checkedTransport(), `/api/v1/cluster/agents/${agent}/tasks`, request);
+    for await (const { event, data } of connection.events()) {
+      if (data === '') continue;
       const { result, count } = JSON.parse(data) as { result?: number; count?: number };
       this.events.push(`${event} ${result ?? count ?? data}`);
-    });
+    }
   }
 }
 

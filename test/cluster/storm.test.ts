@@ -46,7 +46,7 @@ async function expectNoOrphans(testbed: Testbed, { agents }: StatusJson): Promis
   for (const { name, handle } of await testbed.fleet.list()) {
     const here = agents.filter(({ type, host_name: host }) => type === 'desk-python' && host === name);
     await testbed.until(`the processes on ${name} are those of agents`, async () => {
-      const { Processes: found } = (await engine.getContainer(handle).top()) as { Processes: string[][] };
+      const { Processes: found } = await engine.api.json<{ Processes: string[][] }>(`GET /containers/${handle}/top`);
       return found.filter((row) => row.at(-1)?.includes('python3')).length === here.length;
     });
   }

@@ -216,7 +216,7 @@ describe.skipIf(engine === undefined)('a fleet of containers (needs a Docker eng
     const [own, others] = [await agentOf(`${name}/node-1`), await agentOf(`${name}0/node-1`)];
     try {
       expect((await able.fleet.down()).join()).toContain(`container of an agent ${own.id.slice(0, 12)}`);
-      await expect(own.inspect()).rejects.toMatchObject({ statusCode: 404 });
+      await expect(own.inspect()).rejects.toMatchObject({ status: 404 });
       expect((await others.inspect()).Id).toBe(others.id);
     } finally {
       await others.remove({ v: true });

@@ -102,7 +102,7 @@ describe('a connection to an engine', () => {
     pack.finalize();
     await readProgress(await engine.buildImage(pack as unknown as NodeJS.ReadableStream, { t: 'b:1' }));
     expect(imitation.images.has('b:1')).toBe(true);
-    await expect(engine.getImage('c:1').inspect()).rejects.toMatchObject({ statusCode: 404 });
+    await expect(engine.getImage('c:1').inspect()).rejects.toMatchObject({ status: 404 });
     const calls = (await readFile(join(directory, 'calls'), 'utf8')).trim().split('\n');
     // One login for all requests.
     expect(calls).toEqual(['-l me -p 2222 -T -o ConnectTimeout=10 -- build.example docker system dial-stdio']);

@@ -1,12 +1,12 @@
 import type { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
+import { EngineError, OutputFrames } from '../../../docker/engine-api.ts';
 import type { ContainerSpec } from '../../core/model/container-spec.ts';
 import type { LineChannel } from '../json-rpc/line-channel.ts';
 import { AgentOutput, type AgentOutputInit } from '../runner/agent-output.ts';
 import { ReadingRate } from '../runner/reading-rate.ts';
 import type { Semaphore } from '../runner/semaphore.ts';
-import { AttachFrames } from './attach-frames.ts';
-import { type DockerEngine, EngineError, isEngineFault } from './docker-engine.ts';
+import { type DockerEngine, isEngineFault } from './docker-engine.ts';
 
 export interface AgentContainerInit extends AgentOutputInit {
   engine: DockerEngine;
@@ -149,7 +149,7 @@ export class AgentContainer implements LineChannel {
 
   #listen(socket: Duplex): void {
     const rate = new ReadingRate(socket);
-    const frames = new AttachFrames({
+    const frames = new OutputFrames({
       output: (chunk) => this.#output.take(chunk),
       errors: (chunk) => {
         this.#output.takeErrors(chunk);

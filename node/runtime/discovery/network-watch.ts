@@ -1,9 +1,10 @@
 import { finished } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
+import { EngineError } from '../../../docker/engine-api.ts';
 import { readLines } from '../../../sdk/flow/line-splitter.ts';
 import { delayAfter } from '../../core/primitives/backoff.ts';
 import type { Fields } from '../../core/primitives/plain-json.ts';
-import { type DockerEngine, EngineError } from '../containers/docker-engine.ts';
+import type { DockerEngine } from '../containers/docker-engine.ts';
 import { type Candidate, candidateOf, fieldsOf, isOffered, labelsOf } from './candidate.ts';
 
 export interface NetworkWatchInit {
@@ -139,7 +140,7 @@ export class NetworkWatch {
     }
   }
 
-  async #readIfThere(path: string): Promise<Fields | undefined> {
+  async #readIfThere(path: `/${string}`): Promise<Fields | undefined> {
     try {
       return fieldsOf(await this.#init.engine.read(path));
     } catch (error) {

@@ -1,8 +1,8 @@
 import type { Connection, Stream } from '@libp2p/interface';
 import { briefBytesMax } from '../../core/wire/brief-bytes.ts';
 import { type Precedence, SendQueue } from '../../core/wire/send-queue.ts';
+import { encodeFrames, framedBytes } from '../../lib/framing.ts';
 import { AnswerCheck } from './answer-check.ts';
-import { encodeFrames, framedBytes } from './frame.ts';
 import type { SendTurns } from './send-turns.ts';
 
 export const directProtocol = '/conclave/direct/1';

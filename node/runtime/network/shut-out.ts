@@ -1,7 +1,7 @@
 import { type Message, TopicValidatorResult } from '@chainsafe/libp2p-gossipsub';
 import type { Connection } from '@libp2p/interface';
 import type { NodeId } from '../../core/wire/message.ts';
-import { encodeFrames } from './frame.ts';
+import { encodeFrames } from '../../lib/framing.ts';
 import { directProtocol } from './link.ts';
 
 /** Longest time for which a connection to a removed node stays open, ms. The notice needs a round trip before it leaves. */

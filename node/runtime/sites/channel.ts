@@ -1,10 +1,10 @@
 import type { Duplex } from 'node:stream';
 import { connect, createSecureContext, TLSSocket } from 'node:tls';
+import { encodeFrames, FrameScanner } from '../../lib/framing.ts';
 import { credentialsOf, keyText } from './link-keys.ts';
 import { type Greeting, limits, linkProtocol, type Verdict } from './protocol.ts';
 
-/** A record is its kind in one byte, its length in four, and the content. */
-const headerBytes = 5;
+/** The tag of a record. */
 const kinds = { control: 0, frame: 1 } as const;
 
 export interface ChannelEvents {
@@ -45,19 +45,17 @@ export function secure(stream: Duplex, side: 'home' | 'site', seed: string): Pro
 }
 
 /** An encrypted connection that carries records. It reads only while it has a listener. */
-export class Channel {
+export class Channel extends FrameScanner {
   /** The public key that the other side has proved. */
   readonly peerKey: string;
   readonly #socket: TLSSocket;
   #events: ChannelEvents | undefined;
-  /** The kind of the record whose header has been read. */
-  #kind: number | undefined;
-  /** The header or the content that is being read. */
-  #part = Buffer.alloc(headerBytes);
-  #filled = 0;
+  /** The record whose header has been read, until it is delivered. */
+  #record: { kind: number; content: Buffer; isComplete: boolean } | undefined;
   #closedFor: string | undefined;
 
   constructor(socket: TLSSocket, peerKey: string) {
+    super(1);
     this.#socket = socket;
     this.peerKey = peerKey;
     socket.on('readable', () => this.#read());
@@ -108,47 +106,36 @@ export class Channel {
     if (this.#closedFor !== undefined) return;
     if (this.#socket.writableLength > limits.unsentBytes)
       return this.close('the other side does not read what is sent');
-    const header = Buffer.of(kind, 0, 0, 0, 0);
-    header.writeUInt32BE(bytes.byteLength, 1);
-    this.#socket.write(Buffer.concat([header, bytes]));
+    this.#socket.write(encodeFrames([bytes], [kind]));
   }
 
-  /** Moves what has arrived into the current part. Returns whether the part is complete. */
-  #fill(): boolean {
-    const missing = this.#part.length - this.#filled;
-    const bytes: Buffer | null =
-      missing === 0 ? null : this.#socket.read(Math.min(missing, this.#socket.readableLength));
-    this.#filled += bytes?.copy(this.#part, this.#filled) ?? 0;
-    if (this.#filled === this.#part.length) return true;
-    if (bytes !== null && this.#kind === kinds.frame) this.#events?.frame?.(new Uint8Array());
-    // Only a read that returns nothing makes the stream announce further bytes.
-    return bytes !== null && this.#fill();
-  }
-
-  #expect(kind: number | undefined, length: number): void {
-    this.#kind = kind;
-    this.#part = Buffer.alloc(length);
-    this.#filled = 0;
-  }
-
+  /** What follows a record stays in the socket, since the record's listener may stop the reading or begin it anew. */
   #read(): void {
-    for (let events = this.#events; events !== undefined && this.#fill(); events = this.#events) {
-      const [kind, part] = [this.#kind, this.#part];
-      if (kind === undefined) this.#onHeader(part.readUInt8(0), part.readUInt32BE(1), events);
-      else {
-        this.#expect(undefined, headerBytes);
-        if (kind === kinds.frame) events.frame?.(part);
-        else events.control(readObject(part));
-      }
+    while (this.#events !== undefined) {
+      const chunk: Buffer | null = this.#socket.read();
+      if (chunk === null) return;
+      const end = this.scan(chunk, 0);
+      if (end < chunk.length) this.#socket.unshift(chunk.subarray(end));
+      if (this.#record === undefined) continue;
+      const { kind, content, isComplete } = this.#record;
+      if (isComplete) this.#record = undefined;
+      if (kind === kinds.frame) this.#events?.frame?.(isComplete ? content : new Uint8Array());
+      else if (isComplete) this.#events?.control(readObject(content));
     }
   }
 
-  #onHeader(kind: number, length: number, events: ChannelEvents): void {
-    const isFrame = kind === kinds.frame && events.frame !== undefined;
+  protected onHeader(length: number, kind: number): void {
+    const isFrame = kind === kinds.frame && this.#events?.frame !== undefined;
     if (!isFrame && kind !== kinds.control) this.close(`the other side sent an unexpected record of kind ${kind}`);
     else if (length > (isFrame ? limits.frameBytes : limits.controlBytes))
       this.close(`the other side sent a record of ${length} bytes, which is too large`);
-    else this.#expect(kind, length);
+    else this.#record = { kind, content: Buffer.alloc(length), isComplete: false };
+  }
+
+  protected onPart(part: Uint8Array, offset: number, isLast: boolean): void {
+    if (this.#record === undefined) return;
+    this.#record.content.set(part, offset);
+    this.#record.isComplete = isLast;
   }
 }
 

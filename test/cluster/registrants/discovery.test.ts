@@ -1,5 +1,5 @@
-import type { Container } from 'dockerode';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Container } from '../../../docker/engine.ts';
 import { connectEngine } from '../../../docker/engine.ts';
 import type { FullAgent } from '../../../node/api/json/views.ts';
 import type { DiscoveryView } from '../../../node/core/interface/discovery.ts';

@@ -4,7 +4,8 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { DockerEngine, EngineError } from '../../../node/runtime/containers/docker-engine.ts';
+import { EngineError } from '../../../docker/engine-api.ts';
+import { DockerEngine } from '../../../node/runtime/containers/docker-engine.ts';
 import { EngineImitation, type EngineSettings, engine20, engine29 } from '../../docker/engine-imitation.ts';
 
 let directory: string;

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { encodeFrames, FrameReader, FrameTooLarge } from '../../../node/runtime/network/frame.ts';
+import { encodeFrames } from '../../../node/lib/framing.ts';
+import { FrameReader, FrameTooLarge } from '../../../node/runtime/network/frame.ts';
 
 const kib = 1024;
 const frame = fc.oneof(

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { AttachFrames } from '../../../node/runtime/containers/attach-frames.ts';
+import { OutputFrames } from '../../docker/engine-api.ts';
 
 function frame(stream: number, text: string): Buffer {
   const head = Buffer.alloc(8);
@@ -20,7 +20,7 @@ const said = Buffer.concat([
 function taken(pieces: readonly Buffer[]): { output: string; errors: string } {
   const output: Buffer[] = [];
   const errors: Buffer[] = [];
-  const frames = new AttachFrames({
+  const frames = new OutputFrames({
     output: (chunk) => output.push(Buffer.from(chunk)),
     errors: (chunk) => errors.push(Buffer.from(chunk)),
   });
