@@ -91,8 +91,8 @@ describe('a followed task', () => {
     expect(answer.headers['x-conclave-node']).toBeDefined();
     expect(answer.payload).toBe(
       ': conclave\n\n' +
-        'event: progress\nid: 1\ndata: {"done":1}\n\n' +
-        'event: progress\nid: 2\ndata: "half\\nway"\n\n' +
+        'id: 1\nevent: progress\ndata: {"done":1}\n\n' +
+        'id: 2\nevent: progress\ndata: "half\\nway"\n\n' +
         'event: result\ndata: {"agent":"a","task":"t","result":{\ndata: "total": 3}}\n\n',
     );
     expect(served.node.asked[0]).toMatchObject({ progress: true });
@@ -104,10 +104,10 @@ describe('a followed task', () => {
     const events = payload.split('\n\n').slice(1, -2);
     expect(events).toEqual([
       'event: dropped\ndata: {"count":1}',
-      'event: progress\nid: 2\ndata: 2',
-      'event: progress\nid: 3\ndata: 3',
+      'id: 2\nevent: progress\ndata: 2',
+      'id: 3\nevent: progress\ndata: 3',
       'event: dropped\ndata: {"count":2}',
-      'event: progress\nid: 6\ndata: 6',
+      'id: 6\nevent: progress\ndata: 6',
     ]);
   });
 

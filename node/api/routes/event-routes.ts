@@ -5,7 +5,7 @@ import { list, number, text } from '../json/fields.ts';
 import { reportJson } from '../json/report-json.ts';
 import { EventsQuery } from '../json/schemas.ts';
 import type { TokenIds } from '../streams/event-tickets.ts';
-import { streamHeaders } from '../streams/stream-headers.ts';
+import { streamHeaders } from '../streams/sse.ts';
 import { base, endOfToken, type Route, rawHeaders } from './route.ts';
 
 /** The routes for events. */

@@ -5,7 +5,7 @@ import { type EventLevel, isAtLeast } from '../../core/model/event-codes.ts';
 import { reportJson } from '../json/report-json.ts';
 import { toSafeJson } from '../json/views.ts';
 import type { ReportSource } from './report-log.ts';
-import { streamHeaders } from './stream-headers.ts';
+import { eventText, resumableGreeting, SseWriter } from './sse.ts';
 
 export interface EventStreamLimits {
   subscribersMax: number;
@@ -29,11 +29,11 @@ export interface SubscriberOptions {
 
 export const eventStreamLimits: EventStreamLimits = { subscribersMax: 64, heartbeatMs: 1_000, queueMax: 1_000 };
 
-/** Sends reports to all subscribers as server-sent events (WHATWG HTML, section 9.2). */
+/** Sends reports to all subscribers as server-sent events. */
 export class EventStream {
   readonly #reports: ReportSource;
   readonly #limits: EventStreamLimits;
-  readonly #followers = new Set<Follower>();
+  readonly #followers = new Set<SseWriter>();
 
   constructor(reports: ReportSource, limits: EventStreamLimits) {
     this.#reports = reports;
@@ -56,40 +56,36 @@ export class EventStream {
    * token is withdrawn. Reports below the wanted level are left out.
    */
   follow(response: ServerResponse, headers: Record<string, string>, wanted: SubscriberOptions): void {
-    // The client may have disconnected while its token was checked.
-    if (response.destroyed) return;
-    response.writeHead(200, { ...headers, ...streamHeaders });
+    const { heartbeatMs, queueMax } = this.#limits;
     const { since, level } = wanted;
+    const writer = new SseWriter(response, headers, {
+      heartbeatMs,
+      stalledMsMax: beatsBlockedMax * heartbeatMs,
+      // An expiry and a revocation in a snapshot have no event, and a node may drop a key only after its retirement's event.
+      onBeat: () => wanted.isWithdrawn() && writer.end(),
+      onClose: () => {
+        unsubscribe();
+        this.#followers.delete(writer);
+      },
+    });
     const stored = this.#reports.since(since).filter(({ kind }) => isAtLeast(kind, level));
-    const follower = new Follower(response, wanted, stored, this.#limits.queueMax);
+    const follower = new Follower(writer, wanted, stored, queueMax);
     const unsubscribe = this.#reports.subscribe((report) => {
       // No event says why, since clients take every event for a report. They learn it when they reconnect.
-      if (wanted.isWithdrawn()) follower.end();
+      if (wanted.isWithdrawn()) writer.end();
       else if (isAtLeast(report.kind, level)) follower.offer(report);
     });
-    const heartbeat = setInterval(() => {
-      // An expiry and a revocation in a snapshot have no event, and a node may drop a key only after its retirement's event.
-      if (wanted.isWithdrawn()) follower.end();
-      follower.beat();
-    }, this.#limits.heartbeatMs).unref();
-    this.#followers.add(follower);
-    const end = (): void => {
-      unsubscribe();
-      clearInterval(heartbeat);
-      this.#followers.delete(follower);
-    };
-    response.on('close', end);
-    response.on('error', end);
-    follower.begin();
+    this.#followers.add(writer);
+    response.on('drain', () => follower.pump());
+    writer.write(resumableGreeting);
+    follower.pump();
   }
 
   close(): void {
-    for (const follower of this.#followers) follower.end();
+    for (const writer of this.#followers) writer.end();
   }
 }
 
-/** Browsers reconnect after this time. Their own default is up to 5 s. */
-const reconnectMs = 1_000;
 /** A subscriber that reads nothing for this many heartbeats is disconnected. */
 const beatsBlockedMax = 30;
 
@@ -98,7 +94,7 @@ const beatsBlockedMax = 30;
  * node.
  */
 class Follower {
-  readonly #response: ServerResponse;
+  readonly #writer: SseWriter;
   readonly #queueMax: number;
   readonly #isNamed: boolean;
   #queue: Report[];
@@ -106,11 +102,9 @@ class Follower {
   #lastIndex: number;
   /** Number of the subscriber's first report that only this node saw. It gets all later ones as well. */
   #firstNumber: number | undefined;
-  #isBlocked = false;
-  #beatsBlocked = 0;
 
-  constructor(response: ServerResponse, { since, isNamed }: SubscriberOptions, stored: Report[], queueMax: number) {
-    this.#response = response;
+  constructor(writer: SseWriter, { since, isNamed }: SubscriberOptions, stored: Report[], queueMax: number) {
+    this.#writer = writer;
     this.#isNamed = isNamed;
     this.#lastIndex = since;
     this.#firstNumber = stored.find(({ index }) => index === 0)?.number;
@@ -118,42 +112,22 @@ class Follower {
     this.#queueMax = stored.length + queueMax;
   }
 
-  begin(): void {
-    this.#response.on('drain', () => {
-      this.#isBlocked = false;
-      this.#beatsBlocked = 0;
-      this.#pump();
-    });
-    // The first bytes tell the client that it is connected, even if there is nothing to send yet.
-    this.#write(`: conclave\nretry: ${reconnectMs}\n\n`);
-    this.#pump();
-  }
-
   offer(report: Report): void {
     if (report.index === 0) this.#firstNumber ??= report.number;
     // The log's copy is news only to a subscriber that resumed behind a report which the copy replaces.
     if (report.replaces?.every((number) => number >= (this.#firstNumber ?? Number.POSITIVE_INFINITY))) return;
     if (this.#queue.length - this.#sentCount >= this.#queueMax) {
-      this.#response.destroy();
+      this.#writer.destroy();
       return;
     }
     this.#queue.push(report);
-    this.#pump();
+    this.pump();
   }
 
-  beat(): void {
-    if (!this.#isBlocked) this.#write(': still here\n\n');
-    else if (++this.#beatsBlocked >= beatsBlockedMax) this.#response.destroy();
-  }
-
-  end(): void {
-    this.#response.end();
-  }
-
-  #pump(): void {
-    while (!this.#isBlocked && this.#sentCount < this.#queue.length) {
+  pump(): void {
+    while (!this.#writer.isBlocked && this.#sentCount < this.#queue.length) {
       const report = this.#queue[this.#sentCount++];
-      if (report !== undefined && this.#isNews(report)) this.#write(toEvent(report, this.#isNamed));
+      if (report !== undefined && this.#isNews(report)) this.#writer.write(toEvent(report, this.#isNamed));
     }
     if (this.#sentCount === this.#queue.length) {
       this.#queue = [];
@@ -170,11 +144,6 @@ class Follower {
     this.#lastIndex = Math.max(this.#lastIndex, index);
     return true;
   }
-
-  #write(text: string): void {
-    if (this.#response.writableEnded || this.#response.destroyed) return;
-    this.#isBlocked = !this.#response.write(text);
-  }
 }
 
 /**
@@ -182,6 +151,5 @@ class Follower {
  * that all nodes agree on.
  */
 function toEvent(report: Report, isNamed: boolean): string {
-  const id = report.index > 0 ? `id: ${report.index}\n` : '';
-  return `${id}${isNamed ? `event: ${report.kind}\n` : ''}data: ${toSafeJson(reportJson(report))}\n\n`;
+  return eventText(toSafeJson(reportJson(report)), isNamed ? report.kind : undefined, report.index || undefined);
 }

@@ -6,7 +6,7 @@ import { problemOf } from '../json/problem.ts';
 import { runEventJson } from '../json/run-json.ts';
 import { toSafeJson } from '../json/views.ts';
 import { SharedPages } from './shared-pages.ts';
-import { streamHeaders } from './stream-headers.ts';
+import { eventText, resumableGreeting, SseWriter } from './sse.ts';
 
 export interface RunStreamLimits {
   streamsMax: number;
@@ -39,12 +39,12 @@ export interface RunSource {
 const waitMs = 10_000;
 
 /**
- * Sends the events of runs as server-sent events (WHATWG HTML, section 9.2). The next page is asked for when the reader
+ * Sends the events of runs as server-sent events. The next page is asked for when the reader
  * has taken the last one, so the journal is the only queue.
  */
 export class RunStreams {
   readonly #limits: RunStreamLimits;
-  readonly #open = new Set<ServerResponse>();
+  readonly #open = new Set<SseWriter>();
   readonly #pages = new SharedPages();
 
   constructor(limits: RunStreamLimits) {
@@ -59,37 +59,32 @@ export class RunStreams {
   }
 
   async follow(response: ServerResponse, headers: Record<string, string>, source: RunSource): Promise<void> {
-    // The client may have disconnected while its run was looked for.
-    if (response.destroyed) return;
-    const heartbeat = setInterval(() => {
-      if (mayGoOn(response, source) && !response.writableNeedDrain) response.write(': still here\n\n');
-    }, this.#limits.heartbeatMs).unref();
-    const forget = (): void => {
-      clearInterval(heartbeat);
-      this.#open.delete(response);
-    };
-    this.#open.add(response.on('close', forget).on('error', forget));
-    response.writeHead(200, { ...headers, ...streamHeaders });
-    response.write(': conclave\nretry: 1000\n\n');
-    await this.#send(response, source).catch((error) => fail(response, error));
+    const { heartbeatMs, stalledMsMax } = this.#limits;
+    const writer: SseWriter = new SseWriter(response, headers, {
+      heartbeatMs,
+      stalledMsMax,
+      onBeat: () => mayGoOn(writer, source),
+      onClose: () => this.#open.delete(writer),
+    });
+    this.#open.add(writer);
+    writer.write(resumableGreeting);
+    await this.#send(writer, source).catch((error) => fail(writer, error));
   }
 
   /** Readers take an end without `over` as the sign to resume at another node. */
   close(): void {
-    for (const response of this.#open) response.end();
+    for (const writer of this.#open) writer.end();
   }
 
-  async #send(response: ServerResponse, source: RunSource): Promise<void> {
+  async #send(writer: SseWriter, source: RunSource): Promise<void> {
     const pageAfter = this.#pages.forFollower(source.key, (after) => source.events(after, waitMs));
     let position = source.after;
-    while (isOpen(response)) {
+    while (writer.isOpen) {
       const page = await pageAfter(position).catch((error) => this.#waitOut(error));
-      if (!mayGoOn(response, source) || page === undefined) continue;
-      const texts = page.events.map(
-        (event) => `id: ${++position}\nevent: ${event.type}\ndata: ${JSON.stringify(runEventJson(event))}\n\n`,
-      );
-      if (page.isOver) response.end(`${texts.join('')}event: over\ndata: {}\n\n`);
-      else if (texts.length > 0 && !response.write(texts.join(''))) await this.#drained(response);
+      if (!mayGoOn(writer, source) || page === undefined) continue;
+      const texts = page.events.map((event) => eventText(JSON.stringify(runEventJson(event)), event.type, ++position));
+      if (page.isOver) writer.end(texts.join('') + eventText('{}', 'over'));
+      else if (texts.length > 0) await writer.send(texts.join(''));
     }
   }
 
@@ -98,30 +93,16 @@ export class RunStreams {
     if (![429, 503, 504].includes(problemOf(error).status)) throw error;
     return delay(this.#limits.retryMs, undefined, { ref: false });
   }
-
-  #drained(response: ServerResponse): Promise<void> {
-    return new Promise((resolve) => {
-      const stalled = setTimeout(() => response.destroy(), this.#limits.stalledMsMax).unref();
-      const done = (): void => {
-        clearTimeout(stalled);
-        response.off('drain', done).off('close', done);
-        resolve();
-      };
-      response.on('drain', done).on('close', done);
-    });
-  }
 }
-
-const isOpen = (response: ServerResponse): boolean => !response.writableEnded && !response.destroyed;
 
 /** Ends the stream if the reader may read no longer. */
-function mayGoOn(response: ServerResponse, source: RunSource): boolean {
+function mayGoOn(writer: SseWriter, source: RunSource): boolean {
   const refusal = source.refusal();
-  if (refusal !== undefined) fail(response, refusal);
-  return isOpen(response);
+  if (refusal !== undefined) fail(writer, refusal);
+  return writer.isOpen;
 }
 
-function fail(response: ServerResponse, error: unknown): void {
+function fail(writer: SseWriter, error: unknown): void {
   const { status, body } = problemOf(error);
-  if (isOpen(response)) response.end(`event: error\ndata: ${toSafeJson({ status, ...body })}\n\n`);
+  writer.end(eventText(toSafeJson({ status, ...body }), 'error'));
 }

@@ -3,7 +3,7 @@ import type { Outcome, Results } from '../../core/interface/operation.ts';
 import { errors } from '../../core/model/errors.ts';
 import { asProblem, type Problem, problemOf } from '../json/problem.ts';
 import { jsonText, taskText, toSafeJson } from '../json/views.ts';
-import { streamHeaders } from './stream-headers.ts';
+import { eventText, greeting, SseWriter } from './sse.ts';
 
 export interface TaskStreamLimits {
   streamsMax: number;
@@ -24,13 +24,13 @@ export const taskStreamLimits: TaskStreamLimits = {
 type Ask = (progress: (number: number, value: Uint8Array) => void) => Promise<Outcome>;
 
 /**
- * Sends the response to a task as server-sent events (WHATWG HTML, section 9.2): `progress` for each progress value,
+ * Sends the response to a task as server-sent events: `progress` for each progress value,
  * with its number; `dropped` in place of missing values; then `result` or `error`. Closing the connection does not
  * cancel the task.
  */
 export class TaskStreams {
   readonly #limits: TaskStreamLimits;
-  readonly #open = new Set<ServerResponse>();
+  readonly #open = new Set<SseWriter>();
 
   constructor(limits: TaskStreamLimits) {
     this.#limits = limits;
@@ -51,34 +51,28 @@ export class TaskStreams {
     isWithdrawn: () => boolean,
   ): Promise<void> {
     const { heartbeatMs, waitingBytesMax } = this.#limits;
-    // If the client has disconnected already, the task runs all the same.
-    if (!response.destroyed) this.#open.add(response);
-    response.on('close', () => this.#open.delete(response));
-    response.on('error', () => this.#open.delete(response));
-    response.writeHead(200, { ...headers, ...streamHeaders });
-    response.write(': conclave\n\n');
-    const send = (text: string): void => {
-      if (response.writableEnded) return;
+    const endIfWithdrawn = (): void => {
       // `tokenInvalid` would say that nothing was changed. The client gets that error when it repeats the task.
-      if (isWithdrawn()) response.end(errorEvent(problemOf(errors.outcomeUnknown({ what: 'task' }))));
-      else response.write(text);
+      if (isWithdrawn()) writer.end(errorEvent(problemOf(errors.outcomeUnknown({ what: 'task' }))));
     };
-    const heartbeat = setInterval(() => send(': still here\n\n'), heartbeatMs).unref();
-    try {
-      const heard = new Heard();
-      const outcome = await ask((number, value) => {
-        if (response.writableLength > waitingBytesMax || response.destroyed) return heard.miss(number);
-        send(droppedEvent(heard.take(number)) + eventText('progress', jsonText(value), number));
-      });
-      send(droppedEvent(heard.missedCount) + lastEvent(outcome));
-      response.end();
-    } finally {
-      clearInterval(heartbeat);
-    }
+    const onClose = (): void => void this.#open.delete(writer);
+    // If the client has disconnected already, the task runs all the same.
+    const writer = new SseWriter(response, headers, { heartbeatMs, onBeat: endIfWithdrawn, onClose });
+    this.#open.add(writer);
+    writer.write(greeting);
+    const heard = new Heard();
+    const onProgress = (number: number, value: Uint8Array): void => {
+      if (response.writableLength > waitingBytesMax || !writer.isOpen) return heard.miss(number);
+      endIfWithdrawn();
+      writer.write(droppedEvent(heard.take(number)) + eventText(jsonText(value), 'progress', number));
+    };
+    const last = await Promise.try(ask, onProgress).then(lastEvent, (error) => errorEvent(problemOf(error)));
+    endIfWithdrawn();
+    writer.end(droppedEvent(heard.missedCount) + last);
   }
 
   close(): void {
-    for (const response of this.#open) response.destroy();
+    for (const writer of this.#open) writer.destroy();
   }
 }
 
@@ -109,17 +103,11 @@ class Heard {
   }
 }
 
-const droppedEvent = (count: number): string => (count === 0 ? '' : eventText('dropped', `{"count":${count}}`));
+const droppedEvent = (count: number): string => (count === 0 ? '' : eventText(`{"count":${count}}`, 'dropped'));
 
 function lastEvent(outcome: Outcome): string {
-  if (outcome.ok) return eventText('result', taskText(outcome.result as Results['task']));
+  if (outcome.ok) return eventText(taskText(outcome.result as Results['task']), 'result');
   return errorEvent(asProblem(outcome.error));
 }
 
-const errorEvent = ({ status, body }: Problem): string => eventText('error', toSafeJson({ status, ...body }));
-
-/** Formats an event. Each line of the text becomes a `data` line of the same event. */
-function eventText(event: string, data: string, id?: number): string {
-  const lines = data.split(/\r\n|\r|\n/).map((line) => `data: ${line}\n`);
-  return `event: ${event}\n${id === undefined ? '' : `id: ${id}\n`}${lines.join('')}\n`;
-}
+const errorEvent = ({ status, body }: Problem): string => eventText(toSafeJson({ status, ...body }), 'error');

@@ -1,20 +1,15 @@
 // The entry of dist/a2a.mjs.
 import type { ServerResponse } from 'node:http';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import { formatSSEErrorEvent, formatSSEEvent } from '@a2a-js/sdk';
 import { A2A_ERROR_CODE, toJsonRpcError, VersionNotSupportedError } from '@a2a-js/sdk/errors';
 import { JsonRpcTransportHandler, ServerCallContext } from '@a2a-js/sdk/server';
 import { parseExactly } from '../../../core/primitives/exact-json.ts';
 import { isObject } from '../../../core/primitives/plain-json.ts';
 import type { A2aExchange } from '../../routes/protocols/exchange.ts';
-import { streamHeaders } from '../../streams/stream-headers.ts';
+import { eventText, SseWriter } from '../../streams/sse.ts';
 import { a2aErrorOf, TaskHandler } from './task-handler.ts';
 
 const waitingMax = 1_024;
-const heartbeatMs = 5_000;
-/** A reader that takes nothing for this many heartbeats is disconnected. */
-const stalledBeatsMax = 12;
+const streamTimes = { heartbeatMs: 5_000, stalledMsMax: 60_000 };
 
 /** The streams, and the messages that wait for their task. */
 const waiting = new Set<ServerResponse>();
@@ -97,23 +92,15 @@ async function stream(
 ): Promise<void> {
   // An error before the first event is an ordinary response.
   const { value: first } = await answers.next();
-  response.writeHead(200, { ...responseHeaders, ...streamHeaders });
-  let stalledBeats = 0;
-  async function* texts(): AsyncGenerator<string> {
-    try {
-      yield formatSSEEvent(first);
-      for await (const answer of answers) {
-        stalledBeats = 0;
-        yield formatSSEEvent(answer);
-      }
-    } catch (error) {
-      yield formatSSEErrorEvent(failed(error));
+  const writer = new SseWriter(response, responseHeaders, streamTimes);
+  try {
+    await writer.send(eventText(JSON.stringify(first)));
+    for await (const answer of answers) {
+      await writer.send(eventText(JSON.stringify(answer)));
+      if (!writer.isOpen) return;
     }
+    writer.end();
+  } catch (error) {
+    writer.end(eventText(JSON.stringify(failed(error)), 'error'));
   }
-  const heartbeat = setInterval(() => {
-    stalledBeats = response.writableNeedDrain ? stalledBeats + 1 : 0;
-    if (stalledBeats > stalledBeatsMax) response.destroy();
-    else if (stalledBeats === 0 && !response.writableEnded) response.write(': still here\n\n');
-  }, heartbeatMs).unref();
-  await pipeline(Readable.from(texts(), { highWaterMark: 1 }), response).finally(() => clearInterval(heartbeat));
 }

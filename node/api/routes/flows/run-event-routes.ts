@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import type { Static } from 'typebox';
 import { RunAnswer, RunEventAnswer, runJson } from '../../json/run-json.ts';
-import { streamHeaders } from '../../streams/stream-headers.ts';
+import { streamHeaders } from '../../streams/sse.ts';
 import { endOfToken, idempotencyKey, type Route, rawHeaders } from '../route.ts';
 import {
   flowsBase,
