@@ -12,7 +12,9 @@ const part = /\s*(\d+(?:\.\d+)?)\s*([a-z]+)[\s,]*/y;
 /** A hundred years. */
 const msMax = 36_525 * 86_400_000;
 
-function read(text: string): number {
+/** The milliseconds of a text such as `90s`, `1.5 hours` or `1h 30m`; `NaN` for any other text. */
+export function readDuration(given: string): number {
+  const text = given.toLowerCase();
   let ms = 0;
   part.lastIndex = 0;
   do {
@@ -24,7 +26,7 @@ function read(text: string): number {
 
 /** Whole milliseconds. Throws a `TypeError` for anything that is no duration. */
 export function msOf(duration: Duration): number {
-  const ms = typeof duration === 'string' ? read(duration.toLowerCase()) : duration;
+  const ms = typeof duration === 'string' ? readDuration(duration) : duration;
   if (typeof ms === 'number' && ms >= 0 && ms <= msMax) return Math.round(ms);
   throw new TypeError(`"${duration}" is not a duration. Write milliseconds, or a text such as "90 s" or "3 days".`);
 }
