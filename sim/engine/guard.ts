@@ -61,7 +61,7 @@ function listSwaps(): Swap[] {
   const entropy = ['randomBytes', 'randomFill', 'randomFillSync', 'randomInt', 'randomUUID'];
   return [
     { owner: globalThis, name: 'Date', value: timelessDate(Date) },
-    ...(typeof Temporal === 'undefined' ? [] : refusals(Temporal.Now, 'Temporal.Now', clocksOfTemporal)),
+    ...refusals(Temporal.Now, 'Temporal.Now', clocksOfTemporal),
     ...refusals(Math, 'Math', ['random']),
     ...refusals(globalThis, '', ['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask']),
     ...refusals(globalThis, '', ['fetch', 'WebSocket']),

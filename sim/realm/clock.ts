@@ -38,8 +38,6 @@ export function installClock({ wallMs, startedMs }: Outside, { define }: Tools):
     prototype,
   );
 
-  // Node can be built without `Temporal`.
-  if (typeof Temporal === 'undefined') return;
   const { Now, Instant } = Temporal;
   const { timeZoneId } = Now;
   const instant = (): Temporal.Instant => Instant.fromEpochMilliseconds(now());

@@ -1,6 +1,5 @@
 import { CronDate, CronPattern } from 'croner';
 import type { Schedule } from './manifest.ts';
-import { changeBetween, type Zone, zoneOf } from './zone.ts';
 
 /**
  * The times of a cron expression in a time zone, by the rules of Vixie cron (docs/flows/schedules.md). Croner only finds the
@@ -11,7 +10,8 @@ type When = Pick<Schedule, 'cron' | 'timeZone'>;
 
 interface Times {
   pattern: CronPattern;
-  zone: Zone;
+  /** As `Temporal` names it. */
+  zone: string;
   /** The expression names times of day: none of the fields for second, minute and hour begins with a wildcard. */
   isFixed: boolean;
 }
@@ -38,6 +38,25 @@ function patternOf(cron: string): CronPattern {
   }
 }
 
+/** Throws a `RangeError` for an unknown name. Only `Intl` knows aliases such as `PST`, which stored schedules may have. */
+function zoneOf(name: string): string {
+  try {
+    return clockAt(name, 0).timeZoneId;
+  } catch {
+    return clockAt(new Intl.DateTimeFormat('en', { timeZone: name }).resolvedOptions().timeZone, 0).timeZoneId;
+  }
+}
+
+const clockAt = (zone: string, atMs: number): Temporal.ZonedDateTime =>
+  new Temporal.ZonedDateTime(BigInt(atMs) * 1_000_000n, zone);
+
+/** How far the clocks of a zone are ahead of UTC, ms. */
+const offsetAt = (zone: string, atMs: number): number => clockAt(zone, atMs).offsetNanoseconds / 1e6;
+
+/** The first instant after `atMs` at which a zone has another offset. */
+const changeAfter = (zone: string, atMs: number): number =>
+  clockAt(zone, atMs).getTimeZoneTransition('next')?.epochMilliseconds ?? Number.POSITIVE_INFINITY;
+
 function timesOf({ cron, timeZone = 'UTC' }: When): Times {
   const pattern = patternOf(cron);
   // `pattern.pattern` has the fields of a name such as `@daily`.
@@ -55,10 +74,10 @@ const firstReading = (pattern: CronPattern, fromMs: number): number | undefined 
 
 /** The first reading that may fire at `atMs` or later. */
 function openReading({ zone, isFixed }: Times, atMs: number): number {
-  const offset = zone(atMs);
-  const before = isFixed ? zone(atMs - nearMs) : offset;
+  const offset = offsetAt(zone, atMs);
+  const before = isFixed ? offsetAt(zone, atMs - nearMs) : offset;
   if (before === offset) return atMs + offset;
-  const changeMs = changeBetween(zone, atMs - nearMs, atMs);
+  const changeMs = changeAfter(zone, atMs - nearMs);
   // Readings that come a second time have fired. Those that are left out fire at the change.
   if (before > offset) return Math.max(atMs + offset, changeMs + before);
   return atMs + (atMs === changeMs ? before : offset);
@@ -70,10 +89,10 @@ function firstAfter(times: Times, afterMs: number): number | undefined {
   for (let round = 0; round < roundsMax; round++) {
     const reading = firstReading(pattern, openReading(times, atMs));
     if (reading === undefined) return undefined;
-    const offset = zone(atMs);
+    const offset = offsetAt(zone, atMs);
     const dueMs = Math.max(atMs, reading - offset);
     const untilMs = Math.min(dueMs, atMs + nearMs);
-    if (zone(untilMs) !== offset) atMs = changeBetween(zone, atMs, untilMs);
+    if (offsetAt(zone, untilMs) !== offset) atMs = changeAfter(zone, atMs);
     else if (untilMs === dueMs) return dueMs;
     else atMs = Math.max(untilMs, dueMs - nearMs);
   }
