@@ -10,11 +10,15 @@ _FIELDS = {"Name": "name", "Version": "version", "Summary": "description", "Requ
 
 
 def build_wheel(wheel_directory, config_settings=None, metadata_directory=None):
-    project = dict(re.findall(r'^([\w-]+) = "(.*)"$', Path("pyproject.toml").read_text(), re.MULTILINE))
+    text = Path("pyproject.toml").read_text()
+    project = dict(re.findall(r'^([\w-]+) = "(.*)"$', text, re.MULTILINE))
     stem = f"{project['name']}-{project['version']}"
     sources = [*sorted(Path("conclave").rglob("*.py")), Path("conclave/py.typed")]
     files = {path.as_posix(): path.read_bytes() for path in sources}
     metadata = "".join(f"{field}: {project[key]}\n" for field, key in _FIELDS.items())
+    extras = text.partition("[project.optional-dependencies]")[2].partition("\n[")[0]
+    for extra, package in re.findall(r'^(\w+) = \["(.*)"\]$', extras, re.MULTILINE):
+        metadata += f'Provides-Extra: {extra}\nRequires-Dist: {package}; extra == "{extra}"\n'
     files[f"{stem}.dist-info/METADATA"] = f"Metadata-Version: 2.1\n{metadata}License: Apache-2.0\n".encode()
     files[f"{stem}.dist-info/WHEEL"] = (
         b"Wheel-Version: 1.0\nGenerator: conclave\nRoot-Is-Purelib: true\nTag: py3-none-any\n"

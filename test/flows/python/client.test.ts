@@ -1,4 +1,4 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawnSync } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -14,7 +14,11 @@ import { makeSelfSigned } from '../../../node/api/self-signed.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { fingerprintOf } from '../../../node/cli/local-cluster/trust.ts';
 import { packPythonFlows } from '../../../node/cli/packaging/python-flows.ts';
-import { python, withPackage } from './python-cluster.ts';
+import { python as plainPython, withPackage } from './python-cluster.ts';
+
+/** `.ci/run` sets the variable to an interpreter that has the extra `local`. */
+const python = process.env['CONCLAVE_TEST_PYTHON'] ?? plainPython;
+const canSign = python !== undefined && spawnSync(python, ['-c', 'import cryptography']).status === 0;
 
 interface Asked {
   node: number;
@@ -293,7 +297,17 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     ]);
   });
 
-  test('connect finds the nodes, the key and the certificate of "up", and sends nothing to an untrusted node', async () => {
+  test('connect without a token and without cryptography says how to get either', async () => {
+    await openHome(join(directory, '.conclave', 'conclave')).makeSecrets();
+    const program = `
+      import sys; sys.modules["cryptography"] = None
+      fails(lambda: conclave.connect("127.0.0.1:${await startNode()}"))`;
+    expect(await run(program)).toEqual([expect.stringMatching(/"pip install cryptography", or .*CONCLAVE_TOKEN/)]);
+    expect(asked).toEqual([]);
+  });
+
+  test('connect finds the nodes, the key and the certificate of "up", and sends nothing to an untrusted node', async (context) => {
+    context.skip(!canSign, 'needs the package cryptography');
     const home = join(directory, '.conclave', 'conclave');
     const { tokenPublicKey } = await openHome(home).makeSecrets();
     const certificate = await makeSelfSigned(['127.0.0.1']);

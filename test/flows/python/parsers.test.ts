@@ -1,5 +1,4 @@
 import { execFileSync } from 'node:child_process';
-import { createPrivateKey, sign } from 'node:crypto';
 import { join } from 'node:path';
 import { createParser } from 'eventsource-parser';
 import * as fc from 'fast-check';
@@ -96,15 +95,5 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
       expect(page, JSON.stringify(tries)).toBe(texts.at(-1));
       expect(cleared === 0, JSON.stringify(tries)).toBe(texts.every((text) => page.startsWith(text)));
     }
-  });
-
-  test('a signature is the one that OpenSSL makes', async () => {
-    const prefix = Buffer.from('302e020100300506032b657004220420', 'hex');
-    const pem = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((secret) => {
-      const key = createPrivateKey({ key: Buffer.concat([prefix, secret]), format: 'der', type: 'pkcs8' });
-      return key.export({ format: 'pem', type: 'pkcs8' }).toString();
-    });
-    for (const [one, signature] of await answers('signature', fc.record({ pem, message: fc.string() }), 20))
-      expect(signature).toBe(sign(null, Buffer.from(one.message), one.pem).toString('hex'));
   });
 });

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 
 from conclave.client.run_handle import RunHandle
 from conclave.client.server_events import read_events
-from conclave.client.signing import sign
 from conclave.durations import ms_of
 from conclave.executor.failures import next_try
 from conclave.values import from_json, json_of
@@ -55,6 +54,5 @@ FUNCTIONS = {
     "value": lambda text: json_of(from_json(text), "The value"),
     "again": again,
     "shown": shown,
-    "signature": lambda case: sign(case["pem"], case["message"].encode()).hex(),
 }
 json.dump([FUNCTIONS[sys.argv[1]](case) for case in json.load(sys.stdin.buffer)], sys.stdout)

@@ -14,7 +14,6 @@ from typing import Callable
 from urllib.parse import urlsplit
 
 from ..errors import ClusterUnreachable
-from .signing import sign_token
 from .trust import Trust
 
 _SIGN_AFTER_S = 3_600
@@ -88,7 +87,16 @@ class Home:
 
     def _sign(self) -> str:
         try:
-            return sign_token((self._directory / "secrets" / "token-private.pem").read_text(), int(time.time()))
+            pem = (self._directory / "secrets" / "token-private.pem").read_text()
+            from .signing import sign_token
+
+            return sign_token(pem, int(time.time()))
+        except ImportError as error:
+            raise ClusterUnreachable(
+                f"A token from the key in {self._directory} needs the package cryptography. No request was sent. Run "
+                '"pip install cryptography", or give the output of "conclave token" as token= or CONCLAVE_TOKEN.',
+                "notConnected",
+            ) from error
         except (OSError, ValueError) as error:
             raise self._unknown(f"{self._directory} has no key for tokens that can be read") from error
 
