@@ -175,6 +175,22 @@ export interface BlobSettings extends Omit<ShardLimits, 'shardBytesMax'> {
   sweepTtlMs?: number;
 }
 
+/** How a run of consensus alone ends one term after the other; see `sim/consensus/churn.ts`. */
+export interface ChurnSettings {
+  /** Longest time for which a leader is left alone after its first commit. */
+  termMsMax: number;
+  /** Probability that the previous leader gets the head start in an election. */
+  returnChance: number;
+  /** Probability that a message which crosses a cut arrives late; otherwise the message is lost. */
+  lateChance: number;
+  /** Probability that a new or weak leader is asked for a change of voters. */
+  changeChance: number;
+  /** Probability that a node crashes after it has written a term, a vote, a configuration, a truncation or a snapshot. */
+  crashChance: number;
+  /** Largest number of commands in a burst at a new or weak leader. */
+  burstMax: number;
+}
+
 /** Load and limits of a run of consensus alone. */
 export interface Pressure {
   /** Maximum number of requests that a client has under way. */
@@ -183,6 +199,8 @@ export interface Pressure {
   options: Partial<RaftOptions>;
   /** Whether faults know which node leads. The stored plans without it run as they did. */
   aimsAtLeader?: boolean;
+  /** Only the strikes end terms when omitted. */
+  churn?: ChurnSettings;
 }
 
 /** Everything that defines a run; plain JSON, so that a run can be stored, repeated and minimized. */
