@@ -633,7 +633,7 @@ function watchLoad(host: LiveHost): void {
     memory.sample(loopDelayMs > starvedMs ? 1 : probe.ownCpu);
     void links.follow();
     flows.follow();
-    gateway.follow();
+    gateway.follow(flows.isInUse);
     prefetchCode(host.node);
     const waitsFor = host.node?.waitsFor();
     waitLog.look(performance.now(), waitsFor && waitsFor + host.protocolMismatch());

@@ -28,6 +28,10 @@ export class FlowsOnDemand {
     return this.#flows?.metrics() ?? [];
   }
 
+  get isInUse(): boolean {
+    return this.#loading !== undefined;
+  }
+
   /** To be called each second. */
   follow(): void {
     if (this.#loading === undefined && !this.#init.host().node?.nodeCodeTypes('flows').length) return;

@@ -36,9 +36,9 @@ export class GatewayOnDemand {
   readonly sealSecret = async (name: SecretName, value: string): Promise<SealedSecret> =>
     (await this.#load()).vault.seal(name, value);
 
-  /** To be called each second. */
-  follow(): void {
-    if (this.#loading === undefined && !this.#isInUse()) return;
+  /** To be called each second. Every executor needs the gateway, and a run that fails over should not wait for its bundle. */
+  follow(hasFlows: boolean): void {
+    if (this.#loading === undefined && !hasFlows && !this.#isInUse()) return;
     this.#load()
       .then((gateway) => gateway.follow())
       .catch((error: Error) => this.#init.warn(`the model gateway does not work: ${error.message}`));

@@ -1,0 +1,13 @@
+import { expect, test, vi } from 'vitest';
+import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { GatewayOnDemand, type GatewayOnDemandInit } from '../../../node/runtime/gateway/gateway-on-demand.ts';
+
+test('loads the gateway once the cluster has flows, before an executor asks for it', () => {
+  const load = vi.fn(() => new Promise<never>(() => {}));
+  const gateway = new GatewayOnDemand({ load, state: () => new ClusterState() } as unknown as GatewayOnDemandInit);
+  gateway.follow(false);
+  expect(load).not.toHaveBeenCalled();
+  gateway.follow(true);
+  gateway.follow(true);
+  expect(load).toHaveBeenCalledOnce();
+});
