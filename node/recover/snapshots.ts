@@ -2,6 +2,7 @@ import { entryKinds } from '../../consensus/entry.ts';
 import type { BackupRecord } from '../backup/records.ts';
 import { contentsOf } from '../core/backup/chosen-steps.ts';
 import { defaultSettings } from '../core/model/settings.ts';
+import { kindOf } from '../core/model/task-id.ts';
 import { taskLimits } from '../core/model/task-limits.ts';
 import { noBytes } from '../core/primitives/bytes.ts';
 import { type Restored, type RestoredHolder, restore, stateOnDisk } from '../core/replication/restored.ts';
@@ -129,7 +130,7 @@ const resultsOf = (agent: string, { record, results }: Replica) =>
 function stepOf(agent: AgentRecord, replica: Replica): SalvagedAgent['step'] {
   const { epoch, sequence } = replica.record;
   // The ids of messages, timers and merges begin with a tilde.
-  const ofClients = resultsOf(agent.id, replica).filter(({ task }) => task !== '' && !task.startsWith('~'));
+  const ofClients = resultsOf(agent.id, replica).filter(({ task }) => task !== '' && kindOf(task).type === 'client');
   const lastTask = ofClients.toSorted((a, b) => a.sequence - b.sequence).at(-1)?.task;
   const isBehindLog = epoch < (agent.active?.epoch ?? 0);
   const isRedeployed = isOfSuccessor(replica.record, agent.created);

@@ -1,7 +1,6 @@
-import { isReplyTask } from '../../node/core/model/message-id.ts';
+import { kindOf } from '../../node/core/model/task-id.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import type { Address } from '../../node/core/tasks/agent-outputs.ts';
-import { isTimerTask } from '../../node/core/tasks/mail.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
 import type { DeskReply, DeskState, DeskTask, DeskTimer, MessageOptions } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
@@ -104,8 +103,9 @@ export class DeskMessages {
       },
       decided: (node, { task, payload }) => {
         // The timer of an inbox has `null` as its task.
-        if (isTimerTask(task)) this.#judgeTime(node, (JSON.parse(fromBytes(payload)) ?? {}) as Partial<DeskTask>);
-        if (isReplyTask(task)) this.#judgeExpiry(JSON.parse(fromBytes(payload)) as DeskReply);
+        if (kindOf(task).type === 'timer')
+          this.#judgeTime(node, (JSON.parse(fromBytes(payload)) ?? {}) as Partial<DeskTask>);
+        if (kindOf(task).type === 'reply') this.#judgeExpiry(JSON.parse(fromBytes(payload)) as DeskReply);
       },
     });
   }

@@ -1,5 +1,5 @@
-import { commandTaskId } from '../../node/core/hub/inbox-name.ts';
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
+import { commandTaskId } from '../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { Answers, Command, CommandResult, Query } from '../../node/flows/model/requests.ts';
 import { type PatientClient, ttlMs } from '../clients/patient-client.ts';

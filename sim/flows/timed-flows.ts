@@ -1,5 +1,5 @@
-import { commandTaskId } from '../../node/core/hub/inbox-name.ts';
 import { shardName } from '../../node/core/model/flows/blob-shards.ts';
+import { commandTaskId } from '../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { partBytes } from '../../node/flows/blobs/parts.ts';
 import { blobLimits } from '../../node/flows/blobs/protocol.ts';

@@ -1,8 +1,7 @@
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
-import { readMessageId } from '../../node/core/model/message-id.ts';
+import { kindOf, readMessageId } from '../../node/core/model/task-id.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
-import { isTimerTask } from '../../node/core/tasks/mail.ts';
 import type { MessageOf } from '../../node/core/wire/message.ts';
 import type { DeskTask } from '../agents/desk.ts';
 import { epochOf, type Observations } from './observations.ts';
@@ -32,7 +31,7 @@ const isSent = ({ task, payload }: MessageOf<'taskAsk'>, way = ''): boolean =>
   task.startsWith('~m:') && idIn(payload).startsWith(way);
 
 /** The id of a timer of a desk agent that fired. */
-const timerOf = ({ task, payload }: RunTask): string => (isTimerTask(task) ? idIn(payload) : '');
+const timerOf = ({ task, payload }: RunTask): string => (kindOf(task).type === 'timer' ? idIn(payload) : '');
 
 /** The ids of the timers for a time of day that a task of a desk agent set. */
 function timersIn(outputs: Uint8Array | undefined): string[] {

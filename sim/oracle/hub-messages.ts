@@ -1,6 +1,7 @@
-import { containerOf, inboxOf, isCommandTask, isInbox } from '../../node/core/hub/inbox-name.ts';
+import { containerOf, inboxOf, isInbox } from '../../node/core/hub/inbox-name.ts';
 import type { InboxState, Sent } from '../../node/core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Priority } from '../../node/core/hub/message.ts';
+import { kindOf } from '../../node/core/model/task-id.ts';
 import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
 import { correspondentName, type Reply } from '../agents/correspondent.ts';
 import { Violation } from '../engine/checker.ts';
@@ -59,7 +60,7 @@ export class HubMessages {
       acted: () => this.#readClocks(),
       durable: (_node, writes) => {
         for (const { agent, result } of resultWritesIn(writes))
-          if (result?.aside && result.task.startsWith('~') && !isCommandTask(result.task))
+          if (result?.aside && result.task.startsWith('~') && kindOf(result.task).type !== 'command')
             this.#deadLettering.add(agent);
       },
       queued: (_node, effect) => {

@@ -1,4 +1,4 @@
-import { isMergeTask } from '../../node/core/model/branch.ts';
+import { kindOf } from '../../node/core/model/task-id.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import type { TallyTask } from '../agents/tally.ts';
 
@@ -30,7 +30,7 @@ export class NamesakeLife {
 
   /** The code of an agent of this name gets a task. */
   given(task: string, payload: Uint8Array): void {
-    if (isMergeTask(task)) return;
+    if (kindOf(task).type === 'merge') return;
     const { id } = JSON.parse(fromBytes(payload)) as TallyTask;
     if (!this.#isOwn(id)) this.#leftovers.add(task).add(id);
   }

@@ -1,6 +1,7 @@
 import { type Context, queuedBytes } from '../../node/core/interface/context.ts';
 import { Outbox } from '../../node/core/interface/outbox.ts';
 import { defaultSettings, limits } from '../../node/core/model/settings.ts';
+import { kindOf } from '../../node/core/model/task-id.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { AgentTasks } from '../../node/core/tasks/agent-tasks.ts';
 import { ResultAges } from '../../node/core/tasks/result-ages.ts';
@@ -74,7 +75,7 @@ export class Stage {
 
   submit(task: string, given: Partial<QueuedTask> = {}): void {
     const base = { task, payload: toBytes(task), deadlineMs: 1_000, origin: 'n1', priority: 5, key: '' };
-    this.tasks.submit({ ...base, retry: '', progress: false, ...given });
+    this.tasks.submit({ ...base, kind: kindOf(task), retry: '', progress: false, ...given });
   }
 
   /** A majority has everything. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { messageId } from '../../node/core/model/message-id.ts';
+import { messageId } from '../../node/core/model/task-id.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import { flow, type Run } from '../../sdk/flow/flow.ts';

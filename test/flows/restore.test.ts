@@ -1,8 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { commandTaskId } from '../../node/core/hub/inbox-name.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../node/core/model/mailbox.ts';
+import { commandTaskId } from '../../node/core/model/task-id.ts';
 import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { nodeCodeTypes } from '../../node/core/requests/flows/node-code-types.ts';

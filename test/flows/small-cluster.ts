@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeCodeType } from '../../node/core/interface/flow-operations.ts';
 import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../node/core/model/errors.ts';
-import { messageId, replyIdOf } from '../../node/core/model/message-id.ts';
+import { messageId, replyIdOf } from '../../node/core/model/task-id.ts';
 import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import type { Sending } from '../../node/core/tasks/agent-outputs.ts';

@@ -1,9 +1,10 @@
 import { type BranchCopy, doneOn, hasOnlyTries } from '../hosting/branch-copy.ts';
 import type { Instance } from '../hosting/instance.ts';
 import type { Peers } from '../membership/peers.ts';
-import { type BranchEntry, isOpen, mergeTaskOf, whyNoAncestor } from '../model/branch.ts';
+import { type BranchEntry, isOpen, whyNoAncestor } from '../model/branch.ts';
 import { decodeMailbox } from '../model/mailbox.ts';
 import { limits } from '../model/settings.ts';
+import { mergeTaskOf } from '../model/task-id.ts';
 import { fromBytes, toBytes } from '../primitives/text.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import type { MessageOf, TaskResult } from '../wire/message.ts';

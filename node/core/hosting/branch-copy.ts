@@ -9,8 +9,8 @@ import {
   readTimerId,
   type Timer,
 } from '../model/mailbox.ts';
-import { replyIdOf } from '../model/message-id.ts';
 import { changeBetween } from '../model/state-change.ts';
+import { replyIdOf } from '../model/task-id.ts';
 import { isOver, type ResultTable } from '../tasks/result-table.ts';
 import type { BranchRecord, TaskResult } from '../wire/message.ts';
 

@@ -1,8 +1,8 @@
 import type { Context } from '../interface/context.ts';
-import { mergeTaskOf } from '../model/branch.ts';
 import type { Mailbox } from '../model/mailbox.ts';
 import { limits } from '../model/settings.ts';
 import { changeBetween, type StepChanges } from '../model/state-change.ts';
+import { mergeTaskOf } from '../model/task-id.ts';
 import { joined } from '../primitives/bytes.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 import type { Mail } from '../tasks/mail.ts';
@@ -127,6 +127,7 @@ export class BranchMerges {
     const { nowMs, self } = this.#context;
     this.#instance.submit({
       task,
+      kind: { type: 'merge' },
       payload: new Uint8Array(0),
       origin: self,
       merge: {

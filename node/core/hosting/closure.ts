@@ -1,12 +1,11 @@
-import { isFlushTask } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import { drainMs } from '../model/deletion.ts';
 import type { Mailbox } from '../model/mailbox.ts';
-import { isReplyTask } from '../model/message-id.ts';
+import { isFlush, kindOf, type TaskKind } from '../model/task-id.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 
 /** Whether a task only continues work that the agent has: the reply to its message, or a flush of its journal. */
-const isContinuation = (task: string): boolean => isReplyTask(task) || isFlushTask(task);
+const isContinuation = (kind: TaskKind): boolean => kind.type === 'reply' || isFlush(kind);
 
 /** A report that waits for the closure of log index `closedAt`, and then for the drain. */
 interface Waiter {
@@ -46,7 +45,7 @@ export class Closure {
   /** Number of tasks that were admitted before the closure, and are queued or running. */
   get tasksLeft(): number {
     const { running, first } = this.#tasks.view();
-    return this.#tasks.length - [running, ...first].filter((each) => each && isContinuation(each.task)).length;
+    return this.#tasks.length - [running, ...first].filter((each) => each && isContinuation(kindOf(each.task))).length;
   }
 
   /** Number of dead-lettered tasks. Each waits for an operator to retry or cancel it, so no drain ends it. */
@@ -55,8 +54,8 @@ export class Closure {
   }
 
   /** Whether a new task has to be refused. Its entry node sends it again. */
-  refuses(task: string): boolean {
-    return this.#index !== undefined && !isContinuation(task);
+  refuses(kind: TaskKind): boolean {
+    return this.#index !== undefined && !isContinuation(kind);
   }
 
   /** Follows the log. */

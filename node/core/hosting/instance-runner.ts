@@ -5,7 +5,6 @@ import { limits } from '../model/settings.ts';
 import { isLocalCode, isThread } from '../model/type-capability.ts';
 import type { VersionChange } from '../model/version-change.ts';
 import { joined } from '../primitives/bytes.ts';
-import { isTimerTask } from '../tasks/mail.ts';
 import type { TaskRunner } from '../tasks/task-host.ts';
 import type { QueuedTask } from '../tasks/task-queue.ts';
 import type { Assignment } from './assignment.ts';
@@ -136,8 +135,8 @@ export class InstanceRunner implements TaskRunner {
    * The task before may cancel the timer, and a merge replaces the state: neither may be in the runner's queue with
    * other tasks.
    */
-  joins({ task, merge }: QueuedTask): boolean {
-    return isThread(this.#assignment) && !isTimerTask(task) && merge === undefined;
+  joins({ kind, merge }: QueuedTask): boolean {
+    return isThread(this.#assignment) && kind.type !== 'timer' && merge === undefined;
   }
 
   /** Asks the runner to return the tasks that the code has not begun. */

@@ -4,7 +4,6 @@ import type { AgentTasksView } from '../interface/operation.ts';
 import type { StateSize } from '../model/holder-views.ts';
 import type { Delivery } from '../model/inspection.ts';
 import { isEmpty, type Mailbox } from '../model/mailbox.ts';
-import { answeredLateBy } from '../model/message-id.ts';
 import type { Migration } from '../model/migration.ts';
 import { limits } from '../model/settings.ts';
 import type { StatePart, StateUpdate, StepChanges } from '../model/state-change.ts';
@@ -509,9 +508,9 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   submit(task: QueuedTask): void {
     if (this.#phase === 'ended' || !this.runner.mayRun) return this.#tasks.refuse(task);
-    const isKeptOut = this.seal.refuses(task.task) || this.closure.refuses(task.task);
+    const isKeptOut = this.seal.refuses(task.kind) || this.closure.refuses(task.kind);
     if (isKeptOut && !this.#tasks.isAsked(task)) return this.#tasks.refuse(task);
-    if (answeredLateBy(task.task) !== undefined) return this.#submitLateAnswer(task);
+    if (task.kind.type === 'lateAnswer') return this.#submitLateAnswer(task);
     this.#tasks.submit(task);
     this.acknowledge();
   }
@@ -533,8 +532,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     return this.#tasks.isAsked(task);
   }
 
-  isWanted({ task, payload }: QueuedTask): boolean {
-    return this.#mail.isWanted(task, payload);
+  isWanted({ task, payload, kind }: QueuedTask): boolean {
+    return this.#mail.isWanted(task, payload, kind);
   }
 
   mayBegin(): boolean {

@@ -1,5 +1,5 @@
 import type { Context } from '../interface/context.ts';
-import { agentsIn } from '../model/message-id.ts';
+import { agentsIn } from '../model/task-id.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
 import type { Instance } from './instance.ts';
 

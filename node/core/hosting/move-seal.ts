@@ -1,7 +1,7 @@
 import type { Context } from '../interface/context.ts';
 import type { Mailbox } from '../model/mailbox.ts';
-import { isReplyTask } from '../model/message-id.ts';
 import { type CheckpointPiece, moveLimits } from '../model/sites/move.ts';
+import type { TaskKind } from '../model/task-id.ts';
 import type { Kept } from '../replication/holder.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 import { Checkpoint } from '../wire/messages.ts';
@@ -56,8 +56,8 @@ export class MoveSeal {
   }
 
   /** Whether a new task has to be refused. Its entry node keeps it until the move has ended. */
-  refuses(task: string): boolean {
-    return this.#move !== undefined && !isReplyTask(task);
+  refuses({ type }: TaskKind): boolean {
+    return this.#move !== undefined && type !== 'reply';
   }
 
   /** Follows the log. `hasCode`: the code has been started; otherwise there is nothing to drain. */

@@ -1,5 +1,5 @@
-import { isMergeTask } from '../model/branch.ts';
 import { limits } from '../model/settings.ts';
+import { kindOf } from '../model/task-id.ts';
 import { whyIn } from '../primitives/text.ts';
 import type { StepDraft } from '../tasks/task-host.ts';
 
@@ -40,7 +40,7 @@ export class Refusals {
   /** Counts the task that the step ends, if it ends one. Returns the step unchanged. */
   noted(step: StepDraft): StepDraft {
     const { task, ok, value, tries, aside, cancelled } = step;
-    const isEnd = tries === undefined && aside === undefined && cancelled !== true && !isMergeTask(task);
+    const isEnd = tries === undefined && aside === undefined && cancelled !== true && kindOf(task).type !== 'merge';
     if (!this.#isWatched || this.#hasSucceeded || !isEnd) return step;
     if (ok) this.#hasSucceeded = true;
     else this.failed(whyIn(value).reason);

@@ -12,11 +12,3 @@ export const isInbox = (name: string): boolean => name.startsWith(inboxType);
 /** The id of the container that an inbox belongs to; undefined for any other agent. */
 export const containerOf = (agent: string): string | undefined =>
   agent.startsWith(prefix) ? agent.slice(prefix.length) : undefined;
-
-/** The id of a task that carries an `InboxCommand`. Neither clients nor agents can choose such an id. */
-export const commandTaskId = (unique: string): string => `~h:${unique}`;
-export const isCommandTask = (task: string): boolean => task.startsWith('~h:');
-
-/** Begins the ids of the tasks by which a flow agent makes its own records durable. */
-export const flushTaskPrefix = commandTaskId('flush:');
-export const isFlushTask = (task: string): boolean => task.startsWith(flushTaskPrefix);

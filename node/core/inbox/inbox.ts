@@ -1,7 +1,7 @@
-import { isCommandTask, isInbox } from '../hub/inbox-name.ts';
+import { isInbox } from '../hub/inbox-name.ts';
 import type { InboxCommand, InboxState, InboxStatus } from '../hub/inbox-state.ts';
 import { type Message, type Post, priorityOf } from '../hub/message.ts';
-import { answeredLateBy, isReplyTask } from '../model/message-id.ts';
+import { kindOf } from '../model/task-id.ts';
 import type { TimerSetting } from '../tasks/agent-outputs.ts';
 import { answer, expire, receive } from './receiving.ts';
 import { forget, nextForgettingMs, onAnswer, onReply, type Reply, send } from './sending.ts';
@@ -51,11 +51,12 @@ export const emptyInbox = (): InboxState => ({
 export function handleInboxTask(before: Omit<Step, 'send'>, task: unknown, taskId: string) {
   const { state } = before;
   const step: Step = { ...before, send: [] };
-  const isSweep = taskId.startsWith('~t:');
+  const { type } = kindOf(taskId);
+  const isSweep = type === 'timer';
   const beforeMs = nextSweepMs(state);
   let result: InboxStatus = 'done';
-  if (isCommandTask(taskId)) result = obey(step, task as InboxCommand);
-  else if (isReplyTask(taskId) || answeredLateBy(taskId) !== undefined) onReply(step, task as Reply);
+  if (type === 'command') result = obey(step, task as InboxCommand);
+  else if (type === 'reply' || type === 'lateAnswer') onReply(step, task as Reply);
   else if (isSweep) expire(step);
   else onPost(step, task as Post, taskId);
   forget(step);

@@ -131,11 +131,6 @@ export function readInstanceName(name: string): InstanceId {
 /** Whether the name of an instance is that of a branch. */
 export const isBranch = (name: string): boolean => name.includes(mark);
 
-const mergePrefix = '~b:';
-/** Id of the task by which an agent merges a branch: the same on every attempt. */
-export const mergeTaskOf = (branch: string, number: number): string => `${mergePrefix}${branch}-${number}`;
-export const isMergeTask = (task: string): boolean => task.startsWith(mergePrefix);
-
 export const isOpen = ({ end }: BranchEntry): boolean => end === undefined;
 export const isFork = ({ end }: BranchEntry): boolean => end?.outcome === 'forked';
 

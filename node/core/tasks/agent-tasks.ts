@@ -2,7 +2,6 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import type { ReturnCause } from '../interface/event.ts';
 import type { AgentTasksView } from '../interface/operation.ts';
 import { errors } from '../model/errors.ts';
-import { isReplyTask } from '../model/message-id.ts';
 import { limits } from '../model/settings.ts';
 import type { StepChanges } from '../model/state-change.ts';
 import { noBytes } from '../primitives/bytes.ts';
@@ -145,7 +144,7 @@ export class AgentTasks {
    */
   #answerAgain(task: QueuedTask, known: TaskResult): void {
     const sequence = this.#results.stepToAwait(known);
-    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())
+    if (task.kind.type !== 'client' || sequence > this.#instance.durableSequence())
       return this.#answers.await(task, known, sequence);
     this.#confirmation.await((isConfirmed) =>
       isConfirmed ? this.#answers.answer(task, known) : this.#answers.giveBack(task),
@@ -303,7 +302,7 @@ export class AgentTasks {
       if (typeof why === 'string') return;
       this.#turnAway(id, why);
       // A message stays in the mailbox until its reply has run, so clients' tasks ahead of the reply would be refused too.
-      this.#queue.expedite(({ task }) => isReplyTask(task));
+      this.#queue.expedite(({ kind }) => kind.type === 'reply');
     });
   }
 

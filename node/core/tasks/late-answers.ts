@@ -1,8 +1,8 @@
 import type { Outcome } from '../interface/operation.ts';
 import { errors, toErrorBody } from '../model/errors.ts';
 import type { AgentMessage, AwaitedAnswer, Mailbox } from '../model/mailbox.ts';
-import { answeredLateBy, lateAnswerIdOf, replyIdOf } from '../model/message-id.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
+import { lateAnswerIdOf, replyIdOf } from '../model/task-id.ts';
 import { parseExactly } from '../primitives/exact-json.ts';
 import { fromBytes, toBytes, whyIn } from '../primitives/text.ts';
 import type { TaskAside } from '../wire/message.ts';
@@ -69,8 +69,8 @@ export function howToTake(
   results: Pick<ResultTable, 'get'>,
   evicted: readonly string[],
 ): { run: QueuedTask } | 'wait' | 'heard' | 'unknown' {
-  const message = answeredLateBy(task.task);
-  if (message === undefined || task.retry !== '') return { run: task };
+  if (task.kind.type !== 'lateAnswer' || task.retry !== '') return { run: task };
+  const { message } = task.kind;
   const result = results.get(task.task);
   // A mere attempt, such as one that the host's end cut short, is no result yet: the answer comes anew.
   if (result !== undefined && (isOver(result) || result.aside !== undefined)) return { run: task };

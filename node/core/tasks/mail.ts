@@ -1,4 +1,4 @@
-import { isCommandTask, isInbox } from '../hub/inbox-name.ts';
+import { isInbox } from '../hub/inbox-name.ts';
 import { hubLimits, type Post } from '../hub/message.ts';
 import type { Context } from '../interface/context.ts';
 import type { Outcome, TaskOperation } from '../interface/operation.ts';
@@ -18,8 +18,8 @@ import {
   type Unsent,
   withoutTraces,
 } from '../model/mailbox.ts';
-import { answeredBy, answeredLateBy, isReplyTask, messageId, readMessageId, replyIdOf } from '../model/message-id.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
+import { isOwnTask, kindOf, messageId, readMessageId, replyIdOf, timerTaskId } from '../model/task-id.ts';
 import { traceField } from '../model/trace-context.ts';
 import { parseExactly } from '../primitives/exact-json.ts';
 import { whyNotJson } from '../primitives/plain-json.ts';
@@ -119,11 +119,6 @@ interface Sender {
   restoredAtIndex?: number | undefined;
   arrivedBy?: number | undefined;
 }
-
-/** Whether the task comes from a timer of the agent itself. */
-export const isTimerTask = (task: string): boolean => task.startsWith('~t:');
-/** Whether the task comes from the agent's own timer, or brings the answer to a message that the agent sent. */
-export const isOwnTask = (task: string): boolean => isTimerTask(task) || isReplyTask(task);
 
 /** Most messages in flight, in total and to one agent: a receiver that does not answer does not hold up the others. */
 const inFlightMax = 256;
@@ -239,7 +234,8 @@ export class Mail {
         letters: after.letters.slice(left.letters.length),
         timers: after.timers.filter((_, at) => isOwn[at]),
       };
-      const isClients = !over.startsWith('~') || isCommandTask(over);
+      const { type } = kindOf(over);
+      const isClients = type === 'client' || type === 'command';
       // Each copy of a container's own message asks for a reply.
       const isAnswer = isInbox(this.#agent) && outputs.send.every(({ reply }) => reply === undefined);
       return whyNoRoom({ left: before, own, after, isClients, isAnswer }, this.#context.settings);
@@ -256,7 +252,7 @@ export class Mail {
 
   /** Reports a refused task that the agent gave itself: nobody waits for its answer. */
   #reportRefused(task: string, [first]: readonly Sending[], why: string): void {
-    if (first === undefined || !isOwnTask(task)) return;
+    if (first === undefined || !isOwnTask(kindOf(task))) return;
     this.#drops.report({ to: first.to, code: 'taskFailed', message: `Its task ${task} was refused: ${why}.` });
   }
 
@@ -312,9 +308,9 @@ export class Mail {
       return isAside && reply !== undefined ? [{ id, reply }] : [];
     });
     if (deadLettered.length > 0) return this.#await(awaited ?? [], deadLettered);
-    const come = answeredLateBy(task);
-    if (come === undefined || awaited === undefined) return awaited;
-    return awaited.filter(({ id }) => id !== come);
+    if (awaited === undefined) return undefined;
+    const kind = kindOf(task);
+    return kind.type === 'lateAnswer' ? awaited.filter(({ id }) => id !== kind.message) : awaited;
   }
 
   #await(awaited: readonly AwaitedAnswer[], more: readonly AwaitedAnswer[]): AwaitedAnswer[] {
@@ -384,7 +380,7 @@ export class Mail {
     if ('cancel' in setting) return others;
     const { name, afterMs, atMs = Math.round(this.#context.wallMs + (afterMs ?? 0)), everyMs, task } = setting;
     const bounds = { ...(afterMs !== undefined && { withinMs: afterMs }), ...(everyMs !== undefined && { everyMs }) };
-    return [...others, { name, id: `~t:${this.#sender}-${place}`, atMs, ...bounds, task, ...traceField(trace) }];
+    return [...others, { name, id: timerTaskId(this.#sender, place), atMs, ...bounds, task, ...traceField(trace) }];
   }
 
   /** Number of messages that wait here, by receiver. Messages in flight are counted where tasks are sent. */
@@ -401,9 +397,10 @@ export class Mail {
    * the request, so it has what is left of the request's time. Timers have no time to pass on.
    */
   #sendersTimeMs(task: string, leftMs: number): number {
-    if (isTimerTask(task)) return 0;
-    if (!isReplyTask(task)) return leftMs;
-    const question = this.#messages.find(({ id }) => replyIdOf(id) === task);
+    const kind = kindOf(task);
+    if (kind.type === 'timer') return 0;
+    if (kind.type !== 'reply') return leftMs;
+    const question = this.#messages.find(({ id }) => id === kind.message);
     const { endMs } = (question && this.#tries.get(question.id)) ?? {};
     return endMs === undefined ? 0 : endMs - this.#context.nowMs;
   }
@@ -452,15 +449,15 @@ export class Mail {
    * instance got the same error. Another host may also have delivered the answer before the deduplication window
    * began; then the message is no longer in the mailbox.
    */
-  isWanted(task: string, payload: Uint8Array): boolean {
-    const message = answeredBy(task);
-    if (message !== undefined) {
+  isWanted(task: string, payload: Uint8Array, kind = kindOf(task)): boolean {
+    if (kind.type === 'reply') {
+      const { message } = kind;
       const isOpen = this.#messages.some(({ id }) => id === message);
       const code = errorCodeIn(payload);
       const answer = this.#answers.get(message);
       return isOpen && (!changeable.has(code) || (answer?.ok === false && answer.error.code === code));
     }
-    if (!isTimerTask(task)) return true;
+    if (kind.type !== 'timer') return true;
     const timer = this.#instance.mailbox.timers.find(({ id }) => id === task);
     return (
       timer !== undefined &&
@@ -676,6 +673,7 @@ export class Mail {
     const { self, nowMs } = this.#context;
     const body = {
       task,
+      kind: kindOf(task),
       payload: new Uint8Array(0),
       origin: self,
       priority: taskPriorityDefault,

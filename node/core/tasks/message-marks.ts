@@ -1,5 +1,5 @@
 import type { AgentMessage } from '../model/mailbox.ts';
-import { readMessageId } from '../model/message-id.ts';
+import { readMessageId } from '../model/task-id.ts';
 
 /** The lowest step with unsettled messages, by sender and then by the receiver's name, as of step `sequence`. */
 interface Marks {

@@ -1,5 +1,5 @@
-import { type MessageName, readMessageId } from '../model/message-id.ts';
 import { limits } from '../model/settings.ts';
+import { type MessageName, readMessageId } from '../model/task-id.ts';
 import type { TaskResult } from '../wire/message.ts';
 
 interface SenderResults {

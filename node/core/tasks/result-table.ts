@@ -1,5 +1,5 @@
-import { isMergeTask } from '../model/branch.ts';
 import { limits } from '../model/settings.ts';
+import { kindOf } from '../model/task-id.ts';
 import { type TaskLimits, taskLimits } from '../model/task-limits.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import type { TaskResult } from '../wire/message.ts';
@@ -115,7 +115,7 @@ export class ResultTable {
     this.#valuesFor(result).add(result);
     for (const gone of this.#messages.add(result)) this.#letGoMessage(gone, displaced);
     if (result.aside !== undefined) this.#setAside(result, displaced);
-    if (result.ok && isMergeTask(result.task)) this.#keepMerge(result, displaced);
+    if (result.ok && kindOf(result.task).type === 'merge') this.#keepMerge(result, displaced);
     while (this.#resultsInOrder.length - this.#head > this.#limits.resultsMax) this.#removeOldest(displaced);
     for (const oldest of this.#valuesFor(result).dropOldest()) {
       this.#replace(oldest, { ...oldest, value: noBytes, valueDropped: true }, displaced);

@@ -54,7 +54,7 @@ export class RunningTasks {
 
   /** `tries`: as recorded before the start. `isAlone`: the code gets no other task beside it. */
   add(task: QueuedTask, tries: number, isAlone: boolean, nowMs: number): void {
-    const isLong = hasOwnTime(task.task, task.deadlineMs - nowMs);
+    const isLong = hasOwnTime(task.kind, task.deadlineMs - nowMs);
     this.#tasks.push({ task, sinceMs: nowMs, tries, progressCount: 0, hasOwnTime: isLong, isAlone, cancels: [] });
   }
 

@@ -2,10 +2,10 @@ import type { Context } from '../interface/context.ts';
 import { interrupted } from '../interface/span.ts';
 import { isOtherContent } from '../model/asked-before.ts';
 import { limits } from '../model/settings.ts';
+import { isOwnTask } from '../model/task-id.ts';
 import { noBytes } from '../primitives/bytes.ts';
 import { reasonBytes } from '../primitives/text.ts';
 import type { MessageOf, TaskResult } from '../wire/message.ts';
-import { isOwnTask } from './mail.ts';
 import type { TaskClients } from './task-host.ts';
 import type { QueuedTask } from './task-queue.ts';
 
@@ -54,8 +54,8 @@ export class TaskAnswers {
    * the room, so that it is not reported as refused. The agent's own tasks always have room: they are few, and may be
    * what makes room for others. So has a merge, which a lasting flood would otherwise put off for ever.
    */
-  whatIsFull({ task, payload, wasTaken, merge }: QueuedTask, isDone: boolean): Full | undefined {
-    if (wasTaken || isOwnTask(task) || merge !== undefined) return undefined;
+  whatIsFull({ kind, payload, wasTaken, merge }: QueuedTask, isDone: boolean): Full | undefined {
+    if (wasTaken || isOwnTask(kind) || merge !== undefined) return undefined;
     const share = isDone ? 2 : 1;
     const what = `tasks of agent ${this.#agent}`;
     if (this.#unansweredTasks.size >= this.#queueMax * share) return { full: what, fullMax: this.#queueMax };

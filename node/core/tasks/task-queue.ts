@@ -1,5 +1,6 @@
 import type { SpanNumber } from '../interface/span.ts';
 import type { Mailbox } from '../model/mailbox.ts';
+import { kindOf, type TaskKind } from '../model/task-id.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 
 /** Time after its deadline that a task keeps its place, ms: longer than a node takes to ask again. */
@@ -22,6 +23,7 @@ export interface BranchMerge {
 /** A task on its way through an agent's host. */
 export interface QueuedTask {
   task: string;
+  kind: TaskKind;
   payload: Uint8Array;
   /** Monotonic time of this node, ms; after it the task is not begun. */
   deadlineMs: number;
@@ -66,7 +68,7 @@ export interface QueuedTask {
 export function queuedTask(asked: MessageOf<'taskAsk'>, origin: NodeId, nowMs: number): QueuedTask {
   const { agent: _, provisional: _branch, ttlMs, sentBeforeMs, ...ask } = asked;
   const firstSentMs = sentBeforeMs === undefined ? undefined : nowMs - sentBeforeMs;
-  return { ...ask, origin, deadlineMs: nowMs + ttlMs, firstSentMs };
+  return { ...ask, kind: kindOf(ask.task), origin, deadlineMs: nowMs + ttlMs, firstSentMs };
 }
 
 /** The answer when no instance is available. */

@@ -1,4 +1,4 @@
-import { isReplyTask, readMessageId } from '../model/message-id.ts';
+import { kindOf, type TaskKind } from '../model/task-id.ts';
 
 /**
  * The longest time for which a sender's host asks an agent to accept a message, ms; after it, the host asks again. So
@@ -26,9 +26,8 @@ export interface TaskTimes {
  * Whether a task was given more time than the default. `leftMs`: time until its deadline. As a difference of two times with
  * fractions, it can exceed the default by a rounding error.
  */
-export const hasOwnTime = (task: string, leftMs: number): boolean =>
-  Math.round(leftMs) > messageAskMs &&
-  (!task.startsWith('~') || readMessageId(task) !== undefined || isReplyTask(task));
+export const hasOwnTime = ({ type }: TaskKind, leftMs: number): boolean =>
+  Math.round(leftMs) > messageAskMs && (type === 'client' || type === 'message' || type === 'reply');
 
 /**
  * Time until a task's signal asks the code to give up, ms: until the deadline, and never less than the default. The
@@ -36,8 +35,9 @@ export const hasOwnTime = (task: string, leftMs: number): boolean =>
  */
 export function taskTimeMs({ task, merges, leftMs }: TimedTask, { taskTimeoutMs, taskGraceMs }: TaskTimes): number {
   if (leftMs === undefined || merges === true) return taskTimeoutMs;
-  if (!task.startsWith('~')) return Math.max(taskTimeoutMs, Math.ceil(leftMs));
-  return hasOwnTime(task, leftMs) ? Math.max(taskTimeoutMs, Math.ceil(leftMs) - taskGraceMs) : taskTimeoutMs;
+  const kind = kindOf(task);
+  if (kind.type === 'client') return Math.max(taskTimeoutMs, Math.ceil(leftMs));
+  return hasOwnTime(kind, leftMs) ? Math.max(taskTimeoutMs, Math.ceil(leftMs) - taskGraceMs) : taskTimeoutMs;
 }
 
 /** Reason of the signal that tells the code that its time is over. */

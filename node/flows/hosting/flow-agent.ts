@@ -1,11 +1,9 @@
-import { commandTaskId, isCommandTask, isFlushTask } from '../../core/hub/inbox-name.ts';
 import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, errors, toErrorBody } from '../../core/model/errors.ts';
 import { windDown } from '../../core/model/flows/node-code.ts';
-import { agentsIn, answeredLateBy, isReplyTask, readMessageId } from '../../core/model/message-id.ts';
+import { agentsIn, commandTaskId, isFlush, kindOf, type MessageName, type TaskKind } from '../../core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
-import { isTimerTask } from '../../core/tasks/mail.ts';
 import { recoverBudget } from '../journal/budget.ts';
 import { obey } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
@@ -125,13 +123,14 @@ export class FlowAgent implements NodeAgent {
   run(task: string, payload: Uint8Array): NodeAgentStep {
     const journal = this.#journal;
     if (task.startsWith(cleanPrefix)) return { result: null, change: journal.log.clean() };
-    const outcome = isFlushTask(task) ? null : this.#handle(task, fromBytes(payload));
+    const kind = kindOf(task);
+    const outcome = isFlush(kind) ? null : this.#handle(task, kind, fromBytes(payload));
     if (outcome instanceof ConclaveError) return { result: null, change: undefined, refusal: outcome.message };
     this.#schedules.fire();
     this.#review();
     const send = takeMessages(journal);
     journal.changed.clear();
-    const result = isFlushTask(task) ? this.#flushes.onStep(task) : outcome;
+    const result = isFlush(kind) ? this.#flushes.onStep(task) : outcome;
     const change = journal.log.take();
     return { result, change, send, timers: this.#nextTimer() };
   }
@@ -168,19 +167,21 @@ export class FlowAgent implements NodeAgent {
   // ---- tasks ----
 
   /** Tasks are told apart by their ids, which no client can choose. */
-  #handle(task: string, text: string): unknown {
+  #handle(task: string, kind: TaskKind, text: string): unknown {
     const journal = this.#journal;
-    if (isCommandTask(task)) return this.#obey(JSON.parse(text) as Command);
-    if (isTimerTask(task)) {
+    if (kind.type === 'command') return this.#obey(JSON.parse(text) as Command);
+    if (kind.type === 'timer') {
       this.#timerMs = undefined;
       fireDue(journal);
       return null;
     }
     // The link has sent the notes of a dead-lettered message again.
-    if (answeredLateBy(task) !== undefined) return null;
-    if (isReplyTask(task)) return this.#onReply(JSON.parse(text) as Reply);
-    const message: unknown = readMessageId(task) && JSON.parse(text);
-    if (isEnvelope(message)) return this.#receive(task, message);
+    if (kind.type === 'lateAnswer') return null;
+    if (kind.type === 'reply') return this.#onReply(JSON.parse(text) as Reply);
+    if (kind.type === 'message') {
+      const message: unknown = JSON.parse(text);
+      if (isEnvelope(message)) return this.#receive(kind, message);
+    }
     const reason = whyRounded(this.#manifest.code.runtime, text);
     if (reason !== undefined) return errors.bodyMalformed({ reason });
     const flow = this.#manifest.flows[0]?.name ?? '';
@@ -204,8 +205,8 @@ export class FlowAgent implements NodeAgent {
    * Notes name the code of a run, so an ordinary agent that passes a client's JSON on must not send any. A flow agent that
    * this node does not know yet sends them again.
    */
-  #receive(task: string, envelope: Envelope): object {
-    const [sender = ''] = agentsIn(readMessageId(task)?.sender ?? '').agents;
+  #receive(name: MessageName, envelope: Envelope): object {
+    const [sender = ''] = agentsIn(name.sender).agents;
     if (!this.#ports.types().some(({ agents }) => agents.some(({ id }) => id === sender)))
       return errors.bodyMalformed({ reason: 'only an agent with flows can send "conclave.notes"' });
     const journal = this.#journal;

@@ -1,9 +1,9 @@
-import { commandTaskId } from '../../core/hub/inbox-name.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
 import { isId } from '../../core/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
 import { limits } from '../../core/model/settings.ts';
+import { commandTaskId } from '../../core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import {
   Directory,

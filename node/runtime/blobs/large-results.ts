@@ -1,8 +1,8 @@
 import { resultTooLarge } from '../../core/hosting/state-size.ts';
 import { ConclaveError } from '../../core/model/errors.ts';
 import { isMarked, resultBlobField, resultIn, unkept, whyUnkept } from '../../core/model/flows/blob-references.ts';
-import { answeredLateBy, isReplyTask } from '../../core/model/message-id.ts';
 import { limits } from '../../core/model/settings.ts';
+import { kindOf } from '../../core/model/task-id.ts';
 import { joined } from '../../core/primitives/bytes.ts';
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
@@ -45,7 +45,8 @@ export interface LargeReply {
 
 /** Undefined unless the task is a reply with a large result. */
 export function largeReplyIn(task: string, payload: Uint8Array): LargeReply | undefined {
-  if (!isReplyTask(task) && answeredLateBy(task) === undefined) return undefined;
+  const { type } = kindOf(task);
+  if (type !== 'reply' && type !== 'lateAnswer') return undefined;
   const text = fromBytes(payload);
   if (!text.includes(`"${resultBlobField}"`)) return undefined;
   const { [resultBlobField]: blob, reply } = parseExactly(text) as Record<string, unknown>;

@@ -2,7 +2,7 @@ import type { Span, SpanContext, Tracer } from '@opentelemetry/api';
 import type { Effect, EffectOf } from '../../core/interface/effect.ts';
 import type { Event, EventOf } from '../../core/interface/event.ts';
 import { interrupted, type SpanNumber, type SpanParent } from '../../core/interface/span.ts';
-import { isTimerTask } from '../../core/tasks/mail.ts';
+import { kindOf } from '../../core/model/task-id.ts';
 import type { MessageOf, NodeId } from '../../core/wire/message.ts';
 import { attributeNames, describeProcess, describeWork, eventNames } from './conventions.ts';
 import { readContext, writeContext } from './propagation.ts';
@@ -76,7 +76,7 @@ export class NodeSpans {
   #start({ span: number, parent, work }: EffectOf<'startSpan'>): void {
     const cause = this.#contextOf(parent);
     // A timer begins a trace of its own: one that repeats would never let the trace that set it end.
-    const isTimer = work.kind === 'task' && isTimerTask(work.task);
+    const isTimer = work.kind === 'task' && kindOf(work.task).type === 'timer';
     const span = startSpan(this.#tracer, describeWork(work), isTimer ? { link: cause } : { parent: cause });
     const isStep = work.kind === 'replicate' && span.isRecording();
     this.#open.set(number, { span, agent: isStep ? work.agent : undefined });

@@ -1,6 +1,5 @@
-import { isFlushTask } from '../../../node/core/hub/inbox-name.ts';
 import type { Effect, EffectOf, Report, Write } from '../../../node/core/interface/effect.ts';
-import { isMergeTask } from '../../../node/core/model/branch.ts';
+import { isFlush, kindOf } from '../../../node/core/model/task-id.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
@@ -47,7 +46,7 @@ export class GuardedDeletion implements Checker {
   }
 
   decided(_node: NodeId, { agent, task, epoch }: EffectOf<'runTask'>): void {
-    if (!this.#closed.has(agent) || isFlushTask(task) || isMergeTask(task)) return;
+    if (!this.#closed.has(agent) || isFlush(kindOf(task)) || kindOf(task).type === 'merge') return;
     // A host that was replaced may run tasks, but acknowledges none.
     if (epoch >= (this.#ledger.agents.get(agent)?.active?.epoch ?? 0))
       this.#begun.set(agent, { task, atMs: this.#facts.nowMs() });

@@ -1,8 +1,9 @@
-import { commandTaskId, inboxOf, isInbox, operatorsInbox } from '../../../node/core/hub/inbox-name.ts';
+import { inboxOf, isInbox, operatorsInbox } from '../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxStatus } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, taskPriorities } from '../../../node/core/hub/message.ts';
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import type { ErrorCode } from '../../../node/core/model/errors.ts';
+import { commandTaskId } from '../../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { correspondentName, readCorrespondence } from '../../agents/correspondent.ts';

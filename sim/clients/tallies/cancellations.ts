@@ -1,5 +1,5 @@
 import type { OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { isMergeTask } from '../../../node/core/model/branch.ts';
+import { kindOf } from '../../../node/core/model/task-id.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -60,7 +60,7 @@ export class TallyCancellations {
     this.#outcomes = outcomes;
     world.watch({
       began: (node, agent, task) => {
-        if (isMergeTask(task)) this.#onMerge(node, agent);
+        if (kindOf(task).type === 'merge') this.#onMerge(node, agent);
       },
       answered: (_node, _request, operation, outcome) => {
         if (operation.type === 'task' || operation.type === 'taskCancel') this.#onAnswer(operation, outcome);

@@ -1,8 +1,7 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
 import { keys } from '../../../node/core/log/records.ts';
-import { isMergeTask } from '../../../node/core/model/branch.ts';
-import { readMessageId } from '../../../node/core/model/message-id.ts';
+import { kindOf, readMessageId } from '../../../node/core/model/task-id.ts';
 import { type Command, decodeCommand } from '../../../node/core/state-machine/command.ts';
 import type { Message, MessageOf, NodeId } from '../../../node/core/wire/message.ts';
 import type { Observer } from '../../engine/checker.ts';
@@ -40,7 +39,7 @@ const momentsOfMessage: Said = {
   taskAsk: ({ task }) => only('message', readMessageId(task) !== undefined),
   branchTold: () => ['merge'],
   branchCopy: ({ branch, base }) => only('merge', branch !== '' && !base),
-  replicate: ({ full, results }) => only('merge', !full && results.some(({ task }) => isMergeTask(task))),
+  replicate: ({ full, results }) => only('merge', !full && results.some(({ task }) => kindOf(task).type === 'merge')),
   branchDone: () => ['merge'],
   appendRequest: ({ entries, leader }) =>
     entries.length === 0 ? only('heartbeat', leader === '') : entries.flatMap(momentsOfEntry),

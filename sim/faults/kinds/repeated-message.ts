@@ -1,4 +1,4 @@
-import { agentsIn, readMessageId } from '../../../node/core/model/message-id.ts';
+import { agentsIn, readMessageId } from '../../../node/core/model/task-id.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
 import type { Scene } from './fault.ts';
 import { separate } from './moves.ts';

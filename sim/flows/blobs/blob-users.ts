@@ -1,6 +1,6 @@
-import { commandTaskId } from '../../../node/core/hub/inbox-name.ts';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { shardName, shardsMax } from '../../../node/core/model/flows/blob-shards.ts';
+import { commandTaskId } from '../../../node/core/model/task-id.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { partBytes } from '../../../node/flows/blobs/parts.ts';

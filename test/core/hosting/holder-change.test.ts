@@ -6,6 +6,7 @@ import { type Context } from '../../../node/core/interface/context.ts';
 import type { Effect, EffectOf } from '../../../node/core/interface/effect.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { changeBetween } from '../../../node/core/model/state-change.ts';
+import { kindOf } from '../../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
 import { restore } from '../../../node/core/replication/restored.ts';
@@ -114,7 +115,7 @@ class Stage {
   }
 
   submit(task: string): void {
-    const rest = { key: '', retry: '', progress: false, priority: 5, deadlineMs: 1e9, origin: 'n1' };
+    const rest = { key: '', retry: '', progress: false, kind: kindOf('t'), priority: 5, deadlineMs: 1e9, origin: 'n1' };
     this.instance.submit({ task, payload: bytes(1), ...rest });
     this.settle();
   }

@@ -5,6 +5,7 @@ import { Outbox } from '../../../node/core/interface/outbox.ts';
 import { emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { changeBetween } from '../../../node/core/model/state-change.ts';
+import { kindOf } from '../../../node/core/model/task-id.ts';
 import { joined, noBytes } from '../../../node/core/primitives/bytes.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { Holder } from '../../../node/core/replication/holder.ts';
@@ -116,7 +117,7 @@ describe('an instance', () => {
     instance.onStarted(new Uint8Array([1]));
     sync();
     instance.onActive();
-    const rest = { key: '', retry: '', progress: false, priority: 5, deadlineMs: 1e9, origin: 'n1' };
+    const rest = { key: '', retry: '', progress: false, kind: kindOf('t'), priority: 5, deadlineMs: 1e9, origin: 'n1' };
     instance.submit({ task: 't', payload: new Uint8Array([1]), ...rest });
     expect(sync()).toContain('runTask');
     const startsAtOnce = Array.from({ length: limits.taskFailuresMax + 1 }, () => {
@@ -146,7 +147,15 @@ describe('an instance', () => {
     instance.onStarted(new Uint8Array([1]));
     sync();
     instance.onActive();
-    const task = { task: 't', payload: new Uint8Array(0), deadlineMs: 1_000, origin: 'n1', priority: 5, key: '' };
+    const task = {
+      task: 't',
+      payload: new Uint8Array(0),
+      deadlineMs: 1_000,
+      origin: 'n1',
+      kind: kindOf('t'),
+      priority: 5,
+      key: '',
+    };
     instance.submit({ ...task, retry: '', progress: false });
     expect(sync()).toContain('runTask');
     expect(instance.queueDepth).toBe(1);
@@ -176,7 +185,7 @@ describe('an upgraded instance whose conversion is not recorded yet', () => {
     instance.onStarted(toBytes('<>'));
     sync();
     instance.onActive();
-    const rest = { key: '', retry: '', progress: false, priority: 5, deadlineMs: 1e9, origin: 'n1' };
+    const rest = { key: '', retry: '', progress: false, kind: kindOf('t'), priority: 5, deadlineMs: 1e9, origin: 'n1' };
     instance.submit({ task: 't', payload: noBytes, ...rest });
     expect(sync()).toContain('runTask');
     /** The task inserts `rest`, after the chunks, between the brackets. */

@@ -1,7 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import { mergeTaskOf } from '../../../node/core/model/branch.ts';
-import { messageId, replyIdOf } from '../../../node/core/model/message-id.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { mergeTaskOf, messageId, replyIdOf } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { emptyMailbox } from '../../../node/core/model/mailbox.ts';
-import { lateAnswerIdOf, replyIdOf } from '../../../node/core/model/message-id.ts';
+import { kindOf, lateAnswerIdOf, replyIdOf } from '../../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { howToTake } from '../../../node/core/tasks/late-answers.ts';
 import type { TaskAside, TaskResult } from '../../../node/core/wire/message.ts';
@@ -12,7 +12,7 @@ const mailbox = { letters: [], timers: [], awaited: [{ id: message, reply: 'the 
 
 /** The payload with which a late answer is run, when the result table has this of it. */
 function payloadAfter(known?: Partial<TaskResult>): unknown {
-  const incoming = { task, payload: toBytes('{"ok":true,"result":7}'), retry: '' };
+  const incoming = { task, kind: kindOf(task), payload: toBytes('{"ok":true,"result":7}'), retry: '' };
   const how = howToTake(incoming as never, mailbox, { get: () => known as TaskResult | undefined }, []);
   return typeof how === 'string' ? how : JSON.parse(fromBytes(how.run.payload));
 }
@@ -30,7 +30,7 @@ test('a late answer with a result is taken as it is, since it is not run again',
 
 test('a late answer after a reply counts as heard, unless its message was evicted from the awaited ones', () => {
   const results = { get: (id: string) => (id === replyIdOf(message) ? ({ ok: true } as TaskResult) : undefined) };
-  const howAfter = (evicted: string[]) => howToTake({ task, retry: '' } as never, emptyMailbox, results, evicted);
+  const howAfter = (evicted: string[]) => howToTake({ task, kind: kindOf(task), retry: '' } as never, emptyMailbox, results, evicted);
   expect(howAfter([])).toBe('heard');
   expect(howAfter([message])).toBe('unknown');
 });

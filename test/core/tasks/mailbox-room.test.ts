@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { commandTaskId, inboxOf } from '../../../node/core/hub/inbox-name.ts';
+import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { commandTaskId } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { Host } from '../mail-host.ts';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, expect, test } from 'vitest';
 import { encode, frameBytesMax } from '../../../node/core/interface/codec.ts';
 import type { AgentMessage } from '../../../node/core/model/mailbox.ts';
-import { agentsIn, messageId, readMessageId } from '../../../node/core/model/message-id.ts';
 import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
+import { agentsIn, messageId, readMessageId } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { MessageMarks } from '../../../node/core/tasks/message-marks.ts';
 import { isOver, ResultTable } from '../../../node/core/tasks/result-table.ts';
@@ -57,7 +57,11 @@ class Receiver {
 
 describe('the id of a message', () => {
   test('the id contains the sender and the step', () => {
-    expect(readMessageId(messageId('my-agent:b:7.12', 31, 0, 2))).toEqual({ sender: 'my-agent:b:7.12', step: 31 });
+    expect(readMessageId(messageId('my-agent:b:7.12', 31, 0, 2))).toEqual({
+      type: 'message',
+      sender: 'my-agent:b:7.12',
+      step: 31,
+    });
     for (const other of ['t1', '~t:a:7-1-0', `${id(3)}-r`, '~m:a-1']) expect(readMessageId(other)).toBeUndefined();
   });
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { mergeTaskOf } from '../../../node/core/model/branch.ts';
 import { limits } from '../../../node/core/model/settings.ts';
+import { mergeTaskOf } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { ResultTable } from '../../../node/core/tasks/result-table.ts';
 

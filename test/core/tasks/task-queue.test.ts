@@ -7,6 +7,7 @@ import { type QueuedTask, TaskQueue } from '../../../node/core/tasks/task-queue.
 
 const task = (id: string, { key = '', priority = 5 } = {}): QueuedTask => ({
   task: id,
+  kind: { type: 'client' },
   payload: new Uint8Array(0),
   deadlineMs: 1_000,
   origin: 'n1',

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
+import { kindOf } from '../../../node/core/model/task-id.ts';
 import { hasOwnTime, messageAskMs } from '../../../node/core/tasks/task-time.ts';
 
-const message = '~m:a:7-1-0-0';
+const message = kindOf('~m:a:7-1-0-0');
 
 test('a message with the default deadline has no time of its own, whatever the clock shows', () => {
   const clocks = Array.from({ length: 1_000 }, (_, at) => 36_000 + at / 7);

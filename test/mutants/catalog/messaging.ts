@@ -21,8 +21,8 @@ export const messaging: readonly Mutant[] = [
     file: 'node/core/tasks/agent-tasks.ts',
     edits: [
       {
-        from: "    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())",
-        to: "    if (task.settledBelow !== undefined) return this.#answers.answer(task, known);\n    if (task.task.startsWith('~') || sequence > this.#instance.durableSequence())",
+        from: "    if (task.kind.type !== 'client' || sequence > this.#instance.durableSequence())",
+        to: "    if (task.settledBelow !== undefined) return this.#answers.answer(task, known);\n    if (task.kind.type !== 'client' || sequence > this.#instance.durableSequence())",
       },
     ],
     foundAfter: 1,

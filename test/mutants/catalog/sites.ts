@@ -20,7 +20,7 @@ export const sites: readonly Mutant[] = [
     what: 'The source of a move takes tasks after its checkpoint was read, and their effects stay behind.',
     file: 'node/core/hosting/move-seal.ts',
     edits: [
-      { from: 'return this.#move !== undefined && !isReplyTask(task);', to: 'return false;' },
+      { from: "return this.#move !== undefined && type !== 'reply';", to: 'return false;' },
       { from: '    this.#instance.suspend();\n', to: '' },
       { from: 'if (this.#isSealed) this.#instance.resume();', to: '' },
     ],

@@ -1,9 +1,10 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { commandTaskId, inboxOf } from '../../../node/core/hub/inbox-name.ts';
+import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { countsOf, type InboxCommand, type InboxState } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, type Post } from '../../../node/core/hub/message.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { changeBetween } from '../../../node/core/model/state-change.ts';
+import { commandTaskId } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import type { TaskContext } from '../../../node/runtime/agent-api/agent.ts';
 import inbox from '../../../node/runtime/hub/inbox-agent.ts';

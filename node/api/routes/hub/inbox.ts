@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { commandTaskId } from '../../../core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState, InboxStatus } from '../../../core/hub/inbox-state.ts';
 import { type Priority, taskPriorities } from '../../../core/hub/message.ts';
 import { ownerOf } from '../../../core/model/access/owner.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import { mayActFor, type RegistrantView } from '../../../core/model/registrants/registrant.ts';
+import { commandTaskId } from '../../../core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
 import { limitReachedIn } from '../../../core/tasks/mailbox-room.ts';
 import type { Caller } from '../access.ts';

@@ -1,10 +1,10 @@
-import { isCommandTask } from '../../hub/inbox-name.ts';
 import type { Operation } from '../../interface/operation.ts';
 import type { Decisions } from '../../log/decisions.ts';
 import { type ConclaveError, errors } from '../../model/errors.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
 import { nodeCodeSource } from '../../model/flows/node-code.ts';
 import { limits } from '../../model/settings.ts';
+import { kindOf } from '../../model/task-id.ts';
 import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
 import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { hasRecoveryQuorum } from '../../state-machine/sealing.ts';
@@ -14,7 +14,7 @@ import { hasRecoveryQuorum } from '../../state-machine/sealing.ts';
  * answer to the task, which is then sent again; undefined if the operation creates no shard here.
  */
 export function createShard(operation: Operation, { decisions }: { decisions: Decisions }): ConclaveError | undefined {
-  if (operation.type !== 'task' || !isCommandTask(operation.task)) return undefined;
+  if (operation.type !== 'task' || kindOf(operation.task).type !== 'command') return undefined;
   const { agent } = operation;
   if (shardOf(agent) === undefined || !decisions.mayLead()) return undefined;
   const { state } = decisions;

@@ -1,7 +1,7 @@
 import type { Write } from '../../../../node/core/interface/effect.ts';
 import { isBranch } from '../../../../node/core/model/branch.ts';
-import { agentsIn, type MessageName, readMessageId } from '../../../../node/core/model/message-id.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
+import { agentsIn, type MessageName, readMessageId } from '../../../../node/core/model/task-id.ts';
 import type { NodeId, TaskResult } from '../../../../node/core/wire/message.ts';
 import type { HolderRecord } from '../../../../node/core/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { AgentView, Outcome, Results, StatusView } from '../../../../node/core/interface/operation.ts';
-import { isMergeTask } from '../../../../node/core/model/branch.ts';
+import { kindOf } from '../../../../node/core/model/task-id.ts';
 import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
 import { Cluster } from '../../cluster.ts';
 
@@ -245,7 +245,7 @@ describe('a host that dies before the log knows of its merge', () => {
     if (cluster.hostOf(agent) === leader) cluster.ask(leader, { type: 'migrate', agent, target });
     const host = cluster.hostOf(agent);
     let isMerging = false;
-    world.watch({ began: (_node, _agent, task) => void (isMerging ||= isMergeTask(task)) });
+    world.watch({ began: (_node, _agent, task) => void (isMerging ||= kindOf(task).type === 'merge') });
     heal();
     world.runUntil(() => isMerging, 30_000, 'the merge');
     world.drop([[host, leader]], 'the report of the merge is lost');

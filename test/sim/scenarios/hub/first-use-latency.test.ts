@@ -1,7 +1,8 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { commandTaskId, inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
+import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
+import { commandTaskId } from '../../../../node/core/model/task-id.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
 import { Cluster } from '../../cluster.ts';

@@ -1,8 +1,9 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { commandTaskId, inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
+import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
+import { commandTaskId } from '../../../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { orphanKeptMs } from '../../../../node/core/requests/hub/inboxes.ts';
 import { declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';

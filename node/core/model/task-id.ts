@@ -1,0 +1,73 @@
+/** The sender of a message, as `senderOf` names it, and the sender's step that sent the message. */
+export interface MessageName {
+  readonly sender: string;
+  readonly step: number;
+}
+
+/**
+ * Who made a task. Its id tells, since results and mailboxes store nothing else: ids that the nodes make begin with `~`,
+ * which no client can choose. This file is the only one that knows their format.
+ */
+export type TaskKind =
+  | { readonly type: 'client' }
+  /** `~h:`: a node's command to an inbox, a flow agent or a shard. A flush makes a flow agent's own records durable. */
+  | { readonly type: 'command'; readonly isFlush: boolean }
+  /** `~t:`: a timer of the agent itself. */
+  | { readonly type: 'timer' }
+  /** `~b:`: the agent merges a branch. */
+  | { readonly type: 'merge' }
+  /** `~m:`: a message from another agent. */
+  | ({ readonly type: 'message' } & MessageName)
+  /** `~m:…-r`: the answer to the agent's own message with the id `message`. */
+  | { readonly type: 'reply'; readonly message: string }
+  /** `~m:…-l`: the answer to a message that was dead-lettered and then retried by an operator. */
+  | { readonly type: 'lateAnswer'; readonly message: string }
+  /** A reserved id that no node has made. */
+  | { readonly type: 'unknown' };
+
+export const commandTaskId = (unique: string): string => `~h:${unique}`;
+export const flushTaskPrefix = commandTaskId('flush:');
+/** `place`: the step that set the timer, and the timer's place in that step. */
+export const timerTaskId = (sender: string, place: string): string => `~t:${sender}-${place}`;
+/** The same on every attempt to merge the branch. */
+export const mergeTaskOf = (branch: string, number: number): string => `~b:${branch}-${number}`;
+/** Made of the sender, its step, the message's place in that step, and the index of the receiver. */
+export const messageId = (sender: string, step: number, place: number, target: number): string =>
+  `~m:${sender}-${step}-${place}-${target}`;
+export const replyIdOf = (message: string): string => `${message}-r`;
+export const lateAnswerIdOf = (message: string): string => `${message}-l`;
+
+const client: TaskKind = { type: 'client' };
+const messagePattern = /^~m:(.+)-(\d{1,15})-\d+-\d+$/;
+
+export function kindOf(task: string): TaskKind {
+  if (!task.startsWith('~')) return client;
+  if (task.startsWith('~h:')) return { type: 'command', isFlush: task.startsWith(flushTaskPrefix) };
+  if (task.startsWith('~t:')) return { type: 'timer' };
+  if (task.startsWith('~b:')) return { type: 'merge' };
+  if (!task.startsWith('~m:')) return { type: 'unknown' };
+  if (task.endsWith('-r')) return { type: 'reply', message: task.slice(0, -2) };
+  if (task.endsWith('-l')) return { type: 'lateAnswer', message: task.slice(0, -2) };
+  const [, sender, step] = messagePattern.exec(task) ?? [];
+  return sender === undefined ? { type: 'unknown' } : { type: 'message', sender, step: Number(step) };
+}
+
+/** The sender and its step; undefined for a task that is no message. */
+export function readMessageId(task: string): MessageName | undefined {
+  const kind = kindOf(task);
+  return kind.type === 'message' ? kind : undefined;
+}
+
+/** Whether the agent gave the task to itself: by a timer, or by a message that asked for a reply. */
+export const isOwnTask = ({ type }: TaskKind): boolean => type === 'timer' || type === 'reply';
+export const isFlush = (kind: TaskKind): boolean => kind.type === 'command' && kind.isFlush;
+
+/**
+ * Reads the possible agents of a sender's name, and the log index at which the agent was created. There are two
+ * candidates because a branch adds its own name to that of the agent.
+ */
+export function agentsIn(sender: string): { agents: string[]; created: number } {
+  const [, name = '', created = ''] = /^(.*):(\d+)(?:\.\d+)?$/.exec(sender) ?? [];
+  const end = name.lastIndexOf(':');
+  return { agents: end === -1 ? [name] : [name, name.slice(0, end)], created: Number(created) };
+}
