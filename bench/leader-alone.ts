@@ -152,8 +152,9 @@ export class LeaderAlone {
   #answerAsHost(agent: string): void {
     const { host = '', epoch = 0, holders = [] } = this.state.agents.get(agent)?.placement ?? {};
     const steps = holders.map((node) => ({ node, known: true, epoch, sequence: 0, ageMs: 0, keepsPace: true }));
-    this.#manager.onCopied(host, agent, epoch);
-    this.#manager.holders.onReport(host, { agents: [{ agent, epoch, sequence: 0, sealing: false, holders: steps }] });
+    const { scheduler, holders: board } = this.#manager.term;
+    scheduler.onCopied(host, agent, epoch);
+    board.onReport(host, { agents: [{ agent, epoch, sequence: 0, sealing: false, holders: steps }] });
   }
 
   #settle(): void {

@@ -41,6 +41,7 @@ import { pastStates } from './model/inspection.ts';
 import type { Registrant } from './model/registrants/registrant.ts';
 import { defaultSettings, type Settings } from './model/settings.ts';
 import { withValidTrace } from './model/trace-context.ts';
+import type { AgentToPlace } from './placement/placement.ts';
 import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
@@ -269,7 +270,7 @@ export class Node {
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
     this.#lender = new Lender(context, decisions);
-    const leading = { views, guard, preview: manager.preview.bind(manager) };
+    const leading = { views, guard, preview: (agent: AgentToPlace) => manager.term.scheduler.preview(agent) };
     this.#sites = new Sites({ context, decisions, loads, ...leading, ask: this.#ask, builtinTypes: init.builtinTypes });
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
@@ -686,7 +687,7 @@ export class Node {
     probeAck: (from, body) => this.#detector.onProbeAck(from, body),
     probeAsk: (from, body) => this.#detector.onProbeAsk(from, body),
     rumor: (from, body) => body.accuser === from && this.#detector.onDirectRumor(body),
-    unreached: (from, { nodes }) => this.#manager.onUnreached(from, nodes),
+    unreached: (from, { nodes }) => this.#manager.term.onUnreached(from, nodes),
     load: (from, body) => this.#loads.onLoad(from, body, this.#decisions.state.members.has(from)),
     digest: (from, body) => this.#membership.onDigest(from, body),
     view: (from, body) => this.#membership.onView(from, body),
@@ -694,7 +695,7 @@ export class Node {
       this.#holder.seal(agent, epoch, known, (body) => this.#context.out.sendUrgent(from, { type: 'sealed', body })),
     sealed: (from, body) => {
       this.#hosting.get(body.agent)?.recovery?.onSealed(from, body);
-      this.#manager.deletions.onSealed(from, body);
+      this.#manager.term.deletions.onSealed(from, body);
     },
     replicate: (from, body) => this.#holder.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
     stateOffer: (from, body) => this.#holder.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
@@ -704,19 +705,20 @@ export class Node {
     statePieces: (from, body) => this.#hosting.onPieces(from, body),
     replicated: (from, body) => (this.#hosting.get(body.agent) ?? this.#restores.uploads).onReplicated(from, body),
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
-    holdersReport: (from, body) => this.#manager.onHoldersReport(from, body),
+    holdersReport: (from, body) => this.#manager.term.onHoldersReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
-    activate: (from, { agent, epoch, from: step }) => this.#manager.onCopied(from, agent, epoch, step),
+    activate: (from, { agent, epoch, from: step }) => this.#manager.term.scheduler.onCopied(from, agent, epoch, step),
     activated: (_from, { agent, epoch }) => this.#hosting.onActivated(agent, epoch),
     prepared: (from, body) => {
       if (from !== this.#context.self) this.#hosting.get(body.agent)?.handover.onPrepared(from, body);
-      this.#manager.migrations.onPrepared(from, body);
+      this.#manager.term.migrations.onPrepared(from, body);
     },
-    relinquish: (from, { agent, epoch, reason }) => this.#manager.onRelinquish(from, agent, epoch, reason),
-    crashReport: (from, body) => this.#manager.onCrashReport(from, body),
-    refusing: (from, body) => this.#manager.rollouts.onRefusing(from, body),
+    relinquish: (from, { agent, epoch, reason }) =>
+      this.#manager.term.scheduler.onRelinquish(from, agent, epoch, reason),
+    crashReport: (from, body) => this.#manager.term.onCrashReport(from, body),
+    refusing: (from, body) => this.#manager.term.rollouts.onRefusing(from, body),
     fenceAsk: (from, body) => this.#hosting.hasLeft(body) && this.#sendTo(from, { type: 'fenceOver', body }),
-    fenceOver: (from, body) => this.#manager.lossDelay.onOver(from, body),
+    fenceOver: (from, body) => this.#manager.term.lossDelay.onOver(from, body),
     taskAsk: (from, ask) =>
       isTaskAsk(ask) && this.#submit(from, { ...withValidTrace(ask), payload: ask.payload.slice() }),
     taskAnswer: (from, body) => this.#requests.onTaskAnswer(from, body),
@@ -810,7 +812,7 @@ export class Node {
     cluster: (): string => this.#cluster,
     waitsFor: (): readonly string[] => {
       const { self } = this.#context;
-      return this.#manager.drains.progress([self]).get(self)?.waitsFor ?? [];
+      return this.#manager.term.drains.progress([self]).get(self)?.waitsFor ?? [];
     },
     disks: () => this.#disks,
     credentials: () => this.#credentials,
@@ -862,7 +864,7 @@ export class Node {
       this.#autonomy.reports.onForkDeleted(String(agent), String(branch), Number(number));
     }
     for (const agent of applied.agents) {
-      if (applied.kind === 'agentDeleted') this.#manager.deletions.onDeleted();
+      if (applied.kind === 'agentDeleted') this.#manager.term.deletions.onDeleted();
       if (applied.kind === 'agentGone') this.#holder.onGone(agent, Number(applied.details.index));
       if (applied.kind === 'agentGone') this.#operator.onGone(agent);
       this.#autonomy.onDecided(agent);
@@ -897,7 +899,7 @@ export class Node {
 
   #onLeadershipChanged(): void {
     // A leader that only has more entries to apply still leads: the observations of its manager remain valid.
-    if (!this.#decisions.mayLead()) this.#manager.reset();
+    if (!this.#decisions.mayLead()) this.#manager.endTerm();
     // Runs before a new leader declares the previous one dead, so that the reason of its exit is known by then.
     this.#exits.tick();
     this.#webhook.reconcile();

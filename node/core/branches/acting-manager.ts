@@ -76,16 +76,6 @@ export class ActingManager {
     this.#sendOrder = sendOrder;
   }
 
-  reset(): void {
-    if (this.#sinceMs === undefined) return;
-    this.#sinceMs = undefined;
-    this.#lastOrders.clear();
-    this.#lastKeeperRequests.clear();
-    this.#pauses.clear();
-    this.#closedMs.clear();
-    this.reasons.clear();
-  }
-
   /** Called at each tick while this node is the acting manager. */
   tick(): void {
     const { nowMs } = this.#context;

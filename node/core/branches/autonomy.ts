@@ -48,7 +48,9 @@ export class Autonomy {
   readonly store: BranchStore;
   readonly fetches: BranchFetches;
   readonly runs: BranchRuns;
-  readonly #manager: ActingManager;
+  /** Exists only while this node is the acting manager. */
+  #manager: ActingManager | undefined;
+  readonly #createManager: () => ActingManager;
   readonly reports: BranchReports;
   readonly #reconciliation: Reconciliation;
   /** Time at which this node last heard a majority; undefined while it hears one. */
@@ -84,9 +86,10 @@ export class Autonomy {
       () => this.#own(),
       () => peers.size,
     );
-    this.#manager = new ActingManager(context, state, init.loads, this.board, (host, body) =>
-      send(host, { type: 'branchOrder', body }),
-    );
+    this.#createManager = () =>
+      new ActingManager(context, state, init.loads, this.board, (host, body) =>
+        send(host, { type: 'branchOrder', body }),
+      );
     this.reports = new BranchReports(context, decisions, this.store);
     this.#reconciliation = new Reconciliation(parts, peers, (body) => {
       if (decisions.leader !== '') send(decisions.leader, { type: 'branchDone', body });
@@ -130,7 +133,7 @@ export class Autonomy {
 
   #end(): void {
     this.runs.closeAll();
-    this.#manager.reset();
+    this.#manager = undefined;
     if (this.#since === undefined) return;
     this.#since = undefined;
     this.#reportedMs = Number.NEGATIVE_INFINITY;
@@ -146,8 +149,8 @@ export class Autonomy {
     if (this.#since !== undefined) {
       this.#noticeManager();
       this.runs.tick();
-      if (this.#actingManager === self) this.#manager.tick();
-      else this.#manager.reset();
+      this.#manager = this.#actingManager === self ? (this.#manager ?? this.#createManager()) : undefined;
+      this.#manager?.tick();
     } else if (this.#silentSinceMs === undefined) {
       this.reports.tick();
       this.#reconciliation.tick();
@@ -312,7 +315,7 @@ export class Autonomy {
       nodes: [...this.board.autonomous().keys()].sort(),
       agents: running.map(({ id }) => {
         const there = this.#runner(id);
-        const reason = this.#manager.reasons.get(id) ?? (there ? '' : 'the acting manager knows why it does not run');
+        const reason = this.#manager?.reasons.get(id) ?? (there ? '' : 'the acting manager knows why it does not run');
         const { branch, node, keepers = [], tasks = 0 } = there ?? {};
         return { agent: id, branch, host: node, keepers, tasks, reason };
       }),

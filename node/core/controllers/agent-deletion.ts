@@ -30,12 +30,6 @@ export class AgentDeletion {
     this.#hasStopped = hasStopped;
   }
 
-  reset(): void {
-    this.#sealedHolders.clear();
-    this.#seenMs.clear();
-    this.#retryMs = 0;
-  }
-
   /** Starts the sealing at the next tick, without waiting for the retry interval. */
   onDeleted(): void {
     this.#retryMs = 0;

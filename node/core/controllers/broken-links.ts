@@ -32,12 +32,6 @@ export class BrokenLinks {
     this.#state = state;
   }
 
-  reset(): void {
-    this.#links.clear();
-    this.#suspicions.clear();
-    this.#suspected.clear();
-  }
-
   /**
    * Records that a member opens no connection to another one. All members may report that at once, so these reports leave
    * half of the table to suspicions.

@@ -22,7 +22,6 @@ export interface LeaderObservations {
 export class ClusterStability {
   readonly #context: Context;
   readonly #state: ClusterState;
-  readonly #observations: LeaderObservations;
   readonly #ages: LogAges;
   /**
    * Nodes that died or left lately. The time in which such a node gets no agents grows with each failure, so a flapping
@@ -40,10 +39,9 @@ export class ClusterStability {
   /** Log index at which a node or a registrant last began to accept agents: it joined, returned, or had its drain undone. */
   openedAt = 0;
 
-  constructor(context: Context, state: ClusterState, observations: LeaderObservations) {
+  constructor(context: Context, state: ClusterState) {
     this.#context = context;
     this.#state = state;
-    this.#observations = observations;
     this.#changes = state.members.watch();
     const { rebalanceCoolDownMs: coolDownMs, rebalanceEveryMs: everyMs, rebalanceCalmMs: calmMs } = context.settings;
     this.#ages = new LogAges(Math.max(coolDownMs, everyMs, calmMs));
@@ -103,11 +101,10 @@ export class ClusterStability {
   }
 
   /** Why rebalancing has to wait, as the leader sees it; undefined when the cluster is stable. */
-  reason(): string | undefined {
+  reason(observations: LeaderObservations): string | undefined {
     const state = this.#state;
     if (state.plannedMoves.size > 0) return 'a plan is being carried out';
-    for (const node of this.#observations.inDoubt())
-      if (state.isAlive(node)) return `${nameOf(state, node)} does not answer`;
+    for (const node of observations.inDoubt()) if (state.isAlive(node)) return `${nameOf(state, node)} does not answer`;
     for (const { profile, membership, drain } of state.members.draining())
       if (membership === 'alive' && drain?.done === false) return `${profile.name} drains`;
     const { index, text } = this.#latest;
@@ -115,19 +112,19 @@ export class ClusterStability {
     if (ageMs < this.#context.settings.rebalanceCalmMs) return `${text} ${Math.floor(ageMs / 1_000)} s ago`;
     for (const { type, rollout } of state.types.values())
       if (rollout !== undefined) return `another version of ${type} is being rolled out`;
-    for (const agent of this.#observations.queuedAgents())
-      if (this.#isUnsettled(agent)) return `${agent.id} is being placed`;
+    for (const agent of observations.queuedAgents())
+      if (this.#isUnsettled(agent, observations)) return `${agent.id} is being placed`;
     return undefined;
   }
 
   /** Whether the agent is being placed, recovered or moved for another reason than rebalancing. */
-  #isUnsettled(agent: AgentRecord): boolean {
+  #isUnsettled(agent: AgentRecord, observations: LeaderObservations): boolean {
     const { placement, active, migration, crashLoop, decision } = agent;
     if (migration !== undefined) return migration.rebalances !== true;
     if (placement !== undefined && active?.epoch === placement.epoch && this.#state.stands(placement)) return false;
     // An agent that no node can take, that is in a crash loop or that lacks holders may stay so for long: it does not
     // block rebalancing.
     const isLeft = decision !== undefined && decision.node === undefined;
-    return !isLeft && crashLoop === undefined && !this.#observations.isStuck(agent);
+    return !isLeft && crashLoop === undefined && !observations.isStuck(agent);
   }
 }

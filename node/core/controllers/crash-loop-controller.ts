@@ -20,7 +20,7 @@ export interface PlacementDelay {
   /** The remaining time, ms; 0 while the host still restarts the agent. */
   leftMs(agent: AgentRecord): number;
   /** Resets the back-off to its minimum. */
-  reset(agent: string): void;
+  forget(agent: string): void;
 }
 
 /** CrashLoopController records in the log which agents are in a crash loop, from the crash reports of their hosts. */
@@ -35,10 +35,6 @@ export class CrashLoopController {
     this.#delay = delay;
   }
 
-  reset(): void {
-    this.#streaks.clear();
-  }
-
   /** A host's crash report: how often the agent has failed there in a row; 0 after a start that held. */
   onCrashReport(from: NodeId, { agent: id, epoch, failures, reason, retryInMs }: MessageOf<'crashReport'>): void {
     const agent = this.#decisions.state.agents.get(id);
@@ -46,7 +42,7 @@ export class CrashLoopController {
     const { crashLoop } = agent;
     if (failures === 0) {
       this.#streaks.delete(id);
-      this.#delay.reset(id);
+      this.#delay.forget(id);
       if (crashLoop !== undefined) {
         this.#decisions.proposeOnce('crashLoop', id, { kind: 'agentHealed', agent: id, epoch });
       }

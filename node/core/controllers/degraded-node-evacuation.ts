@@ -38,11 +38,6 @@ export class DegradedNodeEvacuation {
     this.#migrations = migrations;
   }
 
-  reset(): void {
-    this.#stay.clear();
-    this.#nextMs = 0;
-  }
-
   /**
    * Begins the next move. The leader calls this after it has placed the agents without a node. `isBusy`: another
    * decision about the agent is under way. `isHeldUp`: the agent's move waits for something that may take minutes.

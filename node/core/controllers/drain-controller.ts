@@ -4,88 +4,90 @@ import type { Decisions } from '../log/decisions.ts';
 import type { DeadMembers } from '../membership/dead-members.ts';
 import type { DrainView } from '../model/drain.ts';
 import type { Placer } from '../placement/placer.ts';
-import type { AgentRecord, Member } from '../state-machine/cluster-state.ts';
+import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 import { type BarredFor, drainsProgress, type Lacking, type Preview } from './drain-progress.ts';
 import type { HolderBoard } from './holder-board.ts';
 
-type Silences = Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
-
-/**
- * DrainController decides that a drain is done or overdue, and that a node which was asked to stop may leave. The
- * agents and their state are moved by `manager.ts`, votes by `voters.ts`, and the leadership by `fitness.ts`.
- */
-export class DrainController {
+/** DrainStarts has when this node first saw each drain. Every node notes that, so that a new leader keeps the deadline. */
+export class DrainStarts {
   readonly #context: Context;
-  readonly #decisions: Decisions;
-  readonly #placer: Placer;
-  readonly #holders: HolderBoard;
-  /**
-   * When this node first saw each drain. Every node notes it, so that a new leader does not start the deadline again.
-   */
-  readonly #drainStarts = new Map<NodeId, { since: number; atMs: number; stoppingBoot: number | undefined }>();
-  readonly #branches: Pick<AutonomyBoard, 'branchesAt'>;
-  readonly #deadMembers: Silences;
-  readonly #barredFor: BarredFor;
+  readonly #state: ClusterState;
+  readonly #starts = new Map<NodeId, { since: number; atMs: number; stoppingBoot: number | undefined }>();
 
-  constructor(
-    context: Context,
-    decisions: Decisions,
-    placer: Placer,
-    holders: HolderBoard,
-    branches: Pick<AutonomyBoard, 'branchesAt'>,
-    deadMembers: Silences,
-    barredFor: BarredFor,
-  ) {
-    this.#barredFor = barredFor;
-    this.#deadMembers = deadMembers;
-    this.#branches = branches;
+  constructor(context: Context, state: ClusterState) {
     this.#context = context;
-    this.#decisions = decisions;
-    this.#placer = placer;
-    this.#holders = holders;
+    this.#state = state;
   }
 
-  /** Notes which drains there are; runs on every node. */
   observe(): void {
-    const { state } = this.#decisions;
-    for (const node of this.#drainStarts.keys()) if (!state.isDraining(node)) this.#drainStarts.delete(node);
-    for (const { node, boot, drain } of state.members.draining()) {
-      const known = this.#drainStarts.get(node);
+    for (const node of this.#starts.keys()) if (!this.#state.isDraining(node)) this.#starts.delete(node);
+    for (const { node, boot, drain } of this.#state.members.draining()) {
+      const known = this.#starts.get(node);
       if (drain === undefined || known?.since === drain.since) continue;
       const stoppingBoot = drain.stopping ? boot : undefined;
       // An operator's drain does not extend a stop: the process exits at its own time limit.
       const isSameStop = drain.asked && drain.stopping && known?.stoppingBoot === boot;
       const atMs = isSameStop ? known.atMs : this.#context.nowMs;
-      this.#drainStarts.set(node, { since: drain.since, atMs, stoppingBoot });
+      this.#starts.set(node, { since: drain.since, atMs, stoppingBoot });
     }
+  }
+
+  isOverdue(node: NodeId, deadlineMs: number | undefined): boolean {
+    const { nowMs } = this.#context;
+    return deadlineMs !== undefined && nowMs - (this.#starts.get(node)?.atMs ?? nowMs) >= deadlineMs;
+  }
+}
+
+interface DrainParts {
+  starts: DrainStarts;
+  placer: Pick<Placer, 'preview'>;
+  holders: HolderBoard;
+  branches: Pick<AutonomyBoard, 'branchesAt'>;
+  deadMembers: Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
+  barredFor: BarredFor;
+}
+
+/**
+ * DrainController decides that a drain is done or overdue, and that a node which was asked to stop may leave. The
+ * agents and their state are moved by `scheduler.ts`, votes by `voters.ts`, and the leadership by `fitness.ts`.
+ */
+export class DrainController {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #parts: DrainParts;
+
+  constructor(context: Context, decisions: Decisions, parts: DrainParts) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#parts = parts;
   }
 
   /** Progress of the drains of these nodes, as far as this node knows. */
   progress(
     nodes: readonly NodeId[],
-    isSilent = (node: NodeId) => this.#deadMembers.isSilent(node),
+    isSilent = (node: NodeId) => this.#parts.deadMembers.isSilent(node),
   ): Map<NodeId, DrainView> {
     const { state, raft, leader } = this.#decisions;
+    const { branches, holders, placer, barredFor } = this.#parts;
     const roles = { leader, voters: raft.configuration().voters };
-    const branchesAt = (node: NodeId) => this.#branches.branchesAt(node);
-    const taskBefore = (agent: AgentRecord): string | undefined => this.#holders.movesAfter(agent);
+    const branchesAt = (node: NodeId) => branches.branchesAt(node);
+    const taskBefore = (agent: AgentRecord): string | undefined => holders.movesAfter(agent);
     // Hosts report the holders of their agents only to the leader.
-    const lacking: Lacking = (agent) => (leader === this.#context.self ? this.#holders.lacking(agent) : []);
-    const preview: Preview = (agent) => this.#placer.preview(agent);
-    const barredFor = this.#barredFor;
+    const lacking: Lacking = (agent) => (leader === this.#context.self ? holders.lacking(agent) : []);
+    const preview: Preview = (agent) => placer.preview(agent);
     return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, barredFor, isSilent });
   }
 
   /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */
   tick(): void {
-    this.observe();
+    this.#parts.starts.observe();
     const draining = this.#decisions.state.members.draining();
     const open = draining.filter(({ drain }) => drain?.done !== true).map(({ node }) => node);
     const progress = this.progress(open);
     // Draining a leader transfers the leadership, and the new leader cannot tell yet which members are unreachable.
     const ready = open.filter((node) => progress.get(node)?.waitsFor.length === 0);
-    const atWorst = this.progress(ready, (node) => this.#deadMembers.mayBeSilent(node));
+    const atWorst = this.progress(ready, (node) => this.#parts.deadMembers.mayBeSilent(node));
     for (const [node, view] of atWorst) if (view.waitsFor.length > 0) progress.set(node, view);
     for (const member of draining) this.#decide(member, progress.get(member.node));
   }
@@ -98,16 +100,15 @@ export class DrainController {
       if (this.#decisions.countProposed('memberDead') > 0) return;
       const { kept } = progress;
       this.#decisions.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
-    } else if (progress !== undefined && drain.overdue === undefined && this.#isOverdue(node, drain.deadlineMs)) {
+    } else if (
+      progress !== undefined &&
+      drain.overdue === undefined &&
+      this.#parts.starts.isOverdue(node, drain.deadlineMs)
+    ) {
       const { waitsFor } = progress;
       this.#decisions.proposeOnce('drainOverdue', `${node}/${since}`, { kind: 'drainOverdue', node, since, waitsFor });
     }
     if (!drain.stopping || membership !== 'alive' || !(drain.done || drain.overdue !== undefined)) return;
     this.#decisions.proposeOnce('memberLeft', `${node}/${boot}`, { kind: 'memberLeft', node, boot });
-  }
-
-  #isOverdue(node: NodeId, deadlineMs: number | undefined): boolean {
-    const { nowMs } = this.#context;
-    return deadlineMs !== undefined && nowMs - (this.#drainStarts.get(node)?.atMs ?? nowMs) >= deadlineMs;
   }
 }

@@ -7,7 +7,6 @@ import { isKnownToWait } from '../placement/explanation.ts';
 import type { LastResort } from '../placement/last-resort.ts';
 import { needToPlace, type Placer } from '../placement/placer.ts';
 import { Backoff } from '../primitives/backoff.ts';
-import type { AgentChanges } from '../state-machine/agent-table.ts';
 import { isTransientRefusal } from '../state-machine/applied.ts';
 import { needsFor, whyNotHere } from '../state-machine/appliers/group-apply.ts';
 import { roomForAgents } from '../state-machine/cluster-limits.ts';
@@ -50,7 +49,6 @@ export class GroupController {
   /** Retry delays of agents that found no node, and the time of the last such search. */
   readonly #searchPauses = new Backoff(pauseLimits);
   #missedMs = 0;
-  readonly #changes: AgentChanges;
   #membersVersion = -1;
 
   constructor(context: Context, decisions: Decisions, { placer, lastResort, migrations, barredFor }: GroupsInit) {
@@ -60,24 +58,21 @@ export class GroupController {
     this.#lastResort = lastResort;
     this.#migrations = migrations;
     this.#barredFor = barredFor;
-    this.#changes = decisions.state.agents.watch();
-  }
-
-  reset(): void {
-    this.#pauses.clear();
-    this.#searchPauses.clear();
-    this.#changes.forget();
   }
 
   tick(): void {
     // A node that has joined or returned may be the one that was searched for.
-    const { version } = this.#decisions.state.members;
-    if (version !== this.#membersVersion) this.reset();
-    this.#membersVersion = version;
+    const { members, agents } = this.#decisions.state;
+    if (members.version !== this.#membersVersion) {
+      this.#membersVersion = members.version;
+      this.#pauses.clear();
+      this.#searchPauses.clear();
+      agents.forget(this);
+    }
     // An agent that was deleted or has moved may have left room. Searches that are under way come first, so that
     // frequent changes do not keep the last agents of a large group from being tried.
     const isResting = this.#context.nowMs >= this.#missedMs + pauseLimits.msMin;
-    if (isResting && this.#changes.take()?.size !== 0) this.#searchPauses.clear();
+    if (isResting && agents.takeChanges(this)?.size !== 0) this.#searchPauses.clear();
     // A group would fill the places of agents that are still to be restored with new ones.
     if (this.#decisions.state.restore?.isDone === false) return;
     for (const group of this.#decisions.state.groups.values()) this.#correct(group);

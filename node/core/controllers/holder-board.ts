@@ -4,7 +4,6 @@ import type { FailuresView, KnownStep, LackingHolder, StateSize, StuckView } fro
 import { recoveryQuorumOf } from '../model/quorum.ts';
 import { limits, quotaOf } from '../model/settings.ts';
 import { isStranded } from '../placement/placement.ts';
-import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
@@ -46,7 +45,6 @@ export class HolderBoard {
   /** The last refusal of each node that was the target of a move. */
   readonly #refusals = new Map<NodeId, Refusal>();
   readonly #knownSteps: KnownSteps;
-  readonly #changes: AgentChanges;
   /** Agents that cannot be recovered, with the wall-clock time since when, ms. */
   readonly #stuckSinceMs = new Map<string, number>();
 
@@ -55,16 +53,6 @@ export class HolderBoard {
     this.#state = state;
     this.#nodes = nodes;
     this.#knownSteps = new KnownSteps(context, state);
-    this.#changes = state.agents.watch();
-  }
-
-  reset(): void {
-    this.#reports.clear();
-    this.#turnedAway.clear();
-    this.#refusals.clear();
-    this.#knownSteps.reset();
-    this.#changes.forget();
-    this.#stuckSinceMs.clear();
   }
 
   onReport(from: NodeId, report: MessageOf<'holdersReport'>): void {
@@ -80,7 +68,7 @@ export class HolderBoard {
   /** Forgets deleted agents. Hosts report only existing ones, so no report would show that they are gone. */
   #forgetDeleted(): void {
     const { agents } = this.#state;
-    for (const agent of this.#changes.take() ?? this.#reports.keys()) {
+    for (const agent of agents.takeChanges(this) ?? this.#reports.keys()) {
       if (agents.has(agent)) continue;
       this.#reports.delete(agent);
       this.#turnedAway.delete(agent);
@@ -314,21 +302,12 @@ export class KnownSteps {
   readonly #state: ClusterState;
   readonly #last = new Map<string, Last>();
   readonly #streaks = new Map<NodeId, ReportStreak>();
-  readonly #changes: AgentChanges;
   /** Hosts that were unreachable at the last `look`. */
   #missedHosts: readonly NodeId[] = [];
 
   constructor(context: Context, state: ClusterState) {
     this.#context = context;
     this.#state = state;
-    this.#changes = state.agents.watch();
-  }
-
-  reset(): void {
-    this.#changes.forget();
-    this.#missedHosts = [];
-    this.#last.clear();
-    this.#streaks.clear();
   }
 
   /** `agents`: the reported agents whose host and epoch agree with the log. */
@@ -353,7 +332,7 @@ export class KnownSteps {
   look(isReachable: (node: NodeId) => boolean): void {
     const { agents } = this.#state;
     const missed = [...this.#streaks.keys()].filter((host) => !isReachable(host));
-    for (const id of this.#changes.take() ?? this.#last.keys()) this.#note(id, isReachable);
+    for (const id of agents.takeChanges(this) ?? this.#last.keys()) this.#note(id, isReachable);
     for (const host of new Set([...this.#missedHosts, ...missed]))
       for (const id of agents.idsOn(host)) this.#note(id, isReachable);
     this.#missedHosts = missed;

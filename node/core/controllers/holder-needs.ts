@@ -248,18 +248,13 @@ export class HolderSteps {
   /** Undefined in a small cluster. */
   ring: HolderRing | undefined;
   /** Since when a placement waits for its new holders to catch up. */
-  #sinceMs = new WeakMap<Placement, number>();
+  readonly #sinceMs = new WeakMap<Placement, number>();
 
   constructor(context: Context, state: ClusterState, board: HoldersTold, links: BrokenLinks) {
     this.#context = context;
     this.#state = state;
     this.#board = board;
     this.#links = links;
-  }
-
-  reset(): void {
-    this.#sinceMs = new WeakMap();
-    this.silentNodes = new Set();
   }
 
   /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */

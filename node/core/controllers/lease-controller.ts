@@ -26,10 +26,6 @@ export class LeaseController {
     this.#decisions = decisions;
   }
 
-  reset(): void {
-    this.#leases.clear();
-  }
-
   renew(id: string, load?: RegistrantLoad): void {
     const { nowMs } = this.#context;
     const heartbeat = load && { heartbeat: { ...load, atMs: nowMs } };

@@ -31,10 +31,6 @@ export class LossDelay {
     this.#state = state;
   }
 
-  reset(): void {
-    this.#fences.clear();
-  }
-
   isOver(agent: AgentRecord): boolean {
     return !isWaiting(agent) || this.#leftMs(agent) === 0;
   }

@@ -95,12 +95,6 @@ export class MigrationController {
     this.#view = view;
   }
 
-  reset(): void {
-    this.#followedMoves.clear();
-    this.#pauses.clear();
-    this.#timeouts.clear();
-  }
-
   /** Whether a decision about a move of the agent is on its way to the log. */
   isProposed(agent: string): boolean {
     return this.#decisions.isProposed('migration', agent);

@@ -51,8 +51,4 @@ export class PlacementTimeouts {
       if (agent === undefined || agent.active?.epoch === agent.placement?.epoch) this.#underWay.delete(id);
     }
   }
-
-  reset(): void {
-    this.#underWay.clear();
-  }
 }

@@ -12,7 +12,7 @@ import type { AgentRecord } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { candidateOf } from '../state-machine/reservations.ts';
 import type { NodeId } from '../wire/message.ts';
-import { ClusterStability, type LeaderObservations } from './cluster-stability.ts';
+import type { ClusterStability, LeaderObservations } from './cluster-stability.ts';
 import type { BarredFor } from './drain-progress.ts';
 import type { MigrationController } from './migration-controller.ts';
 import { betweenNodes, moveCostsOf, withBarred } from './move-costs.ts';
@@ -81,6 +81,7 @@ export class Rebalancer {
     decisions: Decisions,
     loads: LoadBoard,
     migrations: MigrationController,
+    stability: ClusterStability,
     observations: Observations,
   ) {
     this.#context = context;
@@ -88,21 +89,7 @@ export class Rebalancer {
     this.#loads = loads;
     this.#migrations = migrations;
     this.#observations = observations;
-    this.#stability = new ClusterStability(context, decisions.state, observations);
-  }
-
-  reset(): void {
-    this.#run = undefined;
-    this.#isUnfinished = false;
-    this.#stays = undefined;
-    this.#seenIndex = 0;
-    this.#ledSinceMs = undefined;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-  }
-
-  /** Follows joins, drains and deaths of nodes; runs on every node. */
-  observe(): void {
-    this.#stability.observe();
+    this.#stability = stability;
   }
 
   /** Plans or continues a rebalance; runs on the leader, after all other control loops. */
@@ -138,7 +125,7 @@ export class Rebalancer {
     const { nowMs, settings } = this.#context;
     const ledMs = nowMs - (this.#ledSinceMs ?? nowMs);
     if (ledMs < settings.rebalanceCalmMs) return `this node has led for only ${Math.floor(ledMs / 1_000)} s`;
-    return this.#stability.reason();
+    return this.#stability.reason(this.#observations);
   }
 
   #stop(reason: string): void {

@@ -31,7 +31,7 @@ export class RolloutAbsences {
     this.#reasons = reasons;
   }
 
-  reset(): void {
+  clear(): void {
     this.#sinceMs.clear();
     this.#lastPhases.clear();
     this.#lastTries.clear();

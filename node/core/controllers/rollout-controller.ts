@@ -84,14 +84,6 @@ export class RolloutController {
     this.#absences = new RolloutAbsences(context, decisions.state, reasons);
   }
 
-  reset(): void {
-    this.#direct.clear();
-    this.#watches.clear();
-    this.#refusalReports.clear();
-    this.#withoutPlace.clear();
-    this.#absences.reset();
-  }
-
   /**
    * A host's crash report. A failure of a watched agent starts its settling time again, and too many of them turn the
    * rollout back.
@@ -282,7 +274,7 @@ export class RolloutController {
       this.#refusalReports.clear();
       this.#withoutPlace.clear();
       this.#direct.clear();
-      this.#absences.reset();
+      this.#absences.clear();
       return;
     }
     const byType = new Map(going.map(({ type }) => [type, state.agents.ofType(type)]));

@@ -1,7 +1,6 @@
 import type { DeadMembers } from '../membership/dead-members.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Changes } from '../primitives/change-feed.ts';
-import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import type { NodeId } from '../wire/message.ts';
 
@@ -22,7 +21,6 @@ export class WorkQueue {
   readonly #state: ClusterState;
   readonly #deadMembers: Pick<DeadMembers, 'silent'>;
   readonly #loads: Pick<LoadBoard, 'of' | 'watch'>;
-  readonly #changes: AgentChanges;
   readonly #memberChanges: Changes;
   readonly #loadChanges: Changes;
   #silent: ReadonlySet<NodeId> = new Set();
@@ -33,14 +31,13 @@ export class WorkQueue {
     this.#state = state;
     this.#deadMembers = deadMembers;
     this.#loads = loads;
-    this.#changes = state.agents.watch();
     this.#memberChanges = state.members.watch();
     this.#loadChanges = loads.watch();
   }
 
   /** The next `look` adds all agents. */
-  reset(): void {
-    this.#changes.forget();
+  requeueAll(): void {
+    this.#state.agents.forget(this);
     this.#memberChanges.forget();
     this.#ids.clear();
     this.#members.clear();
@@ -49,7 +46,7 @@ export class WorkQueue {
   /** Adds the agents that changed, and those of members that changed, since the last call. */
   look(): void {
     const { agents, members } = this.#state;
-    for (const id of this.#changes.take() ?? this.#allIds()) {
+    for (const id of agents.takeChanges(this) ?? this.#allIds()) {
       if (agents.has(id)) this.#ids.add(id);
       else this.#ids.delete(id);
     }

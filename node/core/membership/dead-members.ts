@@ -31,13 +31,6 @@ export class DeadMembers {
     this.#changes = decisions.state.members.watch();
   }
 
-  reset(): void {
-    this.#deadSinceMs.clear();
-    this.#changes.forget();
-    this.#ledSinceMs = undefined;
-    this.#detector.standIn(new Set());
-  }
-
   tick(): void {
     this.#ledSinceMs ??= this.#context.nowMs;
     this.#detector.standIn(new Set(this.silent()));

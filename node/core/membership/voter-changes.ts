@@ -75,14 +75,6 @@ export class VoterChanges {
     });
   }
 
-  /** Forgets what an earlier leadership observed. */
-  reset(): void {
-    this.#stable.clear();
-    this.#changes.forget();
-    this.#changedMs = undefined;
-    this.#ledSinceMs = undefined;
-  }
-
   /** Makes the next change, if one is due and the previous one is done. */
   tick(): void {
     this.#observe();

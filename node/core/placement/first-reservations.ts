@@ -55,13 +55,6 @@ export class FirstReservations {
     this.#placer = placer;
   }
 
-  reset(): void {
-    this.#proposedAgents = new Set();
-    this.#agentsWithoutRoom.clear();
-    this.#displacedAgents.clear();
-    this.#isRoomRequested = false;
-  }
-
   /** Whether an agent must not be placed at present. */
   holds(agent: AgentRecord): boolean {
     return this.#proposedAgents.has(agent.id) || (this.#isRoomRequested && isNew(agent));

@@ -4,7 +4,7 @@ import type { LoadBoard } from '../membership/load-board.ts';
 import { type HealthView, healthOf, type Score, scoreWithoutLoad } from '../model/health-score.ts';
 import { healthScores, healthSigns } from '../model/settings.ts';
 import type { Changes } from '../primitives/change-feed.ts';
-import type { Member } from '../state-machine/cluster-state.ts';
+import type { ClusterState, Member } from '../state-machine/cluster-state.ts';
 import { offerOf } from '../state-machine/offer.ts';
 import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import type { Load, NodeId } from '../wire/message.ts';
@@ -12,12 +12,6 @@ import { StartBreaker } from './start-breaker.ts';
 
 /** Smoothed delays, ms: a single long one says little. */
 type Delays = Record<'answer' | 'loop' | 'write', number>;
-
-/** The restarts of a node that this node has seen. */
-interface Starts {
-  boot: number;
-  restartedMs: number[];
-}
 
 interface NodeHealth {
   boot: number;
@@ -43,10 +37,49 @@ const relayedWithinMs = 600;
 const usualAnswerMs = 400;
 const restartsKept = healthSigns.restarts.worst;
 
+/** Restarts counts the restarts of the members. Every node does so, since a new leader could not find them out. */
+export class Restarts {
+  readonly #context: Context;
+  readonly #state: ClusterState;
+  readonly #changes: Changes;
+  readonly #members = new Map<NodeId, { boot: number; restartedMs: number[] }>();
+  #nextMs = 0;
+
+  constructor(context: Context, state: ClusterState) {
+    this.#context = context;
+    this.#state = state;
+    this.#changes = state.members.watch();
+  }
+
+  /** Returns the members that have restarted since the last call. */
+  observe(): NodeId[] {
+    const { nowMs, settings } = this.#context;
+    if (nowMs < this.#nextMs) return [];
+    const changed = this.#changes.take(this.#members);
+    if (changed.size > 0) this.#nextMs = nowMs + settings.healthEveryMs;
+    const restarted: NodeId[] = [];
+    for (const node of changed) {
+      const boot = this.#state.members.get(node)?.boot;
+      const known = this.#members.get(node);
+      if (boot === undefined) this.#members.delete(node);
+      if (boot === undefined || known?.boot === boot) continue;
+      const restartedMs = known === undefined ? [] : [...known.restartedMs, nowMs];
+      this.#members.set(node, { boot, restartedMs: restartedMs.slice(-restartsKept) });
+      if (known !== undefined) restarted.push(node);
+    }
+    return restarted;
+  }
+
+  /** Number of a member's restarts within `restartsWithinMs`. */
+  countOf(node: NodeId): number {
+    const { restartedMs = [] } = this.#members.get(node) ?? {};
+    return restartedMs.filter((atMs) => this.#context.nowMs - atMs < healthScores.restartsWithinMs).length;
+  }
+}
+
 /**
- * Health rates the nodes, as this leader sees them. Most of its state is lost with the leader, and the next one
- * measures again within seconds. That does no harm: nothing here is a decision, and a degraded node may count as
- * healthy a little too long. Only restarts cannot be found out later, so every node counts them.
+ * Health rates the nodes, as the leader of one term sees them. The next leader measures again within seconds. That does
+ * no harm: nothing here is a decision, and a degraded node may count as healthy a little too long.
  */
 export class Health {
   readonly #context: Context;
@@ -54,39 +87,30 @@ export class Health {
   readonly #loads: LoadBoard;
   readonly #breaker: StartBreaker;
   readonly #nodes = new Map<NodeId, NodeHealth>();
-  readonly #starts = new Map<NodeId, Starts>();
-  readonly #changes: Record<'starts' | 'members' | 'loads', Changes>;
+  readonly #restarts: Restarts;
+  readonly #changes: Record<'members' | 'loads', Changes>;
   /** Nodes whose health may change with time alone, and those that are degraded. */
   readonly #unsteadyNodes = new Set<NodeId>();
-  #observeMs = 0;
   /** Whether all living nodes are on one machine. */
   readonly #isOneMachine: () => boolean;
   /** Degraded nodes, which get no agents. Empty when most nodes would be in it. */
   #avoidedNodes: ReadonlySet<NodeId> = new Set();
   #nextMs = 0;
 
-  constructor(context: Context, decisions: Decisions, loads: LoadBoard) {
+  constructor(context: Context, decisions: Decisions, loads: LoadBoard, restarts: Restarts) {
     this.#context = context;
     this.#decisions = decisions;
     this.#loads = loads;
+    this.#restarts = restarts;
     this.#breaker = new StartBreaker(context);
     const { state } = decisions;
-    this.#changes = { starts: state.members.watch(), members: state.members.watch(), loads: loads.watch() };
+    this.#changes = { members: state.members.watch(), loads: loads.watch() };
     this.#isOneMachine = state.members.derive(() =>
       areOnOneMachine(
         state,
         state.alive().map(({ node }) => node),
       ),
     );
-  }
-
-  reset(): void {
-    this.#breaker.reset();
-    this.#nodes.clear();
-    this.#changes.members.forget();
-    this.#unsteadyNodes.clear();
-    this.#avoidedNodes = new Set();
-    this.#nextMs = 0;
   }
 
   /** The nodes that are to get no new agents. */
@@ -146,24 +170,12 @@ export class Health {
     return { score: known.now.score, degradedSinceMs: known.reportedSinceMs, reason: this.#reasonOf(node, known) };
   }
 
-  /** Counts the restarts of all members; runs on every node. */
+  /** Counts new restarts, and has the next `tick` rate those members. */
   observe(): void {
-    const { nowMs, settings } = this.#context;
-    if (nowMs < this.#observeMs) return;
-    const changed = this.#changes.starts.take(this.#starts);
-    if (changed.size > 0) this.#observeMs = nowMs + settings.healthEveryMs;
-    for (const node of changed) {
-      const boot = this.#decisions.state.members.get(node)?.boot;
-      const known = this.#starts.get(node);
-      if (boot === undefined) this.#starts.delete(node);
-      if (boot === undefined || known?.boot === boot) continue;
-      const restartedMs = known === undefined ? [] : [...known.restartedMs, nowMs];
-      this.#starts.set(node, { boot, restartedMs: restartedMs.slice(-restartsKept) });
-      if (known !== undefined) this.#unsteadyNodes.add(node);
-    }
+    for (const node of this.#restarts.observe()) this.#unsteadyNodes.add(node);
   }
 
-  /** Rates the living nodes whose health may have changed, and reports changes; runs on the leader. */
+  /** Rates the living nodes whose health may have changed, and reports changes. */
   tick(): void {
     const { nowMs, settings } = this.#context;
     const { state } = this.#decisions;
@@ -201,12 +213,6 @@ export class Health {
     return members.filter(({ membership }) => membership === 'alive');
   }
 
-  #restartsOf(node: NodeId): number {
-    const { nowMs } = this.#context;
-    const { restartedMs = [] } = this.#starts.get(node) ?? {};
-    return restartedMs.filter((atMs) => nowMs - atMs < healthScores.restartsWithinMs).length;
-  }
-
   #judge(member: Member): void {
     const { nowMs, settings } = this.#context;
     const { node, boot } = member;
@@ -220,7 +226,7 @@ export class Health {
     const signs = {
       ...known.delays,
       busy: busyShare(member, load),
-      restarts: this.#restartsOf(node),
+      restarts: this.#restarts.countOf(node),
       failures: this.#breaker.failures(node),
     };
     known.now = healthOf(signs);

@@ -7,7 +7,6 @@ import { needOf } from '../model/constraints.ts';
 import { registrantNeedOf } from '../model/registrants/remote-spec.ts';
 import { defaultSettings } from '../model/settings.ts';
 import type { Changes } from '../primitives/change-feed.ts';
-import type { AgentChanges } from '../state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState, Member } from '../state-machine/cluster-state.ts';
 import { nameOf } from '../state-machine/member-name.ts';
 import { placesOf } from '../state-machine/reservations.ts';
@@ -64,13 +63,12 @@ export class Placer {
   readonly #loads: LoadBoard;
   readonly #doubts: NodeDoubts;
   readonly #ratedMax: number;
-  readonly #changes: AgentChanges;
   readonly #memberChanges: Changes;
   readonly #loadChanges: Changes;
   /** Nodes that may change with time alone: they are silent or degraded, or their load report still ages. */
   readonly #unsteadyNodes = new Set<NodeId>();
   readonly registrants: RegistrantPlacer;
-  #planner = new Planner();
+  readonly #planner = new Planner();
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
   /** Needs that no node has room for, since the last `look`; in the second map, not even a degraded node. */
@@ -93,17 +91,6 @@ export class Placer {
     this.#ratedMax = ratedMax;
     this.#memberChanges = state.members.watch();
     this.#loadChanges = loads.watch();
-    this.#changes = state.agents.watch();
-  }
-
-  reset(): void {
-    this.#planner = new Planner();
-    this.#plannedNodes.clear();
-    this.#plannedAgents.clear();
-    this.#changes.forget();
-    this.#memberChanges.forget();
-    this.#expectedAgents.clear();
-    this.registrants.reset();
   }
 
   /** Takes in what has changed in the log and in the loads since the last call. */
@@ -113,7 +100,7 @@ export class Placer {
     const nodes = [...this.#memberChanges.take(this.#plannedNodes), ...this.#loadChanges.take(this.#plannedNodes)];
     for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#doubts.nodes()])) this.#showNode(node);
     const { agents } = this.#state;
-    const changed = this.#changes.take();
+    const changed = agents.takeChanges(this);
     for (const agent of changed === undefined ? agents.values() : agents.named(changed)) {
       const known = this.#plannedAgents.get(agent.id);
       if (known === agent) continue;

@@ -57,12 +57,6 @@ export class RegistrantPlacer {
     this.#leader = leader;
   }
 
-  reset(): void {
-    this.#expected.clear();
-    this.#failures.clear();
-    this.#failedAgents.clear();
-  }
-
   expect({ id, type, remote }: AgentRecord, host: NodeId, registrant: string): void {
     this.#expected.set(id, { id, type, remote, capabilities: [], placement: { host, registrant } });
   }

@@ -25,12 +25,6 @@ export class StartBreaker {
     this.#pauses = new Backoff({ msMin, msMax, calmMs: 2 * msMax });
   }
 
-  reset(): void {
-    this.#pauses.clear();
-    this.#rows.clear();
-    this.#types.clear();
-  }
-
   /** Counts an agent that did not start on a node. */
   failed(node: NodeId, agent: string, type: string): void {
     const { nowMs, settings } = this.#context;

@@ -69,17 +69,6 @@ export class StartTurns {
     this.#changes = state.members.watch();
   }
 
-  reset(): void {
-    this.#startingAgents.clear();
-    this.#expectedStarts.clear();
-    this.#members.clear();
-    this.#changes.forget();
-    this.#returnedMs.clear();
-    this.#counts.clear();
-    this.#countsByMachine.clear();
-    this.#firstStarts.clear();
-  }
-
   /**
    * Whether an agent has to wait whatever is decided for it: decisions for all such agents would keep the leader busy.
    */

@@ -58,13 +58,6 @@ export class Together {
     this.#nodes = nodes;
   }
 
-  reset(): void {
-    this.#pauses.clear();
-    this.#lastSearches.clear();
-    this.#unusableSince.clear();
-    this.#round = [];
-  }
-
   tick(): void {
     if (this.#context.nowMs < this.#notBeforeMs) return;
     const { state } = this.#decisions;

@@ -137,7 +137,7 @@ export class Operator {
     const why = whyNoDeployment(this.#state, operation);
     if (why !== undefined) return why;
     const wanted = agentToPlace(this.#state, operation);
-    const decision = this.#manager.preview(wanted);
+    const decision = this.#manager.term.scheduler.preview(wanted);
     const mayPreempt = operation.preempts === true && mayGetRoom(this.#state, wanted);
     const mayWait = operation.together === true && mayHaveRoom(this.#state, wanted);
     if (decision.node !== undefined || mayPreempt || mayWait) return undefined;
@@ -204,7 +204,7 @@ export class Operator {
     const end = (error?: ConclaveError): void => conclude(this.#decisions, error, by, onResult);
     if (!('to' in move)) return end(move);
     if (isThere || underWay !== undefined) return end();
-    const refused = this.#manager.migrate(move.agent, { to: move.to, reason }, by, onResult);
+    const refused = this.#manager.term.scheduler.migrate(move.agent, { to: move.to, reason }, by, onResult);
     if (refused !== undefined) end(refused);
   }
 
@@ -361,7 +361,7 @@ export class Operator {
     by: Serial,
     done: Done<'recoverAgent'>,
   ): void {
-    const { holders, lossDelay } = this.#manager;
+    const { holders, lossDelay } = this.#manager.term;
     const agent = this.#decisions.state.agents.get(id);
     const refuse = (error: ConclaveError): void => {
       conclude(this.#decisions, error, by, (result) => {

@@ -1,5 +1,4 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import type { LeaseController } from '../controllers/lease-controller.ts';
 import type { Manager } from '../controllers/manager.ts';
 import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
@@ -12,11 +11,11 @@ import { nameOf } from '../state-machine/member-name.ts';
 /** Carries out the operations about registrants. All but a stale read run on the leader. */
 export class Registry {
   readonly #decisions: Decisions;
-  readonly #leases: LeaseController;
+  readonly #manager: Manager;
 
-  constructor(decisions: Decisions, { leases }: Pick<Manager, 'leases'>) {
+  constructor(decisions: Decisions, manager: Manager) {
     this.#decisions = decisions;
-    this.#leases = leases;
+    this.#manager = manager;
   }
 
   #view(record: Registrant): RegistrantView {
@@ -26,7 +25,7 @@ export class Registry {
     const there = state.agents.named(state.reservations.onRegistrant(registrant.id).agentIds);
     // An agent that is only on its way to the registrant has a reservation there, too.
     const agents = there.filter(({ placement }) => placement?.registrant === registrant.id).map(({ id }) => id);
-    return { ...registrant, ...this.#leases.heartbeatOf(registrant.id), viaNames, agents };
+    return { ...registrant, ...this.#manager.term.leases.heartbeatOf(registrant.id), viaNames, agents };
   }
 
   /**
@@ -72,14 +71,14 @@ export class Registry {
     const { registrants } = this.#decisions.state;
     // Without this, an expiry could be proposed behind the registration, and end the lease that the answer promises.
     const known = registrants.sameAs(registration);
-    if (known !== undefined && mayActFor(known, { owner, asAdmin })) this.#leases.renew(known.id);
+    if (known !== undefined && mayActFor(known, { owner, asAdmin })) this.#manager.term.leases.renew(known.id);
     this.#decisions.propose({ kind: 'registrantAdd', registration, owner, asAdmin, idNumber, by }, (result) => {
       const standing = registrants.standingFor({ ...registration, owner });
       const isFoundTwice = !result.ok && result.error.code === 'addressTaken' && registration.source !== 'registered';
       if (!result.ok && !isFoundTwice) return done(result);
       // The command is a repetition, and the registrant has been removed since.
       if (standing === undefined) return done(refusal(errors.outcomeUnknown({ what: 'registration' })));
-      if (result.ok) this.#leases.renew(standing.id);
+      if (result.ok) this.#manager.term.leases.renew(standing.id);
       done({ ok: true, result: this.#view(standing) });
     });
   }
@@ -100,8 +99,8 @@ export class Registry {
       if (known === undefined) return answer();
       if (!mayActFor(known, operation))
         return done(refusal(errors.ownerForbids({ registrant: id, name: nameOfOwner(owner) })));
-      this.#leases.renew(id, { score, load });
-      if (known.state !== 'inactive' && !this.#leases.isExpiring(id)) return answer();
+      this.#manager.term.leases.renew(id, { score, load });
+      if (known.state !== 'inactive' && !this.#manager.term.leases.isExpiring(id)) return answer();
       decisions.propose({ kind: 'registrantReturn', registrant: id }, (result) =>
         // The log refuses the command if another heartbeat has brought the registrant back.
         result.ok || result.error.code === 'commandInvalid' ? answer() : done(result),

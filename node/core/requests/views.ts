@@ -1,11 +1,5 @@
-import type { Decision } from '../../../strategies/strategy.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
-import type { DrainController } from '../controllers/drain-controller.ts';
-import type { HolderBoard } from '../controllers/holder-board.ts';
-import type { LossDelay } from '../controllers/loss-delay.ts';
-import type { PlanController } from '../controllers/plan-controller.ts';
-import type { Rebalancer } from '../controllers/rebalancer.ts';
-import type { RolloutController } from '../controllers/rollout-controller.ts';
+import type { Manager } from '../controllers/manager.ts';
 import { whyUnsettled } from '../controllers/settling.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Context } from '../interface/context.ts';
@@ -34,8 +28,7 @@ import type { Migration, MigrationView } from '../model/migration.ts';
 import type { PlanAsked } from '../model/plan.ts';
 import type { RebalanceView } from '../model/rebalance.ts';
 import type { TypeView } from '../model/rollout.ts';
-import { engineDownText, explanationOf, type Pending, whyOnHost } from '../placement/explanation.ts';
-import type { Health } from '../placement/health.ts';
+import { engineDownText, explanationOf, whyOnHost } from '../placement/explanation.ts';
 import { lacksEngine } from '../placement/placement.ts';
 import { countWaitingForRoom } from '../placement/room-wait.ts';
 import { isActive, isPending } from '../state-machine/agent-silence.ts';
@@ -55,22 +48,6 @@ import { homeLine } from './sites/home-line.ts';
 import { moveFields } from './sites/site-agent-views.ts';
 import { typeView, typeViews } from './type-views.ts';
 
-/** The parts of the leader's work that users see. */
-interface Managed {
-  voters: VoterChanges;
-  drains: DrainController;
-  rebalancer: Rebalancer;
-  holders: HolderBoard;
-  lossDelay: LossDelay;
-  explain(agent: AgentRecord): Decision;
-  pendingNow(): PendingOf;
-  plans: PlanController;
-  health: Health;
-  rollouts: RolloutController;
-}
-
-type PendingOf = (agent: AgentRecord) => Pending | undefined;
-
 /** How much of an agent's state its host has copied to the target of a move. */
 export type Handed = ReturnType<Hosting['handedOver']>;
 
@@ -80,7 +57,7 @@ interface ViewSources {
   decisions: Decisions;
   detector: Detector;
   loads: LoadBoard;
-  manager: Managed;
+  manager: Manager;
   hosting: Pick<Hosting, 'handedOver' | 'holdersOf'>;
   autonomy: Pick<Autonomy, 'view'>;
   exits: Pick<ExitReasons, 'of'>;
@@ -92,16 +69,7 @@ export class Views {
   readonly #decisions: Decisions;
   readonly #detector: Detector;
   readonly #loads: LoadBoard;
-  readonly #voters: VoterChanges;
-  readonly #drains: DrainController;
-  readonly #rebalancer: Rebalancer;
-  readonly #holders: HolderBoard;
-  readonly #lossDelay: LossDelay;
-  readonly #decide: (agent: AgentRecord) => Decision;
-  readonly #pendingNow: () => PendingOf;
-  readonly #plans: PlanController;
-  readonly #health: Health;
-  readonly #rollouts: RolloutController;
+  readonly #manager: Manager;
   /** The agents that run on this node. */
   readonly #hosting: ViewSources['hosting'];
   /** The view of this node's side of a partition, while the node hears no majority. */
@@ -112,20 +80,11 @@ export class Views {
   #census: AgentCensus | undefined;
 
   constructor({ context, decisions, detector, loads, manager, hosting, autonomy, exits }: ViewSources) {
-    this.#voters = manager.voters;
-    this.#drains = manager.drains;
-    this.#rebalancer = manager.rebalancer;
     this.#self = context.self;
     this.#hosting = hosting;
     this.#autonomy = autonomy;
     this.#exits = exits;
-    this.#holders = manager.holders;
-    this.#lossDelay = manager.lossDelay;
-    this.#decide = (agent) => manager.explain(agent);
-    this.#pendingNow = () => manager.pendingNow();
-    this.#plans = manager.plans;
-    this.#health = manager.health;
-    this.#rollouts = manager.rollouts;
+    this.#manager = manager;
     this.#decisions = decisions;
     this.#detector = detector;
     this.#loads = loads;
@@ -183,7 +142,7 @@ export class Views {
   /** Makes a what-if plan from the leader's view of the cluster. */
   plan(asked: PlanAsked): Outcome<'plan'> {
     try {
-      return { ok: true, result: this.#plans.make(asked) };
+      return { ok: true, result: this.#manager.term.plans.make(asked) };
     } catch (error) {
       return refusal(error);
     }
@@ -197,24 +156,26 @@ export class Views {
   }
 
   whyUnsettled(node: NodeId): string | undefined {
-    return whyUnsettled(this.#decisions.state, this.#holders, node);
+    return whyUnsettled(this.#decisions.state, this.#manager.term.holders, node);
   }
 
   rebalance(): RebalanceView {
-    return this.#rebalancer.view();
+    return this.#manager.term.rebalancer.view();
   }
 
   nodes(page: Page = {}): NodeView[] {
     const placed = this.#decisions.state.agents.countsByHost;
     const { voters } = this.#decisions.raft.configuration();
-    const whyNot = this.#voters.whyNot();
+    const whyNot = this.#manager.term.voters.whyNot();
     const members = pageOf(
       this.#decisions.state.members.values(),
       ({ node, profile }) => nodeKey({ id: node, name: profile.name }),
       page,
       nodesInOrder,
     );
-    const drains = this.#drains.progress(members.filter(({ drain }) => drain !== undefined).map(({ node }) => node));
+    const drains = this.#manager.term.drains.progress(
+      members.filter(({ drain }) => drain !== undefined).map(({ node }) => node),
+    );
     return members.map((member) =>
       this.#node(member, placed.get(member.node) ?? 0, voters, whyNot, drains.get(member.node)),
     );
@@ -253,7 +214,7 @@ export class Views {
       reserved: this.#decisions.state.reservations.on(node).used,
       drain,
       load: this.#load(node),
-      health: this.#health.view(node),
+      health: this.#manager.term.health.view(node),
       exit: this.#exits.of(node),
       removed: this.#decisions.state.admissions.removals.has(node),
     };
@@ -273,7 +234,7 @@ export class Views {
   }
 
   agents(asked: AgentsAsked = {}): AgentView[] {
-    const pendingOf = this.#pendingNow();
+    const pendingOf = this.#manager.term.scheduler.pendingNow();
     return this.#agentsOf(asked).map((agent) => this.#agent(agent, pendingOf));
   }
 
@@ -304,19 +265,25 @@ export class Views {
 
   /** The task for which a rollout waits; only the leader knows it. */
   readonly #waitsFor = (agent: AgentRecord): string | undefined =>
-    this.#decisions.isReady() ? this.#rollouts.waitsFor(agent) : undefined;
+    this.#decisions.isReady() ? this.#manager.term.rollouts.waitsFor(agent) : undefined;
 
   /** Explains the placement of an agent. To be asked of the leader: other nodes cannot know what it is about to do. */
   explain(id: string): ExplanationView | undefined {
     const agent = this.#decisions.state.agents.get(id);
     if (agent === undefined) return undefined;
-    const balance = this.#rebalancer.moveCosts()(id).stays?.why;
-    return explanationOf(this.#decisions.state, agent, this.#agent(agent), this.#decide(agent), balance);
+    const balance = this.#manager.term.rebalancer.moveCosts()(id).stays?.why;
+    return explanationOf(
+      this.#decisions.state,
+      agent,
+      this.#agent(agent),
+      this.#manager.term.scheduler.explain(agent),
+      balance,
+    );
   }
 
   /** Why an agent has no node: the present reason if this node knows it, otherwise the one in the log. */
   reasonOf(): (agent: AgentRecord) => string {
-    const pendingOf = this.#pendingNow();
+    const pendingOf = this.#manager.term.scheduler.pendingNow();
     return (agent) => pendingOf(agent)?.reason ?? agent.reason;
   }
 
@@ -326,21 +293,22 @@ export class Views {
     return { status: 'recovering', reason: engineDownText(this.#decisions.state, agent.placement?.host ?? '') };
   }
 
-  #agent(agent: AgentRecord, pendingOf: PendingOf = this.#pendingNow()): AgentView {
+  #agent(agent: AgentRecord, pendingOf = this.#manager.term.scheduler.pendingNow()): AgentView {
     const handed = agent.migration && this.#hosting.handedOver(agent.id);
     const own = this.#hosting.holdersOf(agent.id);
     const ownNow = own?.epoch === agent.placement?.epoch ? own : undefined;
-    const failures = this.#holders.failures(agent, ownNow);
-    const waits = this.#decisions.isReady() ? this.#lossDelay.of(agent) : undefined;
-    const task = handed?.task ?? this.#holders.movesAfter(agent);
+    const { holders, lossDelay } = this.#manager.term;
+    const failures = holders.failures(agent, ownNow);
+    const waits = this.#decisions.isReady() ? lossDelay.of(agent) : undefined;
+    const task = handed?.task ?? holders.movesAfter(agent);
     const view = agentView(this.#decisions.state, agent, handed, task);
     return {
       ...view,
       ...(view.status !== 'paused' && pendingOf(agent)),
       ...(view.status === 'active' && this.#withoutEngine(agent)),
       failures,
-      size: this.#holders.sizeOf(agent, ownNow),
-      stuck: this.#holders.stuck(agent),
+      size: holders.sizeOf(agent, ownNow),
+      stuck: holders.stuck(agent),
       waits,
       ...moveFields(this.#decisions.state, agent),
     };

@@ -79,39 +79,6 @@ class Counts<K> implements Derived {
 /** Changed ids that are kept beyond the number of agents, since deleted agents count as well. */
 const changesSpare = 1_024;
 
-/** The agents that were created, changed or deleted since one reader last asked. */
-export class AgentChanges implements Derived {
-  #agents: ReadonlyMap<string, AgentRecord>;
-  #ids: Set<string> | undefined;
-
-  constructor(agents: ReadonlyMap<string, AgentRecord>) {
-    this.#agents = agents;
-  }
-
-  /** Their ids; undefined when any agent may have changed, as at the first call. */
-  take(): ReadonlySet<string> | undefined {
-    const ids = this.#ids;
-    if (ids?.size === 0) return noIds;
-    this.#ids = new Set();
-    return ids;
-  }
-
-  /** Records nothing until the next `take`, so a reader that is not in use costs nothing. */
-  forget(): void {
-    this.#ids = undefined;
-  }
-
-  /** Goes on with another table, in which any agent may differ. */
-  moveTo(agents: ReadonlyMap<string, AgentRecord>): void {
-    this.#agents = agents;
-    this.forget();
-  }
-
-  update(id: string): void {
-    if (this.#ids !== undefined && this.#ids.add(id).size > this.#agents.size + changesSpare) this.forget();
-  }
-}
-
 /**
  * The agents of the cluster by id, oldest first, with indexes that follow every change. They let the leader find the
  * agents that concern it without going through all. The indexes are derived from the records, and not in snapshots.
@@ -142,6 +109,8 @@ export class AgentTable extends Map<string, AgentRecord> {
     this.#declared,
   ];
   readonly #views = new Map<new () => Derived, Derived>();
+  /** For each reader of `takeChanges`, the ids that changed since its last call. */
+  readonly #changedIds = new Map<object, Set<string>>();
   /** The result of `unsettled`, which several loops of a pass ask for; undefined after a change. */
   #unsettledInOrder: readonly AgentRecord[] | undefined;
 
@@ -171,13 +140,28 @@ export class AgentTable extends Map<string, AgentRecord> {
   #update(id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
     this.#unsettledInOrder = undefined;
     for (const derived of this.#derived) derived.update(id, before, after);
+    for (const [reader, ids] of this.#changedIds) if (ids.add(id).size > this.size + changesSpare) this.forget(reader);
   }
 
-  /** Begins to record changes for a reader that lives as long as the cluster state. */
-  watch(): AgentChanges {
-    const changes = new AgentChanges(this);
-    this.#derived.push(changes);
-    return changes;
+  /**
+   * The ids of the agents that were created, changed or deleted since `reader` last asked. Undefined when any agent may
+   * have changed: at the first call, after `forget`, and in a table that came with a snapshot.
+   */
+  takeChanges(reader: object): ReadonlySet<string> | undefined {
+    const ids = this.#changedIds.get(reader);
+    if (ids?.size === 0) return noIds;
+    this.#changedIds.set(reader, new Set());
+    return ids;
+  }
+
+  /** Records no changes for a reader until its next `takeChanges`. */
+  forget(reader: object): void {
+    this.#changedIds.delete(reader);
+  }
+
+  /** Forgets all readers, so that the table keeps none alive that is no longer in use. */
+  forgetReaders(): void {
+    this.#changedIds.clear();
   }
 
   /** The table's instance of a class. The first call tells it of all present agents; then it follows every change. */
@@ -196,15 +180,6 @@ export class AgentTable extends Map<string, AgentRecord> {
     const table = new AgentTable();
     for (const kind of this.#views.keys()) table.view(kind);
     return table;
-  }
-
-  /** Passes the readers of `watch` on to the table that replaces this one. */
-  handOver(next: AgentTable): void {
-    for (const derived of this.#derived) {
-      if (!(derived instanceof AgentChanges)) continue;
-      derived.moveTo(next);
-      next.#derived.push(derived);
-    }
   }
 
   /** The existing agents among these ids, each once, oldest first. */

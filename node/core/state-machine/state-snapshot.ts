@@ -379,7 +379,6 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.names.forget();
   fill(state.accounts, head.accounts ?? []);
   fill(state.tokens, head.tokens ?? []);
-  state.agents.handOver(agents);
   state.agents = agents;
   state.reservations = decoded.reservations;
   fill(state.kv, kv);

@@ -1,5 +1,5 @@
-import { flushTaskPrefix as prefix } from '../../core/model/task-id.ts';
 import type { Outcome } from '../../core/interface/operation.ts';
+import { flushTaskPrefix as prefix } from '../../core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { FlowPorts } from './ports.ts';
 

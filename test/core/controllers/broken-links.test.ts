@@ -14,8 +14,6 @@ test('a broken link is known at both ends, and forgotten soon after the last rec
   // The link may have healed. If it counted as broken for longer, agents would keep holders that are too close together.
   context.nowMs = 45_000;
   expect([...links.of('a'), ...links.of('b'), ...links.of('c')]).toEqual(['c', 'a']);
-  links.reset();
-  expect(links.of('a').size).toBe(0);
 });
 
 test('the link to a holder that came back during the recovery does not count as broken', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DrainController } from '../../../node/core/controllers/drain-controller.ts';
+import { DrainController, DrainStarts } from '../../../node/core/controllers/drain-controller.ts';
 import type { HolderBoard } from '../../../node/core/controllers/holder-board.ts';
 import type { Decisions } from '../../../node/core/log/decisions.ts';
 import type { Placer } from '../../../node/core/placement/placer.ts';
@@ -18,15 +18,15 @@ test.each([
   const proposing = proposals((draft, done: () => void) => void pending.push({ draft, done }));
   const decisions = { state: log.state, raft, leader: 'n1', ...proposing } as unknown as Decisions;
   const holders = { lacking: () => [] } as unknown as HolderBoard;
-  const drains = new DrainController(
-    nodeContext(),
-    decisions,
-    {} as Placer,
+  const context = nodeContext();
+  const drains = new DrainController(context, decisions, {
+    starts: new DrainStarts(context, log.state),
+    placer: {} as Placer,
     holders,
-    { branchesAt: () => [] },
-    { isSilent: () => false, mayBeSilent: () => false },
-    () => new Set(),
-  );
+    branches: { branchesAt: () => [] },
+    deadMembers: { isSilent: () => false, mayBeSilent: () => false },
+    barredFor: () => new Set(),
+  });
   const kindsAfterTick = (): string[] => {
     drains.tick();
     return pending.map(({ draft }) => draft.kind);

@@ -15,7 +15,8 @@ const { fenceMs } = defaultSettings;
 class Scene {
   readonly state = new ClusterState();
   readonly asked: NodeId[] = [];
-  readonly fences: LossDelay;
+  fences: LossDelay;
+  readonly context: Context;
   readonly #clock = { nowMs: 100 };
   index = 0;
 
@@ -24,7 +25,8 @@ class Scene {
     const out = { sendUrgent: (node: NodeId) => void this.asked.push(node), report: () => {} };
     const context = { self, settings: defaultSettings, out };
     Object.defineProperty(context, 'nowMs', { get: () => this.#clock.nowMs });
-    this.fences = new LossDelay(context as unknown as Context, this.state);
+    this.context = context as unknown as Context;
+    this.fences = new LossDelay(this.context, this.state);
     for (const node of ['a', 'b', 'c']) this.join(node, 1);
     const wanted = {
       source: 's',
@@ -109,7 +111,7 @@ describe('an agent after an accepted loss', () => {
     scene.recover();
     scene.pass(fenceMs - 1);
     expect(scene.isOver).toBe(false);
-    scene.fences.reset();
+    scene.fences = new LossDelay(scene.context, scene.state);
     scene.pass(fenceMs - 1);
     expect(scene.isOver).toBe(false);
     scene.pass(fenceMs);

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { ClusterStability } from '../../../node/core/controllers/cluster-stability.ts';
 import type { MigrationController } from '../../../node/core/controllers/migration-controller.ts';
 import { intoNodeMax, Rebalancer } from '../../../node/core/controllers/rebalancer.ts';
 import type { Context } from '../../../node/core/interface/context.ts';
@@ -44,6 +45,7 @@ class Stage {
     nowMs: () => this.context.nowMs,
     loadOf: (id) => ({ score: this.scores.get(id) ?? 100, load: {} }),
   });
+  readonly stability = new ClusterStability(this.context as unknown as Context, this.state);
   rebalancer = this.lead();
 
   /** With this number of agents on each node. */
@@ -74,6 +76,7 @@ class Stage {
       { state: this.state, isPlanProposed: () => false } as unknown as Decisions,
       loads,
       migrations as unknown as MigrationController,
+      this.stability,
       {
         inDoubt: () => this.doubted,
         isAvoided: (node) => this.degraded.has(node),
@@ -124,7 +127,7 @@ class Stage {
     const endMs = this.context.nowMs + forMs;
     while (this.context.nowMs < endMs) {
       this.context.nowMs += 200;
-      this.rebalancer.observe();
+      this.stability.observe();
       this.rebalancer.tick();
       if (arrives) this.arrive();
     }
@@ -236,23 +239,16 @@ describe('a rebalance', () => {
 
   test('a rebalance does not move an agent again for a while, also under another leader', () => {
     const stage = new Stage([8, 8]);
-    const other = stage.lead();
-    const run = (forMs: number): void => {
-      for (let ms = 0; ms < forMs; ms += 1_000) {
-        stage.run(1_000);
-        other.observe();
-      }
-    };
     stage.join('n3');
-    run(2 * calmMs);
+    stage.run(2 * calmMs);
     const moved = new Set(stage.begun.map(({ agent }) => agent));
     expect(moved.size).toBe(5);
-    stage.rebalancer = other;
+    stage.rebalancer = stage.lead();
     // All other agents move away, so only these could restore the balance.
     for (const id of stage.state.agents.keys()) if (!moved.has(id)) stage.apply({ kind: 'agentDelete', agent: id });
-    run(coolDownMs - 2 * calmMs);
+    stage.run(coolDownMs - 2 * calmMs);
     expect(stage.begun).toHaveLength(5);
-    run(everyMs + 2 * calmMs);
+    stage.run(everyMs + 2 * calmMs);
     expect(stage.begun.length).toBeGreaterThan(5);
   });
 });

@@ -5,7 +5,7 @@ import type { Decisions } from '../../../node/core/log/decisions.ts';
 import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
 import { healthOf } from '../../../node/core/model/health-score.ts';
 import { defaultSettings, healthSigns } from '../../../node/core/model/settings.ts';
-import { Health } from '../../../node/core/placement/health.ts';
+import { Health, Restarts } from '../../../node/core/placement/health.ts';
 import { StartTurns } from '../../../node/core/placement/start-turns.ts';
 import { WriteDelay } from '../../../node/core/primitives/write-delay.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
@@ -34,7 +34,9 @@ class Stage {
     isAlive: (node: string) => this.members.has(node),
     alive: () => [...this.members.values()],
   } as unknown as ClusterState;
-  readonly health: Health;
+  health: Health;
+  /** The ratings of another term on the same node. */
+  readonly nextTerm: () => Health;
 
   constructor() {
     for (const node of ['n1', 'n2', 'n3', 'n4', 'n5']) this.join(node, 1);
@@ -46,7 +48,9 @@ class Stage {
     const decisions = { state: this.state, isReady: () => true, raft } as unknown as Decisions;
     const { loadFloorMs: floorMs } = defaultSettings;
     const loads = { ...noLoads, of: (node: string) => this.loads.get(node), floorMs } as unknown as LoadBoard;
-    this.health = new Health(this.context, decisions, loads);
+    const restarts = new Restarts(this.context, this.state);
+    this.nextTerm = () => new Health(this.context, decisions, loads, restarts);
+    this.health = this.nextTerm();
   }
 
   #late = (node: string): number => this.lateMs.get(node) ?? 50;
@@ -135,7 +139,7 @@ describe('a degraded node', () => {
       stage.join('n2', boot);
     }
     stage.run(1_000);
-    stage.health.reset();
+    stage.health = stage.nextTerm();
     expect(stage.run(10_000)).toEqual([expect.stringMatching(/n2 is degraded.*it started again 4 times/)]);
   });
 

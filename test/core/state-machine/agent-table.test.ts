@@ -80,18 +80,20 @@ test('agents of one deployment are listed in the order of their numbers', () => 
 
 test('each reader of changes gets every changed agent once', () => {
   const table = new AgentTable().set('a', agent('a'));
-  const [first, second] = [table.watch(), table.watch()];
-  expect([first.take(), second.take()]).toEqual([undefined, undefined]);
+  const [first, second] = [{}, {}];
+  expect([table.takeChanges(first), table.takeChanges(second)]).toEqual([undefined, undefined]);
   table.set('b', agent('b')).set('b', agent('b')).delete('a');
-  expect(first.take()).toEqual(new Set(['a', 'b']));
-  expect(first.take()).toEqual(new Set());
-  expect(second.take()).toEqual(new Set(['a', 'b']));
+  expect(table.takeChanges(first)).toEqual(new Set(['a', 'b']));
+  expect(table.takeChanges(first)).toEqual(new Set());
+  expect(table.takeChanges(second)).toEqual(new Set(['a', 'b']));
+  table.forgetReaders();
+  expect([table.takeChanges(first), table.takeChanges(second)]).toEqual([undefined, undefined]);
 });
 
 test('a reader that does not ask for long is told to look at all agents, so its list of changes stays small', () => {
   const table = new AgentTable();
-  const changes = table.watch();
-  changes.take();
+  const reader = {};
+  table.takeChanges(reader);
   for (let n = 0; n < 2_000; n++) table.set(`a-${n}`, agent(`a-${n}`)).delete(`a-${n}`);
-  expect(changes.take()).toBeUndefined();
+  expect(table.takeChanges(reader)).toBeUndefined();
 });

@@ -30,7 +30,8 @@ test('a late answer with a result is taken as it is, since it is not run again',
 
 test('a late answer after a reply counts as heard, unless its message was evicted from the awaited ones', () => {
   const results = { get: (id: string) => (id === replyIdOf(message) ? ({ ok: true } as TaskResult) : undefined) };
-  const howAfter = (evicted: string[]) => howToTake({ task, kind: kindOf(task), retry: '' } as never, emptyMailbox, results, evicted);
+  const howAfter = (evicted: string[]) =>
+    howToTake({ task, kind: kindOf(task), retry: '' } as never, emptyMailbox, results, evicted);
   expect(howAfter([])).toBe('heard');
   expect(howAfter([message])).toBe('unknown');
 });

@@ -9,7 +9,14 @@ export const membership: readonly Mutant[] = [
     area,
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
     file: 'node/core/controllers/lease-controller.ts',
-    edits: [{ from: 'this.#leases.clear();', to: 'this.#passMs = Number.POSITIVE_INFINITY;' }],
+    edits: [
+      { from: 'readonly #leases = new Map<string, Lease>();', to: 'readonly #leases: Map<string, Lease>;' },
+      { from: '#passMs = Number.NEGATIVE_INFINITY;', to: '#passMs = Number.POSITIVE_INFINITY;' },
+      {
+        from: 'this.#decisions = decisions;',
+        to: 'this.#decisions = decisions;\n    this.#leases = (decisions as { leases?: Map<string, Lease> }).leases ??= new Map();',
+      },
+    ],
     foundAfter: 34,
   },
   {

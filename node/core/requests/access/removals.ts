@@ -60,7 +60,7 @@ export class Removals {
     // The log has refused an earlier copy, and answers this one the same way.
     if (this.#decisions.state.isDecided(by)) return this.#refuse(asked, errors.outcomeUnknown({ what: 'removal' }));
     // A removal that cannot follow must not cost the node its vote.
-    const isSilent = (other: NodeId): boolean => this.#manager.isSilent(other);
+    const isSilent = (other: NodeId): boolean => this.#manager.term.deadMembers.isSilent(other);
     const error = whyNotRemove(this.#decisions.state, this.#commandFor(order), isSilent);
     if (error !== undefined) return this.#refuse(asked, error);
     this.#asked.add(asked);
@@ -91,7 +91,9 @@ export class Removals {
   #begin(asked: Asked): (() => ConclaveError) | undefined {
     if (asked.isBegun) return undefined;
     const command = this.#commandFor(asked.order);
-    const error = whyNotRemove(this.#decisions.state, command, (node) => this.#manager.mayBeSilent(node));
+    const error = whyNotRemove(this.#decisions.state, command, (node) =>
+      this.#manager.term.deadMembers.mayBeSilent(node),
+    );
     if (error !== undefined) return () => error;
     asked.isBegun = true;
     asked.deadlineMs = this.#context.nowMs + stepWithinMs;
@@ -104,7 +106,7 @@ export class Removals {
     const { state } = this.#decisions;
     const name = nameOf(state, node);
     if (!this.#votes(node)) return undefined;
-    const silent = this.#manager.voters.silentWithout(node);
+    const silent = this.#manager.term.voters.silentWithout(node);
     if (silent !== undefined)
       return () => errors.removalLosesMajority({ node: name, silent: silent.map((voter) => nameOf(state, voter)) });
     if (node === this.#context.self) this.#fitness.stepAside('is being removed');
@@ -160,7 +162,7 @@ export class Removals {
 
   /** A node gets no vote until its removal is decided: a configuration after that entry must not have it as a voter. */
   #onChanged(): void {
-    this.#manager.voters.beingRemoved = new Set(
+    this.#manager.term.voters.beingRemoved = new Set(
       [...this.#asked].flatMap(({ order, isBegun }) => (isBegun ? order.node : [])),
     );
     this.#manager.touch();

@@ -58,7 +58,10 @@ export class Restores {
     this.#codeProposals = codeProposals;
     this.#context = context;
     this.#decisions = decisions;
-    this.uploads = new Uploads(context, decisions, holder, manager);
+    this.uploads = new Uploads(context, decisions, holder, {
+      holdersFor: (agent, unfit) => manager.term.scheduler.holdersFor(agent, unfit),
+      isBeingRemoved: (node) => manager.term.voters.beingRemoved.has(node),
+    });
   }
 
   /** Whether a command that this leader proposes now may be applied during the restore of a whole cluster. */

@@ -34,7 +34,7 @@ interface Upload {
 interface HolderChoice {
   /** Chooses holders for an agent without a host, if possible none of `unfit`. */
   holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[];
-  readonly voters: { readonly beingRemoved: ReadonlySet<NodeId> };
+  isBeingRemoved(node: NodeId): boolean;
 }
 
 /**
@@ -116,7 +116,7 @@ export class Uploads {
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       if (this.#decisions.isProposed('arrival', id)) return;
       // Removals and drains do not know of this copy, so the arrival must not name their nodes.
-      if (copy.holders.some((node) => this.#choice.voters.beingRemoved.has(node))) return;
+      if (copy.holders.some((node) => this.#choice.isBeingRemoved(node))) return;
       const others = this.#insteadOfLeaving(agent, copy.holders);
       if (others !== undefined) return this.#beginCopy(upload, source, others);
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { HolderBoard } from '../../../node/core/controllers/holder-board.ts';
-import { movesUnderWay } from '../../../node/core/controllers/manager.ts';
 import type { MigrationController } from '../../../node/core/controllers/migration-controller.ts';
+import { movesUnderWay } from '../../../node/core/controllers/scheduler.ts';
 import { AgentTable } from '../../../node/core/state-machine/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 
