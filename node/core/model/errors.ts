@@ -662,7 +662,7 @@ const definitions = {
       `The list would lack the items of ${d.silent.join(', ')}, which did not answer in time. Ask again in a moment, ` +
       'or accept an incomplete list with "partial".',
   ),
-  taskFailed: define<{ agent: string; task: string; reason: string }>(
+  taskFailed: define<{ agent: string; task: string; reason: string; cause?: { code: string } }>(
     422,
     'the agent refused the task, or its state or result would be too large; its state is unchanged',
     (d) =>

@@ -9,18 +9,29 @@ export const fromBytes = (bytes: Uint8Array): string => decoder.decode(bytes);
 export const cutText = (text: string, lengthMax: number): string =>
   text.slice(0, (text.codePointAt(lengthMax - 1) ?? 0) > 0xffff ? lengthMax - 1 : lengthMax);
 
+/** A temporary error that the host had to store as a task's result. A task with a new id may succeed. */
+export interface RefusalCause {
+  code: 'backlogFull';
+  what: string;
+  max: number;
+  retryAfterMs: number;
+}
+
 /**
  * Encodes why a task was refused, in the form of a task result. `late`: its time was over and the agent was asked to
  * stop.
  */
-export const reasonBytes = (reason: string, more: { tries?: number; late?: boolean } = {}): Uint8Array =>
-  toBytes(JSON.stringify({ reason, ...more }));
+export const reasonBytes = (
+  reason: string,
+  more: { tries?: number; late?: boolean; cause?: RefusalCause } = {},
+): Uint8Array => toBytes(JSON.stringify({ reason, ...more }));
 
 /** The reverse of `reasonBytes`. Accepts any bytes, since they come from agents and other nodes. */
-export function whyIn(value: Uint8Array): { reason: string; tries: number; late: boolean } {
+export function whyIn(value: Uint8Array): { reason: string; tries: number; late: boolean; cause?: RefusalCause } {
   try {
-    const { reason, tries, late } = JSON.parse(fromBytes(value)) as Record<string, unknown>;
-    return { reason: String(reason), tries: Number(tries ?? 0), late: late === true };
+    const { reason, tries, late, cause } = JSON.parse(fromBytes(value)) as Record<string, unknown>;
+    const why = { reason: String(reason), tries: Number(tries ?? 0), late: late === true };
+    return (cause as RefusalCause | undefined)?.code === 'backlogFull' ? { ...why, cause: cause as RefusalCause } : why;
   } catch {
     return { reason: 'no reason given', tries: 0, late: false };
   }

@@ -1,3 +1,4 @@
+import { isInbox } from '../hub/inbox-name.ts';
 import type { Operation, Outcome } from '../interface/operation.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
@@ -79,9 +80,12 @@ function unmarkedOutcomeOf({
   refusal: code,
 }: MessageOf<'taskAnswer'>): Outcome<'task'> | undefined {
   switch (code) {
-    case '':
+    case '': {
       if (ok) return { ok: true, result: { agent, task, value: value.slice() } };
-      return refusal(errors.taskFailed({ agent, task, reason: whyIn(value).reason }));
+      const { reason, cause } = whyIn(value);
+      // The cause is for the hub, which chooses the ids of its commands. Clients choose theirs, and get the text.
+      return refusal(errors.taskFailed({ agent, task, reason, ...(cause && isInbox(agent) && { cause }) }));
+    }
     case 'resultDropped':
       return refusal(errors.resultDropped({ agent, task }));
     case 'outcomeUnknown':

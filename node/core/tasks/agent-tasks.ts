@@ -307,13 +307,13 @@ export class AgentTasks {
   }
 
   /** Refuses the task without a record, so that it runs when it is sent again. */
-  #turnAway(id: string, { why, full }: NoRoom): void {
+  #turnAway(id: string, { why, full, cause }: NoRoom): void {
     const waiting = this.#takeWaiting(id);
     // A node that sent the task more than once does not trust a refusal without a record, since an earlier copy may
     // still run. It would send the task until its deadline, and each try would run and restart the code. So the refusal
     // is recorded as the task's result.
     const isOnRecord = waiting.some(({ firstSentMs }) => firstSentMs !== undefined);
-    if (isOnRecord) this.#record({ task: id, ok: false, value: reasonBytes(why) }, waiting);
+    if (isOnRecord) this.#record({ task: id, ok: false, value: reasonBytes(why, { cause }) }, waiting);
     else for (const task of waiting) this.#answers.turnAway(task, full);
   }
 

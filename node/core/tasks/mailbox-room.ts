@@ -1,8 +1,7 @@
 import { type AgentMessage, encodeMailbox, type Mailbox, whyTooMuch } from '../model/mailbox.ts';
 import { limits, type Settings } from '../model/settings.ts';
-import { toBytes } from '../primitives/text.ts';
+import { type RefusalCause, toBytes } from '../primitives/text.ts';
 
-const reasonPrefix = 'there is no room now for its messages to other agents: ';
 const retryAfterMs = 1_000;
 
 /**
@@ -15,16 +14,13 @@ export class NoRoom {
   readonly full: { full: string; fullMax: number; retryAfterMs: number };
 
   constructor(full: string, fullMax: number) {
-    this.why = `${reasonPrefix}${full}, at most ${fullMax}`;
+    this.why = `there is no room now for its messages to other agents: ${full}, at most ${fullMax}`;
     this.full = { full, fullMax, retryAfterMs };
   }
-}
 
-/** Parses `NoRoom.why`, which is all that a stored result keeps of the refusal. Undefined for any other reason. */
-export function limitReachedIn(reason: string): { what: string; max: number; retryAfterMs: number } | undefined {
-  if (!reason.startsWith(reasonPrefix)) return undefined;
-  const [what = '', max] = reason.slice(reasonPrefix.length).split(', at most ');
-  return { what, max: Number(max), retryAfterMs };
+  get cause(): RefusalCause {
+    return { code: 'backlogFull', what: this.full.full, max: this.full.fullMax, retryAfterMs };
+  }
 }
 
 interface Outgoing {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { emptyInbox, handleInboxTask } from '../../../node/core/inbox/inbox.ts';
 import { errors } from '../../../node/core/model/errors.ts';
+import type { RefusalCause } from '../../../node/core/primitives/text.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
 import { makeToken } from '../fake-node.ts';
@@ -106,15 +107,15 @@ describe('a message that is repeated under its id', () => {
 
 describe('an inbox under load', () => {
   test('a sender gets 429 also if the lack of room was recorded as the result of its task', async () => {
-    const refusalFor = async (reason: string) => {
-      served.node.answers.task = ({ agent, task }) => errors.taskFailed({ agent, task, reason });
+    const refusalFor = async (why: { reason: string; cause?: RefusalCause }) => {
+      served.node.answers.task = ({ agent, task }) => errors.taskFailed({ agent, task, ...why });
       return await served.send('POST', '/hub/messages', { to: { container: 'worker' }, payload: 1 });
     };
     const what = 'bytes of its messages and timers';
-    const full = await refusalFor(new NoRoom(what, 262_144).why);
+    const full = await refusalFor({ reason: 'in any words', cause: new NoRoom(what, 262_144).cause });
     expect([full.statusCode, full.headers['retry-after']]).toEqual([429, '1']);
     expect(full.json().error).toMatchObject({ code: 'backlogFull', details: { what, max: 262_144 } });
-    expect((await refusalFor('its messages would be too large')).json().error.code).toBe('taskFailed');
+    expect((await refusalFor({ reason: 'its messages would be too large' })).json().error.code).toBe('taskFailed');
   });
 
   test('requests that wait for one inbox share the reads after its step', async () => {

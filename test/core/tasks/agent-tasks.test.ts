@@ -1,8 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
+import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { mergeTaskOf, messageId, replyIdOf } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import { outcomeOf } from '../../../node/core/requests/outcome-codec.ts';
 import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
 import { Stage } from '../agent-tasks-stage.ts';
 
@@ -219,6 +221,18 @@ describe('a task without room for its messages', () => {
     stage.settle();
     expect(stage.answers).toHaveLength(2);
     expect(stage.begun).toHaveLength(1);
+  });
+
+  test('a stored refusal tells the hub its code, and a client only its text', () => {
+    const stage = new Stage();
+    stage.submit('slow');
+    stage.submit('slow', { firstSentMs: 0 });
+    unkept(stage, 'slow');
+    const detailsFor = (agent: string) =>
+      stage.answers.map((answer) => outcomeOf({ ...answer, agent })).map((one) => !one?.ok && one?.error.details);
+    const cause = { code: 'backlogFull', what: noRoom.full.full, max: 256, retryAfterMs: 1_000 };
+    expect(detailsFor(inboxOf('anna'))).toMatchObject([{ cause }]);
+    expect(detailsFor('a')).toEqual([{ agent: 'a', task: 'slow', reason: noRoom.why }]);
   });
 
   test('a retried dead-lettered task is dead-lettered again', () => {

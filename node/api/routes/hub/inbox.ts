@@ -5,8 +5,7 @@ import { ownerOf } from '../../../core/model/access/owner.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import { mayActFor, type RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { commandTaskId } from '../../../core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
-import { limitReachedIn } from '../../../core/tasks/mailbox-room.ts';
+import { fromBytes, type RefusalCause, toBytes } from '../../../core/primitives/text.ts';
 import type { Caller } from '../access.ts';
 import { type Api, perform } from '../route.ts';
 
@@ -50,9 +49,10 @@ export async function command(
     return JSON.parse(fromBytes(value)) as InboxStatus;
   } catch (error) {
     // If a task was sent twice, the host stores a lack of room as its result. The client's retry is a new task and may succeed.
-    const isRefused = error instanceof ConclaveError && error.code === 'taskFailed';
-    const limit = isRefused ? limitReachedIn(String(error.details['reason'])) : undefined;
-    throw limit === undefined ? error : errors.backlogFull(limit);
+    const cause = error instanceof ConclaveError ? (error.details['cause'] as RefusalCause | undefined) : undefined;
+    if (cause?.code !== 'backlogFull') throw error;
+    const { what, max, retryAfterMs } = cause;
+    throw errors.backlogFull({ what, max, retryAfterMs });
   }
 }
 
