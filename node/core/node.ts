@@ -441,6 +441,7 @@ export class Node {
     this.#settle();
     this.#lookForQuorum();
     this.#lookForFreshLog();
+    this.#context.out.runCompletions();
     this.#askToWake();
     return this.#connections.route(this.#removed.filterEffects(this.#context.out.take()));
   }
@@ -518,6 +519,7 @@ export class Node {
       this.#decisions.flush();
       this.#operator.tick();
       this.#sites.reconcile();
+      if (this.#context.out.runCompletions()) continue;
       if (this.#decisions.state.index === before && this.#decisions.raft.lastIndex === proposed) break;
     }
     this.#decisions.flush();

@@ -33,8 +33,6 @@ export class Stage {
   /** Whether the holders confirm the host before its epoch ends. */
   isConfirmed = true;
   recalls = 0;
-  /** The immediate effects of a step, before the code that recorded the step continues. */
-  recorded: () => void = () => {};
 
   /** `kept`: what the holders have of a previous instance. */
   constructor(kept?: readonly TaskResult[]) {
@@ -69,7 +67,6 @@ export class Stage {
     const result = this.tasks.results.marked({ ...step, sequence: ++this.sequence, valueDropped: false });
     this.tasks.results.add(result);
     this.steps.push(result);
-    this.recorded();
     return result;
   }
 

@@ -420,10 +420,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#tasks.onStopped();
   }
 
-  /**
-   * Restarts the code from the current state. Does nothing while the state is still being recovered, nor after the
-   * instance has ended: recording a failed try may itself reveal that a later epoch has sealed the holders.
-   */
+  /** Restarts the code from the current state, unless that state is still being recovered or the instance has ended. */
   restartCode(): void {
     if (this.#phase !== 'sealing' && this.#phase !== 'ended') this.#startCode();
   }

@@ -78,7 +78,7 @@ export class StateReads {
     for (const node of this.#holders) {
       if (confirmed.has(node) || !nodes.includes(node)) continue;
       const body = { agent: this.#agent, epoch: this.#epoch, round };
-      if (node === this.#context.self) onConfirmed(node, this.#holder.confirm(body));
+      if (node === this.#context.self) this.#context.out.complete(() => onConfirmed(node, this.#holder.confirm(body)));
       else this.#context.out.sendUrgent(node, { type: 'confirm', body });
     }
   }

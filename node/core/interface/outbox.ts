@@ -50,6 +50,7 @@ export class Outbox {
   /** The host limits the effects that wait for the disk, and so the length of this list. */
   readonly #pendingBytes: number[] = [];
   #withheldEffects: Effect[] | undefined;
+  readonly #completions: (() => void)[] = [];
 
   /** `onReport` is called for reports that only this node saw. */
   constructor(nowMs = 0, onReport?: (report: Report) => void) {
@@ -93,6 +94,22 @@ export class Outbox {
       this.#onDurable.delete(pending);
       run();
     }
+  }
+
+  /**
+   * Queues what a part of this node answers to another part, as a message between nodes would be queued. So the part that
+   * asked is never entered again in the middle of its own call. The completion runs in the same turn.
+   */
+  complete(completion: () => void): void {
+    this.#completions.push(completion);
+  }
+
+  /** Runs the queued completions, and those that they queue. Returns whether there were any. */
+  runCompletions(): boolean {
+    if (this.#completions.length === 0) return false;
+    for (const completion of this.#completions) completion();
+    this.#completions.length = 0;
+    return true;
   }
 
   get isWithholding(): boolean {

@@ -263,7 +263,7 @@ export class Replication {
     };
     const isFirst = body.full || body.previousEpoch !== this.#epoch;
     if (isFirst && this.#created !== undefined) body.created = this.#created;
-    if (node === self) this.#holder.replicate(body, (answer) => this.onReplicated(node, answer));
+    if (node === self) this.#holder.replicate(body, this.#onLocalAnswer);
     else this.#context.out.sendUrgent(node, { type: 'replicate', body });
   }
 
@@ -297,7 +297,7 @@ export class Replication {
     if (!this.#takeRoom(this.#holder.offerWindows, node, progress, bytes)) return;
     const { self, out } = this.#context;
     if (node !== self) out.sendUrgent(node, { type: 'stateOffer', body: offer });
-    else this.#holder.offer(self, offer, (answer) => this.onReplicated(node, answer), state);
+    else this.#holder.offer(self, offer, this.#onLocalAnswer, state);
   }
 
   #newOffer(): NonNullable<InFlight['offered']> {
@@ -331,6 +331,13 @@ export class Replication {
   copiedBy(node: NodeId): number {
     return this.#progress.get(node)?.inFlight?.offered?.copied ?? 0;
   }
+
+  /** The local holder accepts after its write, but refuses at once. `pump` must call back into no caller. */
+  readonly #onLocalAnswer = (answer: MessageOf<'replicated'>): void => {
+    const { self, out } = this.#context;
+    if (answer.accepted) this.onReplicated(self, answer);
+    else out.complete(() => this.onReplicated(self, answer));
+  };
 
   onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
     const progress = this.#progress.get(from);

@@ -9,7 +9,6 @@ import { reasonBytes, whyIn } from '../primitives/text.ts';
 import type { TaskAside, TaskResult } from '../wire/message.ts';
 import type { NoRoom } from './mailbox-room.ts';
 import { RecentSteps } from './recent-steps.ts';
-import { ReentrancyGuard } from './reentrancy-guard.ts';
 import type { ResultAges } from './result-ages.ts';
 import { isAnswered, isOver, ResultTable } from './result-table.ts';
 import { RunningTasks } from './running-tasks.ts';
@@ -50,8 +49,6 @@ export class AgentTasks {
   #queue = new TaskQueue();
   readonly #answers: TaskAnswers;
   readonly #confirmation: SharedConfirmation;
-  /** Requests to cancel tasks that were behind another one and have come back without having started. */
-  #returnedCancels: { task: string; done: CancelDone }[] = [];
   #results: ResultTable;
   readonly #ages: ResultAges;
   #recent: RecentSteps;
@@ -60,7 +57,6 @@ export class AgentTasks {
   #heldTask: { task: QueuedTask; sequence: number; tries: number } | undefined;
   /** Number of tasks that are still to start with a durable record, see `carefulTasks`. */
   #carefulCount = 0;
-  readonly #guard = new ReentrancyGuard(() => this.#beginNext());
 
   constructor({ context, agent, ages, instance, runner, clients }: AgentTasksInit) {
     this.#context = context;
@@ -182,10 +178,6 @@ export class AgentTasks {
 
   /** Starts all tasks that can start now. */
   pump(): void {
-    this.#guard.take();
-  }
-
-  #beginNext(): void {
     while (this.#runningTasks.hasRoom(this.#context.nowMs) && this.#instance.mayBegin()) {
       if (this.#heldTask !== undefined && !this.#beginHeld(this.#heldTask)) return;
       const task = this.#queue.take();
@@ -236,10 +228,8 @@ export class AgentTasks {
   #hold(task: QueuedTask, tries: number, aside?: TaskAside): void {
     task.wasCutShort = undefined;
     const begun = aside === undefined ? { tries } : { aside, ...this.#contentOf(task) };
-    const queue = this.#queue;
     const { sequence } = this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, ...begun });
-    if (queue === this.#queue) this.#heldTask = { task, sequence, tries };
-    else this.#answers.refuse(task, 'agentNotReady');
+    this.#heldTask = { task, sequence, tries };
   }
 
   /**
@@ -295,15 +285,17 @@ export class AgentTasks {
    * `NoRoom` refuses the task for now, but an operator's retry is dead-lettered again.
    */
   onUnkept(id: string, why: string | NoRoom): void {
-    this.#guard.take(() => {
-      if (typeof why === 'string') this.onRan(id, false, reasonBytes(why));
-      else if (this.#runningTasks.get(id)?.task.retry) return this.onFailed(why.why);
-      this.onStopped();
-      if (typeof why === 'string') return;
+    if (typeof why === 'string') {
+      this.onRan(id, false, reasonBytes(why));
+      this.#takeBackAll();
+    } else if (this.running(id)?.retry) this.onFailed(why.why);
+    else {
+      this.#takeBackAll();
       this.#turnAway(id, why);
       // A message stays in the mailbox until its reply has run, so clients' tasks ahead of the reply would be refused too.
       this.#queue.expedite(({ kind }) => kind.type === 'reply');
-    });
+    }
+    this.pump();
   }
 
   /** Refuses the task without a record, so that it runs when it is sent again. */
@@ -325,9 +317,10 @@ export class AgentTasks {
     const [failed, ...behind] = this.#runningTasks.takeAll();
     if (failed === undefined) return;
     const isTried = !innocent || failed.cancels.length > 0;
-    this.#putBack(isTried ? behind : [failed, ...behind]);
+    const returned = isTried ? behind : [failed, ...behind];
+    this.#putBack(returned);
     if (isTried) this.#endTry(failed, reason);
-    this.#cancelReturned();
+    this.#cancelReturned(returned);
   }
 
   #endTry(failed: RunningTask, reason: string): void {
@@ -350,30 +343,28 @@ export class AgentTasks {
   /** The code returned these tasks without starting them. */
   onReturned(ids: readonly string[], cause: ReturnCause): void {
     const { first } = this.#runningTasks;
-    this.#guard.take(() => {
-      this.#putBack(this.#runningTasks.giveBack(ids, cause, this.#context.nowMs));
-      this.#cancelReturned();
-      this.#cancelFirst(first);
-    });
+    const returned = this.#runningTasks.giveBack(ids, cause, this.#context.nowMs);
+    this.#putBack(returned);
+    this.#cancelReturned(returned);
+    this.#cancelFirst(first);
+    this.pump();
   }
 
   /** The code gets no more requests: all tasks that it was given go back to the queue. */
   onStopped(): void {
-    this.#guard.take(() => {
-      this.#putBack(this.#runningTasks.takeAll());
-      this.#cancelReturned();
-    });
+    this.#takeBackAll();
+    this.pump();
   }
 
-  /**
-   * All tasks go back to the queue before anything is recorded: recording may reveal that another host took over, and
-   * that ends everything that waits here.
-   */
+  #takeBackAll(): void {
+    const returned = this.#runningTasks.takeAll();
+    this.#putBack(returned);
+    this.#cancelReturned(returned);
+  }
+
   #putBack(given: readonly RunningTask[]): void {
-    for (const { task } of given) this.#queue.putBack(task);
-    for (const { task, cancels } of given)
-      for (const done of cancels) this.#returnedCancels.push({ task: task.task, done });
     for (const { task, tries } of given) {
+      this.#queue.putBack(task);
       if (tries > 0) this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, tries: tries - 1 });
     }
   }
@@ -401,8 +392,7 @@ export class AgentTasks {
     const isSame = (other: QueuedTask): boolean => other.task === task.task && other.retry === task.retry;
     const answered = task.retry === '' ? [task] : [task, ...this.#queue.remove(isSame)];
     const step = { task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) };
-    const result = this.#record(step, answered);
-    if (result === undefined) return;
+    this.#record(step, answered);
     this.reportSetAside(task.task, tries, shortReason, before);
   }
 
@@ -429,19 +419,11 @@ export class AgentTasks {
 
   // ---- answers ----
 
-  /**
-   * Records a step that answers these tasks. Undefined when recording revealed that another host took over; the tasks
-   * are refused then.
-   */
-  #record(step: StepDraft, tasks: readonly QueuedTask[], changes?: StepChanges): TaskResult | undefined {
-    const queue = this.#queue;
+  /** Records a step that answers these tasks. */
+  #record(step: StepDraft, tasks: readonly QueuedTask[], changes?: StepChanges): TaskResult {
     const result = this.#instance.recordTask(step, changes);
-    const isEnded = queue !== this.#queue;
-    for (const task of tasks) {
-      if (isEnded) this.#answers.refuse(task, 'agentNotReady');
-      else this.#answers.awaitNew(task, result);
-    }
-    return isEnded ? undefined : result;
+    for (const task of tasks) this.#answers.awaitNew(task, result);
+    return result;
   }
 
   /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */
@@ -458,7 +440,8 @@ export class AgentTasks {
 
   /** Cancels a task that waits here or elsewhere, is dead-lettered, or runs, if its code lets it. */
   cancel(id: string, done: CancelDone, waitsElsewhere = false): void {
-    this.#guard.take(() => this.#cancel(id, done, waitsElsewhere));
+    this.#cancel(id, done, waitsElsewhere);
+    this.pump();
   }
 
   #cancel(id: string, done: CancelDone, waitsElsewhere: boolean): void {
@@ -496,7 +479,6 @@ export class AgentTasks {
     }
     const step = { task: id, ok: false, value: reasonBytes('it was cancelled'), cancelled: true };
     const result = this.#record(step, waiting);
-    if (result === undefined) return this.#refuseCancels([done]);
     this.#answerCancel(result, done, { ok: true, was: isAside ? 'setAside' : 'waiting' });
   }
 
@@ -507,18 +489,13 @@ export class AgentTasks {
   }
 
   /** Cancels the tasks that have come back and have cancel requests. */
-  #cancelReturned(): void {
-    for (let wish = this.#returnedCancels.shift(); wish !== undefined; wish = this.#returnedCancels.shift()) {
-      this.#cancel(wish.task, wish.done, false);
-    }
+  #cancelReturned(returned: readonly RunningTask[]): void {
+    for (const { task, cancels } of returned) for (const done of cancels) this.#cancel(task.task, done, false);
   }
 
-  /**
-   * Answers the cancel requests of a task that has ended. `result`: its last step; undefined if another host took over.
-   */
-  #answerCancels({ task, cancels }: RunningTask, result: TaskResult | undefined): void {
+  /** Answers the cancel requests of a task that has ended. `result`: its last step. */
+  #answerCancels({ task, cancels }: RunningTask, result: TaskResult): void {
     if (cancels.length === 0) return;
-    if (result === undefined) return this.#refuseCancels(cancels);
     const error = errors.taskOver({ agent: this.#agent, task: task.task });
     const cancelled: Cancelled = result.cancelled === true ? { ok: true, was: 'running' } : { ok: false, error };
     for (const done of cancels) this.#answerCancel(result, done, cancelled);
@@ -596,9 +573,7 @@ export class AgentTasks {
     this.#heldTask = undefined;
     // The instance may continue later. In a new queue no key is blocked by a task that nobody runs.
     this.#queue = new TaskQueue();
-    const returned = this.#returnedCancels.map(({ done }) => done);
-    this.#returnedCancels = [];
-    this.#refuseCancels([...running.flatMap(({ cancels }) => cancels), ...returned]);
+    this.#refuseCancels(running.flatMap(({ cancels }) => cancels));
     return tasks;
   }
 }

@@ -7,7 +7,10 @@ import type { QueuedTask } from './task-queue.ts';
 /** A step of the replicated state before it has its sequence number. */
 export type StepDraft = Omit<TaskResult, 'sequence' | 'valueDropped'> & { valueDropped?: boolean };
 
-/** The instance of the agent, as its tasks see it. */
+/**
+ * The instance of the agent, as its tasks see it. No method calls into `AgentTasks` before it returns: what the holders
+ * answer, such as that another host took over, comes as a message or a completion (`Outbox.complete`).
+ */
 export interface TaskHost {
   /** Whether a task can start now. */
   mayBegin(): boolean;

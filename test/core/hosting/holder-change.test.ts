@@ -70,6 +70,7 @@ class Stage {
     for (let isQuiet = false; !isQuiet;) {
       isQuiet = true;
       for (const [id, { context }] of this.#nodes) {
+        context.out.runCompletions();
         for (const effect of context.out.take()) {
           isQuiet = false;
           if (id === 'n1') this.wanted.push(effect);

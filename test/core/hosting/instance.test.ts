@@ -72,6 +72,7 @@ function recovering(planned = false, version = 1) {
   /** Completes all writes, with their consequences. */
   const sync = (): string[] => {
     for (const id of batches.splice(0)) out.persisted(id);
+    out.runCompletions();
     const effects = out.take();
     for (const effect of effects) if (effect.type === 'persist') batches.push(effect.id);
     return [...effects.map(({ type }) => type), ...(batches.length > 0 ? sync() : [])];
@@ -141,7 +142,7 @@ describe('an instance', () => {
     expect(out.take().map(({ type }) => type)).toContain('startAgent');
   });
 
-  test('an instance that learns of a later epoch while it records a failed try is not restarted', () => {
+  test('an instance that learns of a later epoch while it records a failed try ends in the same turn', () => {
     const { instance, holder, out, sync } = recovering(true);
     sync();
     instance.onStarted(new Uint8Array([1]));
@@ -162,9 +163,12 @@ describe('an instance', () => {
     holder.seal('a', 7, undefined, () => {});
     sync();
     instance.onFailed('it crashed');
+    expect(instance.hasEnded).toBe(false);
+    out.runCompletions();
+    expect([instance.hasEnded, instance.queueDepth]).toEqual([true, 0]);
     const types = out.take().map(({ type }) => type);
-    expect(types).toContain('stopAgent');
-    expect(types).not.toContain('startAgent');
+    expect(types.at(-1)).toBe('stopAgent');
+    expect(types).not.toContain('runTask');
   });
 
   test('an instance of an older epoch is not restarted when its failure is reported', () => {

@@ -30,6 +30,7 @@ class Scene {
   begin(sequence: number): number {
     const shown = (read: { sequence: number } | undefined): void => void this.shown.push(read?.sequence);
     this.reads.begin(sequence, this.#state, shown, (node, body) => this.reads.onConfirmed(node, body));
+    this.#out.runCompletions();
     for (const effect of this.#out.take()) {
       if (effect.type === 'send' && effect.to === 'n2' && effect.message.type === 'confirm') {
         return effect.message.body.round;

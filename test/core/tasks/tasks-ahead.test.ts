@@ -17,17 +17,6 @@ function submit(stage: Stage, ...tasks: string[]): void {
   for (const task of tasks) stage.submit(task);
 }
 
-/** Another host has taken over while the next step is being recorded. Returns the tasks that were given up. */
-function deposeAtNextStep(stage: Stage): QueuedTask[] {
-  const given: QueuedTask[] = [];
-  stage.recorded = () => {
-    stage.recorded = () => {};
-    stage.ready = false;
-    given.push(...stage.tasks.end());
-  };
-  return given;
-}
-
 /** Callers that were told to send their tasks elsewhere. */
 const refused = (stage: Stage, given: readonly QueuedTask[]): string[] =>
   [...given, ...stage.answers.filter(({ refusal }) => refusal === 'agentNotReady')].map(({ task }) => task).sort();
@@ -329,7 +318,7 @@ describe('recalled tasks', () => {
   });
 });
 
-describe('callers of an instance that is replaced while it records a step', () => {
+describe('callers of an instance that is replaced before its last step is durable', () => {
   test('the callers of a cancelled task, and of returned tasks, are told', () => {
     const stage = stageOf();
     submit(stage, 'a', 'b', 'c', 'd');
@@ -337,8 +326,8 @@ describe('callers of an instance that is replaced while it records a step', () =
     for (const task of ['b', 'd']) {
       stage.tasks.cancel(task, (cancelled) => wishes.push(cancelled.ok ? cancelled.was : cancelled.error.code));
     }
-    const given = deposeAtNextStep(stage);
     stage.tasks.onReturned(['b', 'c', 'd'], 'recall');
+    const given = stage.tasks.end();
     expect(refused(stage, given)).toEqual(['a', 'b', 'c', 'd']);
     expect(wishes).toEqual(['agentNotReady', 'agentNotReady']);
     expect(stage.tasks.length).toBe(0);
@@ -352,8 +341,8 @@ describe('callers of an instance that is replaced while it records a step', () =
     submit(stage, 'a', 'b', 'c');
     const wishes: string[] = [];
     if (isCancelled) stage.tasks.cancel('a', (one) => wishes.push(one.ok ? one.was : one.error.code));
-    const given = deposeAtNextStep(stage);
     stage.tasks.onFailed('it crashed');
+    const given = stage.tasks.end();
     expect(refused(stage, given)).toEqual(['a', 'b', 'c']);
     expect(wishes).toEqual(isCancelled ? ['agentNotReady'] : []);
     expect(stage.tasks.length).toBe(0);
@@ -362,30 +351,16 @@ describe('callers of an instance that is replaced while it records a step', () =
   test('the callers of a completed task are told', () => {
     const stage = stageOf();
     submit(stage, 'a', 'b');
-    const given = deposeAtNextStep(stage);
     stage.tasks.onRan('a', true, new Uint8Array(0));
+    const given = stage.tasks.end();
     expect(refused(stage, given)).toEqual(['a', 'b']);
   });
 
   test('the callers of a task that begins alone are told', () => {
     const stage = new Stage([]);
-    const given = deposeAtNextStep(stage);
     stage.submit('a');
+    const given = stage.tasks.end();
     expect(refused(stage, given)).toEqual(['a']);
     expect(stage.tasks.length).toBe(0);
   });
-});
-
-test('a step that leads directly to the next begin holds no other task back', () => {
-  const stage = new Stage([]);
-  stage.ready = false;
-  submit(stage, 'a', 'b', 'c');
-  stage.ready = true;
-  stage.recorded = () => stage.tasks.pump();
-  stage.tasks.pump();
-  for (let i = 0; i < 3; i++) {
-    stage.settle();
-    stage.done();
-  }
-  expect(stage.told).toEqual(['a done', 'b done', 'c done']);
 });
