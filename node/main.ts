@@ -69,12 +69,12 @@ import { announceWithoutNode, lastMessagesMs } from './runtime/network/last-mess
 import { isLoopback } from './runtime/network/member-addresses.ts';
 import { removeRunningNote, writeRunningNote } from './runtime/network/running-note.ts';
 import { createTransport, ListenFailed } from './runtime/network/transport.ts';
-import { createNodeCodeRunner } from './runtime/node-code/node-code-runner.ts';
+import { NodeCodeRunner } from './runtime/node-code/node-code-runner.ts';
 import { createProcessRunner } from './runtime/processes/process-runner.ts';
 import { ownProgram } from './runtime/program.ts';
 import { RegistrantCalls } from './runtime/registrants/registrant-calls.ts';
 import { createRemoteRunner } from './runtime/remote/remote-runner.ts';
-import type { Runner, RunnerEvents, Transport } from './runtime/runner/ports.ts';
+import type { OnReport, Runner, Transport } from './runtime/runner/ports.ts';
 import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
 import { thrownText } from './runtime/runner/thrown-text.ts';
@@ -293,7 +293,7 @@ async function loadEarlierApi(environment: Environment): Promise<Extension | und
 }
 
 interface RunnerHooks {
-  events: RunnerEvents;
+  onReport: OnReport;
   printed(agent: string, line: string): void;
   node(): Node | undefined;
   ask: LiveHost['ask'];
@@ -302,7 +302,7 @@ interface RunnerHooks {
 function createRunner(
   environment: Environment,
   parts: Parts,
-  { events, printed, node, ask }: RunnerHooks,
+  { onReport, printed, node, ask }: RunnerHooks,
   logger: Logger,
   reportEvent: ReportEvent,
 ): Runner {
@@ -318,14 +318,14 @@ function createRunner(
   const warned = (warning: string): void => logger.warn({ warning }, `the container engine warns: ${warning}`);
   const left = (reason: string): void =>
     logger.warn({ reason }, 'files that agents left cannot be removed: tried again at the next start');
-  return createRunnerByKind(events, (events) => ({
+  return createRunnerByKind(onReport, (onReport) => ({
     workers: new TypeProcesses({
       program: new URL('./agents-program.mjs', import.meta.url),
       workerUrl: new URL('./worker.mjs', import.meta.url),
       confinement,
       environment: process.env,
       variables,
-      events,
+      onReport,
       log,
       table: new ProcessTable(join(dataDirectory, 'processes', 'threads'), isFirstToGo),
       scratch: new Scratch({ directory: join(dataDirectory, 'processes', 'files'), trouble: left }),
@@ -339,18 +339,18 @@ function createRunner(
       interpreters,
       confinement,
       variables,
-      events,
+      onReport,
       log,
       trouble: left,
     }),
-    nodeCode: createNodeCodeRunner(events, async (instance) =>
+    nodeCode: new NodeCodeRunner(onReport, async (instance) =>
       nodeCodeOf(instance.source) === 'blobs'
         ? createShard(instance.agent, ask)
         : flows.createAgent(instance, (line) => log(instance.agent, line)),
     ),
     remote: createRemoteRunner({
       client: registrantCalls.client,
-      events,
+      onReport,
       isNeededAt: (agent, url) => node()?.isPlacedAt(agent, url) === true,
     }),
     containers:
@@ -360,7 +360,7 @@ function createRunner(
         node: transport.self,
         admitted: admission.promise,
         ...containers,
-        events,
+        onReport,
         log,
         trouble,
         warned,
@@ -430,12 +430,12 @@ function createHost(
     transport,
     store,
     keys,
-    createRunner: (events, printed) => {
+    createRunner: (onReport, printed) => {
       const hooks = { printed, node: () => host.node, ask: (operation: Operation) => host.ask(operation) };
-      const byKind = (events: RunnerEvents) => createRunner(environment, parts, { ...hooks, events }, log, reportEvent);
-      const create = (events: RunnerEvents) => gateway.agents.around(events, byKind);
+      const byKind = (onReport: OnReport) => createRunner(environment, parts, { ...hooks, onReport }, log, reportEvent);
+      const create = (onReport: OnReport) => gateway.agents.around(byKind, onReport);
       const isOfHome = (agent: string): boolean => host.node?.isOfHome(agent) === true;
-      runner = new BlobRunner({ events, create, blobs, files: codeFiles, isOfHome });
+      runner = new BlobRunner({ onReport, create, blobs, files: codeFiles, isOfHome });
       return runner;
     },
     createNode: (at) => {

@@ -21,7 +21,7 @@ import type { NodeId, Topic, TraceContext } from '../core/wire/message.ts';
 import type { KeyStore } from './keys/key-store.ts';
 import { HostMetrics, type Present } from './metrics/host-metrics.ts';
 import { lastMessagesMs } from './network/last-message.ts';
-import type { Runner, RunnerEvents, Store, Transport, TransportEvents } from './runner/ports.ts';
+import type { OnReport, Runner, RunnerReport, Store, Transport, TransportEvents } from './runner/ports.ts';
 import type { LinkEffect } from './sites/link-node.ts';
 import type { NodeSpans } from './tracing/node-spans.ts';
 
@@ -29,8 +29,8 @@ export interface LiveHostInit {
   transport: Transport;
   store: Store;
   keys: Pick<KeyStore, 'keep'>;
-  /** Creates the runner, which reports to `events`, and passes each line that an agent prints to `printed`. */
-  createRunner(events: RunnerEvents, printed: (agent: string, line: string) => void): Runner;
+  /** Creates the runner, which reports to `onReport`, and passes each line that an agent prints to `printed`. */
+  createRunner(onReport: OnReport, printed: (agent: string, line: string) => void): Runner;
   /** Creates the node. `at`: time of its start. */
   createNode(at: Instant): Node;
   onReport(report: Report): void;
@@ -67,6 +67,8 @@ const askedMax = 20_000;
  */
 const orderedMax = 200_000;
 const invalidLoggedMax = 100;
+/** Reports that a recovery or a move waits for. All others of one turn are handled together. */
+const awaitedReports: ReadonlySet<RunnerReport['type']> = new Set(['agentStarted', 'agentPrepared', 'agentFailed']);
 const protocolAdvice = 'stop the nodes of the older release, and start them with the newer one';
 
 /**
@@ -105,19 +107,10 @@ export class LiveHost {
   constructor(init: LiveHostInit) {
     this.#init = init;
     this.#foundBatch = init.store.batch;
-    const events: RunnerEvents = {
-      chunk: (agent, epoch, bytes) => this.#gather({ type: 'stateChunk', agent, epoch, bytes }),
-      started: (agent, epoch, state) => this.dispatch({ type: 'agentStarted', agent, epoch, state }),
-      ran: (agent, epoch, task, ok, value, state, outputs) =>
-        this.#gather({ type: 'taskRan', agent, epoch, task, ok, value, state, outputs }),
-      returned: (agent, epoch, tasks, cause) => this.#gather({ type: 'tasksReturned', agent, epoch, tasks, cause }),
-      progress: (agent, epoch, task, value) => this.#gather({ type: 'taskProgress', agent, epoch, task, value }),
-      queried: (request, answer) => this.#gather({ type: 'agentQueried', request, answer }),
-      prepared: (agent, migration, reason) => this.dispatch({ type: 'agentPrepared', agent, migration, reason }),
-      failed: (agent, epoch, reason, innocent, atRest) =>
-        this.dispatch({ type: 'agentFailed', agent, epoch, reason, innocent, atRest }),
-    };
-    this.#runner = init.createRunner(events, (agent, line) => this.#onPrinted(agent, line));
+    this.#runner = init.createRunner(
+      (report) => (awaitedReports.has(report.type) ? this.dispatch(report) : this.#gather(report)),
+      (agent, line) => this.#onPrinted(agent, line),
+    );
   }
 
   /** A line waits for the next event, so that printing wakes nothing. A request for the output is such an event. */
@@ -369,25 +362,16 @@ export class LiveHost {
       case 'keepKeys':
         return this.#keepKeys(effect);
       case 'startAgent':
-        return this.#runner.start(effect);
       case 'stopAgent':
-        return this.#runner.stop(effect.agent, effect.epoch);
       case 'renewAgent':
-        return this.#runner.renew(effect.agent, effect.from, effect.epoch);
       case 'prepareAgent':
-        return this.#runner.prepare(effect);
       case 'releaseAgent':
-        return this.#runner.release(effect.agent, effect.migration);
       case 'keepThreads':
-        return this.#runner.keep?.(effect.threads, effect.weights);
       case 'runTask':
-        return this.#runner.run(effect.agent, effect.epoch, effect.task, effect.payload, effect);
       case 'queryAgent':
-        return this.#runner.query?.(effect.agent, effect.epoch, effect.request, effect.question);
       case 'recallTasks':
-        return this.#runner.recall(effect.agent, effect.epoch);
       case 'cancelTask':
-        return this.#runner.cancel(effect.agent, effect.epoch, effect.task);
+        return this.#runner.send(effect);
       case 'progress':
         return this.#openRequests.get(effect.request)?.progress?.(effect.number, effect.value);
       case 'reply': {

@@ -1,7 +1,7 @@
 import { nodeCodeOf } from '../core/model/flows/node-code.ts';
 import type { RunnableCode } from '../core/model/version-change.ts';
-import type { Runner, RunnerEvents } from './runner/ports.ts';
-import { instanceKey } from './runner/runner-instances.ts';
+import type { OnReport, OrderOf, Runner } from './runner/ports.ts';
+import { InstanceMap } from './runner/runner-instances.ts';
 
 export interface Runners {
   workers: Runner;
@@ -20,70 +20,47 @@ function runnerFor(runners: Runners, { interpreter, container, remote, source }:
   return nodeCodeOf(source) === undefined ? runners.workers : runners.nodeCode;
 }
 
-/**
- * Combines the runners into one: for remote agents, for agents with a container, for agents with an interpreter, and
- * for all others. `create` makes them with the events that they have to report to.
- */
-export function createRunnerByKind(events: RunnerEvents, create: (events: RunnerEvents) => Runners): Runner {
+/** Combines the runners into one, which passes each order to the runner for the agent's kind of code. */
+export function createRunnerByKind(onReport: OnReport, create: (onReport: OnReport) => Runners): Runner {
   /** The runner of each instance that was started and has neither been stopped nor failed. */
-  const runnerOf = new Map<string, Runner>();
-  const runners = create({
-    ...events,
-    failed(agent, epoch, ...rest) {
-      runnerOf.delete(instanceKey(agent, epoch));
-      events.failed(agent, epoch, ...rest);
-    },
+  const runnerOf = new InstanceMap<Runner>();
+  const runners = create((report) => {
+    if (report.type === 'agentFailed') runnerOf.take(report);
+    onReport(report);
   });
   const all = (Object.values(runners) as (Runner | undefined)[]).filter((runner) => runner !== undefined);
 
-  const stop = (agent: string, epoch: number): void => {
-    const key = instanceKey(agent, epoch);
-    runnerOf.get(key)?.stop(agent, epoch);
-    runnerOf.delete(key);
+  const start = (order: OrderOf<'startAgent'>): void => {
+    const { agent, epoch } = order;
+    runnerOf.take(order)?.send({ type: 'stopAgent', agent, epoch });
+    const runner = runnerFor(runners, order);
+    if (runner === undefined) {
+      const reason = 'it cannot be started: this node runs no containers';
+      setImmediate(() => onReport({ type: 'agentFailed', agent, epoch, reason, innocent: false, atRest: true }));
+      return;
+    }
+    runnerOf.set(order, runner);
+    runner.send(order);
   };
 
   return {
-    start(instance) {
-      const { agent, epoch } = instance;
-      stop(agent, epoch);
-      const runner = runnerFor(runners, instance);
-      if (runner === undefined) {
-        const reason = 'it cannot be started: this node runs no containers';
-        setImmediate(() => events.failed(agent, epoch, reason, false, true));
-        return;
+    send(order) {
+      switch (order.type) {
+        case 'startAgent':
+          return start(order);
+        case 'stopAgent':
+          return runnerOf.take(order)?.send(order);
+        case 'renewAgent':
+          return runnerOf.renew(order)?.send(order);
+        case 'prepareAgent':
+          return runnerFor(runners, order)?.send(order);
+        case 'releaseAgent':
+        case 'keepThreads':
+          for (const runner of all) runner.send(order);
+          return;
+        default:
+          return runnerOf.get(order)?.send(order);
       }
-      runnerOf.set(instanceKey(agent, epoch), runner);
-      runner.start(instance);
-    },
-    run(agent, epoch, ...task) {
-      runnerOf.get(instanceKey(agent, epoch))?.run(agent, epoch, ...task);
-    },
-    query(agent, epoch, ...query) {
-      runnerOf.get(instanceKey(agent, epoch))?.query?.(agent, epoch, ...query);
-    },
-    recall(agent, epoch) {
-      runnerOf.get(instanceKey(agent, epoch))?.recall(agent, epoch);
-    },
-    cancel(agent, epoch, task) {
-      runnerOf.get(instanceKey(agent, epoch))?.cancel(agent, epoch, task);
-    },
-    stop,
-    renew(agent, from, epoch) {
-      const runner = runnerOf.get(instanceKey(agent, from));
-      if (runner === undefined) return;
-      runnerOf.delete(instanceKey(agent, from));
-      runnerOf.set(instanceKey(agent, epoch), runner);
-      runner.renew(agent, from, epoch);
-    },
-    prepare(what) {
-      runnerFor(runners, what)?.prepare(what);
-    },
-    // The runners that prepared nothing ignore this.
-    release(agent, migration) {
-      for (const runner of all) runner.release(agent, migration);
-    },
-    keep(threads, weights) {
-      runners.workers.keep?.(threads, weights);
     },
     async stopAll() {
       await Promise.all(all.map((runner) => runner.stopAll()));

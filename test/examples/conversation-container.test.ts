@@ -55,7 +55,7 @@ describeWithDocker('the conversation agent in a container', () => {
       if (typeof container === 'string') throw new Error(container);
       expect([type, source, container.image]).toEqual(['conversation-container', undefined, 'conversation-agent:1']);
       const init = { directory, node: `example-${process.pid}`, socketPath: engineSocket, images: [image] };
-      stage = new RunnerStage((events, log) => createContainerRunner({ ...init, events, log }));
+      stage = new RunnerStage((onReport, log) => createContainerRunner({ ...init, onReport, log }));
       const order = { agent: 'a', agentType: type, source: '', container: { ...container, image } };
       stage.runner.start({ ...order, epoch: 1, state: undefined });
       const first = await stage.run('a', 't1', { say: 'what is 6 * 7?' });

@@ -33,7 +33,7 @@ describe.skipIf(python === undefined)('the conversation agent, where there is py
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'conversation-'));
     const interpreters = new Map([['python3', python ?? '']]);
-    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
+    stage = new RunnerStage((onReport, log) => createProcesses({ directory, interpreters, onReport, log }));
   });
 
   afterEach(async () => {

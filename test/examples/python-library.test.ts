@@ -45,7 +45,9 @@ describe.skipIf(python === undefined)('an agent with conclave_agent.py', () => {
     // The locks of `multiprocessing` are files there.
     const grants = [{ type: '*', path: '/dev/shm', isWritable: true }];
     const confinement = createConfinement({ interpreters: [...interpreters.values()], grants });
-    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, confinement, events, log }));
+    stage = new RunnerStage((onReport, log) =>
+      createProcesses({ directory, interpreters, confinement, onReport, log }),
+    );
     failure = stage.failure('a');
   });
 

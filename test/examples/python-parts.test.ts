@@ -8,9 +8,10 @@ import { whatIsTooLarge } from '../../node/core/hosting/state-size.ts';
 import { defaultSettings } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { type ProcessLimits } from '../../node/runtime/processes/process-runner.ts';
-import type { Runner, StartedInstance } from '../../node/runtime/runner/ports.ts';
+import type { StartedInstance } from '../../node/runtime/runner/ports.ts';
 import { findPython } from '../python.ts';
 import { createProcesses } from '../runtime/agents-kit.ts';
+import { byType, type OrderedRunner, ordering } from '../runtime/runner-stage.ts';
 
 const python = findPython();
 const copyIn = (example: string) =>
@@ -43,7 +44,7 @@ const inBytes = programOf(`
         return bytearray(kept)`);
 
 let directory: string;
-let runner: Runner;
+let runner: OrderedRunner;
 /** The state as the core keeps it. */
 let state: AgentState;
 let outcomes: { value?: string; refusal?: string; sentBytes?: number }[];
@@ -53,32 +54,26 @@ const nextOutcome = () => vi.waitUntil(() => outcomes.shift(), { interval: 2, ti
 
 function create(limits: Partial<ProcessLimits> = {}): void {
   const chunks = new StateChunks(defaultSettings.statePartBytes);
-  runner = createProcesses({
-    directory,
-    interpreters: new Map([['python3', python?.program ?? '']]),
-    limits,
-    events: {
-      chunk: (_agent, _epoch, bytes) => chunks.add(bytes),
-      started(_agent, _epoch, bytes) {
-        const ahead = chunks.take();
-        if (bytes.byteLength > 0) state.begin(bytes, undefined, ahead);
-        outcomes.push({});
-      },
-      ran(_agent, _epoch, _task, ok, value, update) {
-        const change = state.changeIn(update, ok, chunks.take());
-        if (change === 'wrong') return void outcomes.push({ refusal: 'a change of another state' });
-        const refusal = ok ? whatIsTooLarge(value.subarray(0, 200), state.lengthAfter(change)) : fromBytes(value);
-        if (refusal !== undefined) return void outcomes.push({ refusal });
-        const sentBytes = lengthOfChunks(change?.chunks) + (change?.inserted.byteLength ?? 0);
-        state.apply(1, { own: change, mailbox: state.mailbox });
-        outcomes.push({ value: fromBytes(value), sentBytes });
-      },
-      failed: (_agent, _epoch, refusal) => outcomes.push({ refusal }),
-      returned() {},
-      progress() {},
-      prepared() {},
+  const onReport = byType({
+    stateChunk: ({ bytes }) => chunks.add(bytes),
+    agentStarted({ state: bytes }) {
+      const ahead = chunks.take();
+      if (bytes.byteLength > 0) state.begin(bytes, undefined, ahead);
+      outcomes.push({});
     },
+    taskRan({ ok, value, state: update }) {
+      const change = state.changeIn(update, ok, chunks.take());
+      if (change === 'wrong') return void outcomes.push({ refusal: 'a change of another state' });
+      const refusal = ok ? whatIsTooLarge(value.subarray(0, 200), state.lengthAfter(change)) : fromBytes(value);
+      if (refusal !== undefined) return void outcomes.push({ refusal });
+      const sentBytes = lengthOfChunks(change?.chunks) + (change?.inserted.byteLength ?? 0);
+      state.apply(1, { own: change, mailbox: state.mailbox });
+      outcomes.push({ value: fromBytes(value), sentBytes });
+    },
+    agentFailed: ({ reason }) => outcomes.push({ refusal: reason }),
   });
+  const interpreters = new Map([['python3', python?.program ?? '']]);
+  runner = ordering(createProcesses({ directory, interpreters, limits, onReport }));
 }
 
 /** Starts the program from the core's state, if that has one. */

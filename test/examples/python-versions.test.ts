@@ -79,7 +79,7 @@ describe.skipIf(python === undefined)('versions of an agent in Python, where the
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'python-versions-'));
     const interpreters = new Map([['python3', python?.program ?? '']]);
-    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
+    stage = new RunnerStage((onReport, log) => createProcesses({ directory, interpreters, onReport, log }));
   });
 
   afterEach(async () => {

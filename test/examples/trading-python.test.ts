@@ -21,7 +21,7 @@ describe.skipIf(python === undefined)('the trading agent in Python, where there 
     directory = await mkdtemp(join(tmpdir(), 'trading-python-'));
     const interpreters = new Map([['python3', python?.program ?? '']]);
     const limits = { tasksWaitingMax: ticks.length };
-    stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log, limits }));
+    stage = new RunnerStage((onReport, log) => createProcesses({ directory, interpreters, onReport, log, limits }));
   });
 
   afterEach(async () => {

@@ -6,6 +6,7 @@ import { build } from 'esbuild';
 import { describe, expect, test } from 'vitest';
 import trading from '../../examples/trading/agent.ts';
 import { createWorkerRunner } from '../../node/runtime/threads/worker-runner.ts';
+import { byType, type OrderedRunner, ordering } from '../runtime/runner-stage.ts';
 import { stateAfter } from '../state-after.ts';
 import { bookAfter, differences, expectedStatistics, readTicks, type Tick, taskContext } from './reference.ts';
 
@@ -133,32 +134,26 @@ test('the deployed trading agent ends in the same state in its own thread, after
   const ended = await new Promise<unknown>((resolve, reject) => {
     const feed = (epoch: number) =>
       runner.run('trading-1', epoch, `t${next}`, encoder.encode(JSON.stringify(ticks[next])));
-    const runner = createWorkerRunner({
-      workerUrl: new URL('../../node/runtime/threads/worker.ts', import.meta.url),
-      directory,
-      events: {
-        chunk() {},
-        returned() {},
-        started: (_, epoch, first) => {
-          if (epoch === 1) kept = first;
-          feed(epoch);
-        },
-        progress() {},
-        prepared() {},
-        ran: (_, epoch, task, ok, value, update) => {
-          kept = stateAfter(kept, update);
-          if (!ok) return reject(new Error(`${task}: ${decoder.decode(value)}`));
-          next += 1;
-          if (next === moveAt) {
-            runner.stop('trading-1', epoch);
-            return runner.start({ ...agent, epoch: epoch + 1, state: kept });
-          }
-          if (next < ticks.length) return feed(epoch);
-          return void runner.stopAll().then(() => resolve({ epoch, state: JSON.parse(decoder.decode(kept)) }));
-        },
-        failed: (_, epoch, reason) => reject(new Error(`epoch ${epoch}: ${reason}`)),
+    const onReport = byType({
+      agentStarted: ({ epoch, state: first }) => {
+        if (epoch === 1) kept = first;
+        feed(epoch);
       },
+      taskRan: ({ epoch, task, ok, value, state: update }) => {
+        kept = stateAfter(kept, update);
+        if (!ok) return reject(new Error(`${task}: ${decoder.decode(value)}`));
+        next += 1;
+        if (next === moveAt) {
+          runner.stop('trading-1', epoch);
+          return runner.start({ ...agent, epoch: epoch + 1, state: kept });
+        }
+        if (next < ticks.length) return feed(epoch);
+        return void runner.stopAll().then(() => resolve({ epoch, state: JSON.parse(decoder.decode(kept)) }));
+      },
+      agentFailed: ({ epoch, reason }) => reject(new Error(`epoch ${epoch}: ${reason}`)),
     });
+    const workerUrl = new URL('../../node/runtime/threads/worker.ts', import.meta.url);
+    const runner: OrderedRunner = ordering(createWorkerRunner({ workerUrl, directory, onReport }));
     runner.start({ ...agent, epoch: 1, state: undefined });
   }).finally(() => rm(directory, { recursive: true, force: true }));
   const { epoch, state } = ended as { epoch: number; state: unknown };

@@ -45,16 +45,8 @@ async function hosting(rows: Partial<Record<Event['type'], Effect[]>>) {
   const exits: number[] = [];
   const begun: string[] = [];
   const logged: string[] = [];
-  const run: Runner['run'] = (_agent, _epoch, task) => void begun.push(task);
   const runner: Runner = {
-    start() {},
-    run,
-    recall() {},
-    cancel() {},
-    stop() {},
-    renew() {},
-    prepare() {},
-    release() {},
+    send: (order) => void (order.type === 'runTask' && begun.push(order.task)),
     stopAll: async () => {},
   };
   let letWrite = (): void => {};

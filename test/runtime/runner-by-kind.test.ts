@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import type { Runner, RunnerEvents, StartedInstance } from '../../node/runtime/runner/ports.ts';
+import type { OnReport, Runner, StartedInstance } from '../../node/runtime/runner/ports.ts';
 import { createRunnerByKind, type Runners } from '../../node/runtime/runner-by-kind.ts';
+import { ordering } from './runner-stage.ts';
 
 const bytes = new Uint8Array(0);
 const thread: StartedInstance = { agent: 'a', agentType: 'counter', epoch: 1, state: undefined, source: '' };
@@ -9,36 +10,27 @@ const container: StartedInstance = { ...thread, container: { image: 'counter', m
 
 type Kind = keyof Runners;
 
-/** Three runners that note their calls, and what a node sees of them. */
+/** Three runners that note their orders, and what a node sees of them. */
 function stage({ hasContainers = true } = {}) {
   const calls: string[] = [];
-  const eventsOf = new Map<Kind, RunnerEvents>();
-  const failed = vi.fn<RunnerEvents['failed']>();
-  const noted = (kind: Kind, events: RunnerEvents): Runner => {
-    eventsOf.set(kind, events);
-    const note =
-      (call: string) =>
-      (agent: string, ...rest: unknown[]): void => {
-        calls.push([kind, call, agent, ...rest.filter((value) => typeof value !== 'object')].join(' '));
-      };
+  const reported = vi.fn<OnReport>();
+  let report: OnReport = reported;
+  const noted = (kind: Kind): Runner => ({
+    send(order) {
+      const { type, agent, from, epoch, task } = order as Record<string, unknown>;
+      calls.push([kind, type, agent, from, epoch, task].filter((value) => value !== undefined).join(' '));
+    },
+    stopAll: () => Promise.resolve(),
+  });
+  const runner = createRunnerByKind(reported, (onReport) => {
+    report = onReport;
     return {
-      start: ({ agent, epoch }) => note('start')(agent, epoch),
-      run: note('run'),
-      recall: note('recall'),
-      cancel: note('cancel'),
-      stop: note('stop'),
-      renew: note('renew'),
-      prepare: ({ agent, migration }) => note('prepare')(agent, migration),
-      release: note('release'),
-      stopAll: () => Promise.resolve(),
+      workers: noted('workers'),
+      processes: noted('processes'),
+      containers: hasContainers ? noted('containers') : undefined,
     };
-  };
-  const runner = createRunnerByKind({ failed } as Partial<RunnerEvents> as RunnerEvents, (events) => ({
-    workers: noted('workers', events),
-    processes: noted('processes', events),
-    containers: hasContainers ? noted('containers', events) : undefined,
-  }));
-  return { runner, calls, failed, eventsOf };
+  });
+  return { runner: ordering(runner), calls, reported, report };
 }
 
 test.each([
@@ -55,20 +47,33 @@ test.each([
   runner.run('a', 2, 't2', bytes);
   runner.stop('a', 2);
   expect(calls).toEqual(
-    ['start a 1', 'run a 1 t1', 'cancel a 1 t1', 'recall a 1', 'renew a 1 2', 'run a 2 t2', 'stop a 2'].map(
-      (call) => `${kind} ${call}`,
-    ),
+    [
+      'startAgent a 1',
+      'runTask a 1 t1',
+      'cancelTask a 1 t1',
+      'recallTasks a 1',
+      'renewAgent a 1 2',
+      'runTask a 2 t2',
+      'stopAgent a 2',
+    ].map((call) => `${kind} ${call}`),
   );
 });
 
 test('an instance that was stopped, renewed or has failed gets no calls under its old epoch', () => {
-  const { runner, calls, eventsOf, failed } = stage();
+  const { runner, calls, report, reported } = stage();
   runner.start(thread);
   runner.renew('a', 1, 2);
   runner.start({ ...program, agent: 'b' });
   runner.start({ ...container, agent: 'c' });
   runner.stop('b', 1);
-  eventsOf.get('containers')?.failed('c', 1, 'its container has ended', true, false);
+  const failure = {
+    type: 'agentFailed',
+    agent: 'c',
+    epoch: 1,
+    reason: 'its container has ended',
+    innocent: true,
+  } as const;
+  report(failure);
   calls.length = 0;
   for (const agent of ['a', 'b', 'c']) {
     runner.run(agent, 1, 't1', bytes);
@@ -76,7 +81,7 @@ test('an instance that was stopped, renewed or has failed gets no calls under it
     runner.stop(agent, 1);
   }
   expect(calls).toEqual([]);
-  expect(failed.mock.calls).toEqual([['c', 1, 'its container has ended', true, false]]);
+  expect(reported.mock.calls).toEqual([[failure]]);
 });
 
 test('an instance that starts again in another runtime is stopped in the first', () => {
@@ -84,13 +89,20 @@ test('an instance that starts again in another runtime is stopped in the first',
   runner.start(thread);
   runner.start(program);
   runner.run('a', 1, 't1', bytes);
-  expect(calls).toEqual(['workers start a 1', 'workers stop a 1', 'processes start a 1', 'processes run a 1 t1']);
+  expect(calls).toEqual([
+    'workers startAgent a 1',
+    'workers stopAgent a 1',
+    'processes startAgent a 1',
+    'processes runTask a 1 t1',
+  ]);
 });
 
 test('an agent in a container fails on a node without containers', async () => {
-  const { runner, calls, failed } = stage({ hasContainers: false });
+  const { runner, calls, reported } = stage({ hasContainers: false });
   runner.start(container);
-  await vi.waitFor(() => expect(failed).toHaveBeenCalledTimes(1));
-  expect(failed.mock.calls[0]?.[2]).toContain('this node runs no containers');
+  await vi.waitFor(() => expect(reported).toHaveBeenCalledTimes(1));
+  expect(reported.mock.calls[0]?.[0]).toMatchObject({
+    reason: expect.stringContaining('this node runs no containers'),
+  });
   expect(calls).toEqual([]);
 });

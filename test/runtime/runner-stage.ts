@@ -1,5 +1,5 @@
 import { encodeMerge, type MergePayload } from '../../node/core/hosting/merge-payload.ts';
-import type { Runner, RunnerEvents } from '../../node/runtime/runner/ports.ts';
+import type { OnReport, OrderOf, Runner, RunnerReport, StartedInstance } from '../../node/runtime/runner/ports.ts';
 import { stateAfter } from '../state-after.ts';
 
 export type Happened =
@@ -28,49 +28,69 @@ export const bytes = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(
 const leads = (outputs: Uint8Array | undefined) =>
   outputs === undefined ? {} : { outputs: JSON.parse(text(outputs)) };
 
-/** A runner and its events, in order. */
+/** A runner with a method for each order, so that a test gives one in a line. */
+export const ordering = (runner: Runner) => ({
+  start: (instance: StartedInstance) => runner.send({ type: 'startAgent', ...instance }),
+  run: (agent: string, epoch: number, task: string, payload: Uint8Array, how?: Partial<OrderOf<'runTask'>>) =>
+    runner.send({ type: 'runTask', agent, epoch, task, payload, ...how }),
+  recall: (agent: string, epoch: number) => runner.send({ type: 'recallTasks', agent, epoch }),
+  cancel: (agent: string, epoch: number, task: string) => runner.send({ type: 'cancelTask', agent, epoch, task }),
+  stop: (agent: string, epoch: number) => runner.send({ type: 'stopAgent', agent, epoch }),
+  renew: (agent: string, from: number, epoch: number) => runner.send({ type: 'renewAgent', agent, from, epoch }),
+  prepare: (what: Omit<OrderOf<'prepareAgent'>, 'type'>) => runner.send({ type: 'prepareAgent', ...what }),
+  release: (agent: string, migration: number) => runner.send({ type: 'releaseAgent', agent, migration }),
+  keep: (threads: number, weights: ReadonlyMap<string, number>) =>
+    runner.send({ type: 'keepThreads', threads, weights }),
+  stopAll: () => runner.stopAll(),
+});
+export type OrderedRunner = ReturnType<typeof ordering>;
+
+/** Passes each report to the handler for its type, if there is one. */
+export const byType =
+  (handlers: { [R in RunnerReport as R['type']]?: (report: R) => unknown }): OnReport =>
+  (report) =>
+    void handlers[report.type]?.(report as never);
+
+/** A runner and its reports, in order. */
 export class RunnerStage {
-  readonly runner: Runner;
+  readonly runner: OrderedRunner;
   readonly happened: Happened[] = [];
   readonly #looks = new Set<() => void>();
 
-  constructor(create: (events: RunnerEvents, log: (agent: string | undefined, line: string) => void) => Runner) {
+  constructor(create: (onReport: OnReport, log: (agent: string | undefined, line: string) => void) => Runner) {
     const add = (one: Happened): void => {
       this.happened.push(one);
       for (const look of this.#looks) look();
     };
-    /** The last event of each agent. */
+    /** The last state of each agent. */
     const states = new Map<string, Uint8Array>();
-    this.runner = create(
-      {
-        chunk() {},
-        returned: (agent, epoch, tasks, cause) => add({ kind: 'returned', agent, epoch, tasks, cause }),
-        started: (agent, epoch, state) => {
-          states.set(agent, state);
-          add({ kind: 'started', agent, epoch, state: text(state) });
-        },
-        ran: (agent, epoch, task, ok, value, update, outputs) => {
-          const state = stateAfter(states.get(agent) ?? new Uint8Array(0), update);
-          states.set(agent, state);
-          add({
-            kind: 'ran',
-            agent,
-            epoch,
-            task,
-            ok,
-            value: JSON.parse(text(value)),
-            state: text(state),
-            ...leads(outputs),
-          });
-        },
-        progress: (agent, epoch, task, value) =>
-          add({ kind: 'progress', agent, epoch, task, value: JSON.parse(text(value)) }),
-        failed: (agent, epoch, reason, innocent, atRest) =>
-          add({ kind: 'failed', agent, epoch, reason, innocent, atRest }),
-        prepared: (agent, migration, reason) => add({ kind: 'prepared', agent, migration, reason }),
+    const onReport = byType({
+      tasksReturned: ({ agent, epoch, tasks, cause }) => add({ kind: 'returned', agent, epoch, tasks, cause }),
+      agentStarted: ({ agent, epoch, state }) => {
+        states.set(agent, state);
+        add({ kind: 'started', agent, epoch, state: text(state) });
       },
-      (agent, line) => add({ kind: 'printed', agent, line }),
-    );
+      taskRan: ({ agent, epoch, task, ok, value, state: update, outputs }) => {
+        const state = stateAfter(states.get(agent) ?? new Uint8Array(0), update);
+        states.set(agent, state);
+        add({
+          kind: 'ran',
+          agent,
+          epoch,
+          task,
+          ok,
+          value: JSON.parse(text(value)),
+          state: text(state),
+          ...leads(outputs),
+        });
+      },
+      taskProgress: ({ agent, epoch, task, value }) =>
+        add({ kind: 'progress', agent, epoch, task, value: JSON.parse(text(value)) }),
+      agentFailed: ({ agent, epoch, reason, innocent = false, atRest = false }) =>
+        add({ kind: 'failed', agent, epoch, reason, innocent, atRest }),
+      agentPrepared: ({ agent, migration, reason }) => add({ kind: 'prepared', agent, migration, reason }),
+    });
+    this.runner = ordering(create(onReport, (agent, line) => add({ kind: 'printed', agent, line })));
   }
 
   /** The first event, past or within the deadline, that satisfies the condition. */

@@ -25,12 +25,12 @@ export let told: { reason: string; lines: readonly string[] }[] = [];
 
 export function create(limits: Partial<AgentsLimits> = {}): void {
   told = [];
-  stage = new RunnerStage((events, log) =>
+  stage = new RunnerStage((onReport, log) =>
     createAgents({
       directory,
       confinement: granting(directory),
       log,
-      events,
+      onReport,
       limits: { sparesMax: 0, heapMbMax: 48, ...limits },
       trouble: (reason, lines) => told.push({ reason, lines }),
     }),

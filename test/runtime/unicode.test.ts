@@ -57,7 +57,7 @@ async function expectEchoes(agents: RunnerStage): Promise<void> {
 }
 
 test.for(['agent', 'type'] as const)('any text passes a worker with the isolation %s', async (isolation) => {
-  stage = new RunnerStage((events, log) => createAgents({ directory, limits: { sparesMax: 0 }, log, events }));
+  stage = new RunnerStage((onReport, log) => createAgents({ directory, limits: { sparesMax: 0 }, log, onReport }));
   stage.runner.start({ agent: 'a', agentType: 't', epoch: 1, source: inJavaScript, isolation, state: undefined });
   await expectEchoes(stage);
 });
@@ -68,7 +68,7 @@ test.skipIf(python === undefined)('any text passes an agent in Python (needs pyt
   await writeFile(join(directory, 'agent.py'), inPython);
   const source = await packPython(directory);
   const interpreters = new Map([['python3', python?.program ?? '']]);
-  stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
+  stage = new RunnerStage((onReport, log) => createProcesses({ directory, interpreters, onReport, log }));
   stage.runner.start({ agent: 'a', agentType: 't', epoch: 1, source, interpreter: 'python3', state: undefined });
   await expectEchoes(stage);
 });

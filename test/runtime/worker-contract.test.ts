@@ -44,10 +44,10 @@ describe('the runtime worker', () => {
     broken: 'throw new Error("no desk")',
     slow: 'for (;;) {}',
     create: (directory, { memoryMb, restMsMax, ...limits }) =>
-      new RunnerStage((events, log) =>
+      new RunnerStage((onReport, log) =>
         createAgents({
           directory,
-          events,
+          onReport,
           log,
           limits: {
             sparesMax: 0,

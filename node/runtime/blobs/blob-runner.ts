@@ -1,21 +1,22 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isInbox } from '../../core/hub/inbox-name.ts';
+import type { EventOf } from '../../core/interface/event.ts';
 import { largeCodeOf } from '../../core/model/flows/blob-references.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { limits } from '../../core/model/settings.ts';
 import type { TypeCode } from '../../core/model/version-change.ts';
 import type { Blobs } from '../../flows/model/value.ts';
-import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
-import { instanceKey } from '../runner/runner-instances.ts';
+import type { CreateRunner, OnReport, Order, OrderOf, Runner, RunnerReport, StartedInstance } from '../runner/ports.ts';
+import { InstanceMap, type InstanceName } from '../runner/runner-instances.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import type { CodeFiles } from './code-files.ts';
-import { InOrder, type Work } from './in-order.ts';
+import { InOrder } from './in-order.ts';
 import { largeReplyIn, needsBlob, storeResult, wholeReply, withoutStore } from './large-results.ts';
 
 export interface BlobRunnerInit {
-  events: RunnerEvents;
-  /** Makes the runner that this one wraps, with the events that it has to report to. */
-  create(events: RunnerEvents): Runner;
+  onReport: OnReport;
+  /** Creates the runner that this one wraps. */
+  create: CreateRunner;
   blobs: Blobs;
   files: Pick<CodeFiles, 'withFile'>;
   /** Whether another cluster sends the tasks of this agent. That cluster could not read this one's blobs. */
@@ -50,38 +51,58 @@ function replyBytesMaxOf({ agent, remote }: StartedInstance): number {
 }
 
 /**
- * Keeps blobs from both the core and the runners: reads large code before a start and a large result before its reply,
- * and stores a large result before its step. Later orders and events of the same instance wait meanwhile.
+ * Middleware that keeps blobs from both the core and the runners: reads large code before a start and a large result
+ * before its reply, and stores a large result before its step. Later orders and reports of the instance wait meanwhile.
  */
 export class BlobRunner implements Runner {
   readonly #init: BlobRunnerInit;
   readonly #inner: Runner;
-  readonly #byEpoch = new Map<string, Instance>();
-  readonly #byInnerEpoch = new Map<string, Instance>();
+  readonly #byEpoch = new InstanceMap<Instance>();
+  readonly #byInnerEpoch = new InstanceMap<Instance>();
   /** The migration for which each agent's code is being read. */
   readonly #preparing = new Map<string, number>();
 
   constructor(init: BlobRunnerInit) {
     this.#init = init;
-    const { events } = init;
-    this.#inner = init.create({
-      ...events,
-      chunk: (agent, epoch, bytes) => this.#report(agent, epoch, () => events.chunk(agent, epoch, bytes)),
-      returned: (agent, epoch, tasks, cause) =>
-        this.#report(agent, epoch, () => events.returned(agent, epoch, tasks, cause)),
-      progress: (agent, epoch, ...what) => this.#report(agent, epoch, () => events.progress(agent, epoch, ...what)),
-      ran: (...ran) => this.#report(ran[0], ran[1], (instance) => this.#onRan(instance, ran)),
-      failed: (agent, epoch, ...why) =>
-        this.#report(agent, epoch, (instance) => {
-          this.#forget(instance);
-          events.failed(agent, epoch, ...why);
-        }),
+    this.#inner = init.create((report) => this.#onReport(report));
+  }
+
+  send(order: Order): void {
+    switch (order.type) {
+      case 'startAgent':
+        return this.#start(order);
+      case 'stopAgent':
+        return this.#stop(order);
+      case 'renewAgent':
+        return this.#renew(order);
+      case 'prepareAgent':
+        return this.#prepare(order);
+      case 'releaseAgent':
+        this.#endPreparing(order);
+        return this.#inner.send(order);
+      case 'keepThreads':
+        return this.#inner.send(order);
+      default: {
+        const instance = this.#byEpoch.get(order);
+        instance?.orders.add(() => (order.type === 'runTask' ? this.#run(instance, order) : this.#inner.send(order)));
+      }
+    }
+  }
+
+  #onReport(report: RunnerReport): void {
+    const { onReport } = this.#init;
+    if (report.type === 'agentStarted' || report.type === 'agentPrepared' || report.type === 'agentQueried')
+      return onReport(report);
+    const instance = this.#byInnerEpoch.get(report);
+    instance?.reports.add(() => {
+      if (report.type === 'agentFailed') this.#forget(instance);
+      return report.type === 'taskRan' ? this.#onRan(instance, report) : onReport(report);
     });
   }
 
-  start(order: StartedInstance): void {
+  #start(order: OrderOf<'startAgent'>): void {
     const { agent, epoch, change } = order;
-    this.#forget(this.#byEpoch.get(instanceKey(agent, epoch)));
+    this.#forget(this.#byEpoch.get(order));
     const instance = {
       agent,
       epoch,
@@ -92,101 +113,80 @@ export class BlobRunner implements Runner {
       orders: new InOrder(),
       reports: new InOrder(),
     };
-    this.#byEpoch.set(instanceKey(agent, epoch), instance);
-    this.#byInnerEpoch.set(instanceKey(agent, epoch), instance);
-    if (!isLarge(order) && !isLarge(change?.newer)) return this.#inner.start(order);
-    this.#inner.stop(agent, epoch);
+    this.#byEpoch.set(order, instance);
+    this.#byInnerEpoch.set(order, instance);
+    if (!isLarge(order) && !isLarge(change?.newer)) return this.#inner.send(order);
+    this.#inner.send({ type: 'stopAgent', agent, epoch });
     instance.orders.add(() => this.#startWithFiles(instance, order));
   }
 
-  async #startWithFiles(instance: Instance, order: StartedInstance): Promise<void> {
+  async #startWithFiles(instance: Instance, order: OrderOf<'startAgent'>): Promise<void> {
     const { files } = this.#init;
     try {
       const newer = order.change?.newer && (await files.withFile(order.change.newer));
       const change = order.change && { ...order.change, newer };
       const withFiles = await files.withFile({ ...order, change });
-      if (this.#has(instance)) this.#inner.start(withFiles);
+      if (this.#has(instance)) this.#inner.send(withFiles);
     } catch (error) {
       this.#fail(instance, unreadable(error), 'agent');
     }
   }
 
-  run(agent: string, epoch: number, task: string, payload: Uint8Array, how?: RunOptions): void {
-    const large = largeReplyIn(task, payload);
-    this.#order(agent, epoch, (instance) => {
-      if (large === undefined) return this.#inner.run(agent, epoch, task, payload, how);
-      return this.#patiently(instance, () => wholeReply(large, this.#init.blobs, instance.replyBytesMax)).then(
-        (whole) => (this.#has(instance) ? this.#inner.run(agent, epoch, task, whole, how) : undefined),
-        (error) => this.#restart(instance, `the result in its task ${task} cannot be read: ${thrownText(error)}`),
-      );
-    });
+  #run(instance: Instance, order: OrderOf<'runTask'>): Promise<void> | void {
+    const large = largeReplyIn(order.task, order.payload);
+    if (large === undefined) return this.#inner.send(order);
+    return this.#patiently(instance, () => wholeReply(large, this.#init.blobs, instance.replyBytesMax)).then(
+      (payload) => (this.#has(instance) ? this.#inner.send({ ...order, payload }) : undefined),
+      (error) => this.#restart(instance, `the result in its task ${order.task} cannot be read: ${thrownText(error)}`),
+    );
   }
 
-  #onRan(instance: Instance, ran: Parameters<RunnerEvents['ran']>): Promise<void> | void {
-    const { events, blobs } = this.#init;
-    const [agent, epoch, task, ok, value, state, outputs] = ran;
-    if (!ok || !needsBlob(value)) return events.ran(...ran);
+  #onRan(instance: Instance, ran: EventOf<'taskRan'>): Promise<void> | void {
+    const { onReport, blobs } = this.#init;
+    if (!ran.ok || !needsBlob(ran.value)) return onReport(ran);
     // An agent of home can become the owner's while it runs, so each result asks anew.
-    if (!instance.keepsLargeResults || this.#init.isOfHome(agent))
-      return events.ran(agent, epoch, task, ok, withoutStore(value), state, outputs);
-    return this.#patiently(instance, () => storeResult(value, blobs)).then(
-      (kept) => (this.#has(instance) ? events.ran(agent, epoch, task, ok, kept, state, outputs) : undefined),
+    if (!instance.keepsLargeResults || this.#init.isOfHome(ran.agent))
+      return onReport({ ...ran, value: withoutStore(ran.value) });
+    return this.#patiently(instance, () => storeResult(ran.value, blobs)).then(
+      (value) => (this.#has(instance) ? onReport({ ...ran, value }) : undefined),
       // The code has run, so the try counts: the task is dead-lettered before its outside effects repeat without end.
-      (error) => this.#fail(instance, `the result of task ${task} cannot be stored: ${thrownText(error)}`, 'task'),
+      (error) => this.#fail(instance, `the result of task ${ran.task} cannot be stored: ${thrownText(error)}`, 'task'),
     );
   }
 
-  query(agent: string, epoch: number, request: string, question: string): void {
-    this.#order(agent, epoch, () => this.#inner.query?.(agent, epoch, request, question));
-  }
-
-  recall(agent: string, epoch: number): void {
-    this.#order(agent, epoch, () => this.#inner.recall(agent, epoch));
-  }
-
-  cancel(agent: string, epoch: number, task: string): void {
-    this.#order(agent, epoch, () => this.#inner.cancel(agent, epoch, task));
-  }
-
-  renew(agent: string, from: number, epoch: number): void {
-    const instance = this.#byEpoch.get(instanceKey(agent, from));
+  #renew(order: OrderOf<'renewAgent'>): void {
+    const instance = this.#byEpoch.renew(order);
     if (instance === undefined) return;
-    this.#byEpoch.delete(instanceKey(agent, from));
-    instance.epoch = epoch;
-    this.#byEpoch.set(instanceKey(agent, epoch), instance);
+    instance.epoch = order.epoch;
     instance.orders.add(() => {
-      this.#byInnerEpoch.delete(instanceKey(agent, from));
-      instance.innerEpoch = epoch;
-      this.#byInnerEpoch.set(instanceKey(agent, epoch), instance);
-      this.#inner.renew(agent, from, epoch);
+      this.#byInnerEpoch.renew(order);
+      instance.innerEpoch = order.epoch;
+      this.#inner.send(order);
     });
   }
 
-  stop(agent: string, epoch: number): void {
-    const instance = this.#byEpoch.get(instanceKey(agent, epoch));
+  #stop(name: InstanceName): void {
+    const instance = this.#byEpoch.get(name);
     this.#forget(instance);
-    this.#inner.stop(agent, instance?.innerEpoch ?? epoch);
+    this.#inner.send({ type: 'stopAgent', agent: name.agent, epoch: instance?.innerEpoch ?? name.epoch });
   }
 
-  prepare(what: Parameters<Runner['prepare']>[0]): void {
-    const { agent, migration } = what;
+  #prepare(order: OrderOf<'prepareAgent'>): void {
+    const { agent, migration } = order;
+    const { files, onReport } = this.#init;
     this.#preparing.delete(agent);
-    if (!isLarge(what)) return this.#inner.prepare(what);
+    if (!isLarge(order)) return this.#inner.send(order);
     this.#preparing.set(agent, migration);
-    const isWanted = (): boolean => this.#preparing.get(agent) === migration && this.#preparing.delete(agent);
-    this.#init.files.withFile(what).then(
-      (withFile) => isWanted() && this.#inner.prepare(withFile),
-      (error) => isWanted() && this.#init.events.prepared(agent, migration, unreadable(error)),
+    files.withFile(order).then(
+      (withFile) => this.#endPreparing(order) && this.#inner.send(withFile),
+      (error) =>
+        this.#endPreparing(order) && onReport({ type: 'agentPrepared', agent, migration, reason: unreadable(error) }),
     );
   }
 
-  release(agent: string, migration: number): void {
-    if (this.#preparing.get(agent) === migration) this.#preparing.delete(agent);
-    this.#inner.release(agent, migration);
-  }
-
-  keep(threads: number, weights: ReadonlyMap<string, number>): void {
-    this.#inner.keep?.(threads, weights);
+  /** Returns whether the preparation was still wanted. */
+  #endPreparing({ agent, migration }: OrderOf<'prepareAgent' | 'releaseAgent'>): boolean {
+    return this.#preparing.get(agent) === migration && this.#preparing.delete(agent);
   }
 
   stopAll(): Promise<void> {
@@ -195,24 +195,14 @@ export class BlobRunner implements Runner {
     return this.#inner.stopAll();
   }
 
-  #order(agent: string, epoch: number, work: (instance: Instance) => ReturnType<Work>): void {
-    const instance = this.#byEpoch.get(instanceKey(agent, epoch));
-    instance?.orders.add(() => work(instance));
-  }
-
-  #report(agent: string, epoch: number, work: (instance: Instance) => ReturnType<Work>): void {
-    const instance = this.#byInnerEpoch.get(instanceKey(agent, epoch));
-    instance?.reports.add(() => work(instance));
-  }
-
   #has(instance: Instance): boolean {
-    return this.#byEpoch.get(instanceKey(instance.agent, instance.epoch)) === instance;
+    return this.#byEpoch.get(instance) === instance;
   }
 
   #forget(instance: Instance | undefined): void {
     if (instance === undefined || !this.#has(instance)) return;
-    this.#byEpoch.delete(instanceKey(instance.agent, instance.epoch));
-    this.#byInnerEpoch.delete(instanceKey(instance.agent, instance.innerEpoch));
+    this.#byEpoch.take(instance);
+    this.#byInnerEpoch.take({ agent: instance.agent, epoch: instance.innerEpoch });
     instance.orders.clear();
     instance.reports.clear();
   }
@@ -243,8 +233,12 @@ export class BlobRunner implements Runner {
   #fail(instance: Instance, reason: string, blamed: 'task' | 'agent' | 'nobody'): void {
     if (!this.#has(instance)) return;
     const { agent, epoch } = instance;
-    this.stop(agent, epoch);
-    const why = reason.slice(0, limits.reasonLengthMax);
-    this.#init.events.failed(agent, epoch, why, blamed === 'nobody', blamed !== 'task');
+    this.#stop(instance);
+    const why = {
+      reason: reason.slice(0, limits.reasonLengthMax),
+      innocent: blamed === 'nobody',
+      atRest: blamed !== 'task',
+    };
+    this.#init.onReport({ type: 'agentFailed', agent, epoch, ...why });
   }
 }

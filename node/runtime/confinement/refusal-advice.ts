@@ -1,5 +1,5 @@
 import { reasonBytes, whyIn } from '../../core/primitives/text.ts';
-import type { RunnerEvents } from '../runner/ports.ts';
+import type { RunnerReport } from '../runner/ports.ts';
 
 /** How Node and Python name a refused call. */
 const refusal = /\bEACCES\b|\[Errno 13]/;
@@ -17,14 +17,12 @@ export function withAdvice(message: string): string {
 
 function advisedRefusal(value: Uint8Array): Uint8Array {
   const { reason, late } = whyIn(value);
-  const advised = withAdvice(reason);
-  return advised === reason ? value : reasonBytes(advised, late ? { late } : {});
+  const longer = withAdvice(reason);
+  return longer === reason ? value : reasonBytes(longer, late ? { late } : {});
 }
 
-/** The same events, with advice in the reasons of refused tasks and failed instances. */
-export const advising = (events: RunnerEvents): RunnerEvents => ({
-  ...events,
-  ran: (agent, epoch, task, ok, value, ...rest) =>
-    events.ran(agent, epoch, task, ok, ok ? value : advisedRefusal(value), ...rest),
-  failed: (agent, epoch, reason, ...rest) => events.failed(agent, epoch, withAdvice(reason), ...rest),
-});
+/** The same report, with advice in the reason of a refused task or a failed instance. */
+export function advised(report: RunnerReport): RunnerReport {
+  if (report.type === 'agentFailed') return { ...report, reason: withAdvice(report.reason) };
+  return report.type === 'taskRan' && !report.ok ? { ...report, value: advisedRefusal(report.value) } : report;
+}

@@ -3,7 +3,7 @@ import { limits } from '../../core/model/settings.ts';
 import type { LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { LineRunner } from '../json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
-import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
+import type { OnReport, Runner, StartedInstance } from '../runner/ports.ts';
 import { Semaphore } from '../runner/semaphore.ts';
 import { AgentContainer } from './agent-container.ts';
 import { containerOptions, labels, ownerLabel } from './container-options.ts';
@@ -58,7 +58,7 @@ export interface ContainerRunnerInit {
   admitted?: Promise<void>;
   /** References of the images that the node's operator allows. All others are refused. */
   images: readonly string[];
-  events: RunnerEvents;
+  onReport: OnReport;
   limits?: Partial<ContainerLimits>;
   /** Receives what agents print on their error stream, line by line. */
   log?: (agent: string, line: string) => void;
@@ -82,7 +82,7 @@ export function createContainerRunner(init: ContainerRunnerInit): Runner {
   const containers = new Containers(init, limits);
   return new LineRunner({
     limits,
-    events: init.events,
+    onReport: init.onReport,
     offersParts: true,
     open: (order, events) => containers.open(order, events),
     close: () => containers.close(),

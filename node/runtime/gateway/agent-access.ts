@@ -1,30 +1,36 @@
 import { inboxType } from '../../core/hub/inbox-name.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
-import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
-import { instanceKey } from '../runner/runner-instances.ts';
+import type { CreateRunner, OnReport, Order, OrderOf, Runner, RunnerReport, StartedInstance } from '../runner/ports.ts';
+import { InstanceMap, type InstanceName } from '../runner/runner-instances.ts';
 import type { Caller } from './agent-keys.ts';
 
 /** Undefined if an agent gets no variables. The promise rejects with the reason why the agent must not start here. */
 export type VariablesOf = (caller: Caller) => Promise<Record<string, string>> | undefined;
 
-type Order = Omit<StartedInstance, 'epoch' | 'state'>;
+type CodeOrder = Omit<StartedInstance, 'epoch' | 'state'>;
 
 interface Instance {
   /** The callers that the instance stands for: itself, and its type. */
   names: string[];
-  /** The runner's calls that wait for the variables; undefined once they have come. */
-  waiting: (() => void)[] | undefined;
+  /** The start and the orders behind it, while they wait for the variables. */
+  waiting: Order[] | undefined;
 }
 
 const nameOf = ({ agent, type }: Caller): string => `${type} ${agent}`;
-const callerOf = ({ agent, identity, agentType: type }: Order): Caller => ({ agent: identity?.agent ?? agent, type });
+const callerOf = ({ agent, identity, agentType: type }: CodeOrder): Caller => ({
+  agent: identity?.agent ?? agent,
+  type,
+});
 
-/** Knows which agents run on this node, starts those in threads and processes with their variables, and masks their errors. */
+/**
+ * Middleware of the runners: knows which agents run on this node, starts those in threads and processes with their
+ * variables, and masks their errors.
+ */
 export class AgentAccess {
   readonly #variablesOf: VariablesOf;
   readonly #mask: (text: string) => string;
-  readonly #instances = new Map<string, Instance>();
+  readonly #instances = new InstanceMap<Instance>();
   readonly #counts = new Map<string, number>();
   /** The migrations whose preparation waits for variables, by agent. */
   readonly #preparing = new Map<string, number>();
@@ -38,39 +44,13 @@ export class AgentAccess {
     return this.#counts.has(nameOf(caller));
   }
 
-  /** `create` makes the runner with the events that it has to report to. */
-  around(events: RunnerEvents, create: (events: RunnerEvents) => Runner): Runner {
-    const runner = create({
-      ...events,
-      failed: (agent, epoch, reason, ...rest) => {
-        this.#forget(agent, epoch);
-        events.failed(agent, epoch, this.#mask(reason), ...rest);
-      },
-      ran: (agent, epoch, task, ok, value, ...rest) =>
-        events.ran(agent, epoch, task, ok, ok ? value : toBytes(this.#mask(fromBytes(value))), ...rest),
-      prepared: (agent, migration, reason) => events.prepared(agent, migration, this.#mask(reason)),
+  around(create: CreateRunner, onReport: OnReport): Runner {
+    const runner = create((report) => {
+      if (report.type === 'agentFailed') this.#forget(report);
+      onReport(this.#masked(report));
     });
     return {
-      ...runner,
-      start: (order) => this.#start(runner, order, events),
-      run: (agent, epoch, ...task) => this.#inTurn(agent, epoch, () => runner.run(agent, epoch, ...task)),
-      recall: (agent, epoch) => this.#inTurn(agent, epoch, () => runner.recall(agent, epoch)),
-      cancel: (agent, epoch, task) => this.#inTurn(agent, epoch, () => runner.cancel(agent, epoch, task)),
-      stop: (agent, epoch) => {
-        this.#forget(agent, epoch);
-        runner.stop(agent, epoch);
-      },
-      renew: (agent, from, epoch) => {
-        const instance = this.#instances.get(instanceKey(agent, from));
-        this.#instances.delete(instanceKey(agent, from));
-        if (instance !== undefined) this.#instances.set(instanceKey(agent, epoch), instance);
-        this.#inTurn(agent, epoch, () => runner.renew(agent, from, epoch));
-      },
-      prepare: (what) => this.#prepare(runner, what, events),
-      release: (agent, migration) => {
-        if (this.#preparing.get(agent) === migration) this.#preparing.delete(agent);
-        runner.release(agent, migration);
-      },
+      send: (order) => this.#send(runner, order, onReport),
       stopAll: () => {
         for (const { waiting } of this.#instances.values()) waiting?.splice(0);
         this.#preparing.clear();
@@ -79,61 +59,75 @@ export class AgentAccess {
     };
   }
 
+  #send(runner: Runner, order: Order, onReport: OnReport): void {
+    if (order.type === 'startAgent') return this.#start(runner, order, onReport);
+    if (order.type === 'prepareAgent') return this.#prepare(runner, order, onReport);
+    if (order.type === 'stopAgent') this.#forget(order);
+    else if (order.type === 'releaseAgent') this.#endPreparing(order);
+    else if (order.type !== 'keepThreads') {
+      const instance = order.type === 'renewAgent' ? this.#instances.renew(order) : this.#instances.get(order);
+      if (instance?.waiting !== undefined) return void instance.waiting.push(order);
+    }
+    runner.send(order);
+  }
+
+  #masked(report: RunnerReport): RunnerReport {
+    if (report.type === 'taskRan' && !report.ok)
+      return { ...report, value: toBytes(this.#mask(fromBytes(report.value))) };
+    return 'reason' in report ? { ...report, reason: this.#mask(report.reason) } : report;
+  }
+
   /** Containers and registrants do not share the node's loopback. Flows ask for their variables by themselves, and inboxes need none. */
-  #variablesFor(order: Order): ReturnType<VariablesOf> {
+  #variablesFor(order: CodeOrder): ReturnType<VariablesOf> {
     if (order.agentType === inboxType) return undefined;
     if (order.remote || order.container !== undefined || nodeCodeOf(order.source) !== undefined) return undefined;
     return this.#variablesOf({ ...callerOf(order), ...(order.isolation === 'type' && { agent: '' }) });
   }
 
-  #start(runner: Runner, order: StartedInstance, events: RunnerEvents): void {
+  #start(runner: Runner, order: OrderOf<'startAgent'>, onReport: OnReport): void {
     const { agent, epoch, agentType: type } = order;
-    this.#forget(agent, epoch);
+    this.#forget(order);
     const instance: Instance = { names: [nameOf(callerOf(order)), nameOf({ agent: '', type })], waiting: undefined };
-    this.#instances.set(instanceKey(agent, epoch), instance);
+    this.#instances.set(order, instance);
     for (const name of instance.names) this.#counts.set(name, (this.#counts.get(name) ?? 0) + 1);
     const coming = this.#variablesFor(order);
-    if (coming === undefined) return runner.start(order);
-    runner.stop(agent, epoch);
-    let variables: Record<string, string> = {};
-    const waiting = [() => runner.start({ ...order, variables })];
+    if (coming === undefined) return runner.send(order);
+    runner.send({ type: 'stopAgent', agent, epoch });
+    const waiting: Order[] = [order];
     instance.waiting = waiting;
     void coming.then(
-      (given) => {
-        variables = given;
+      (variables) => {
         instance.waiting = undefined;
-        for (const call of waiting) call();
+        for (const next of waiting) runner.send(next === order ? { ...order, variables } : next);
       },
-      (error: Error) => {
+      ({ message: reason }: Error) => {
         // The node tries again after a pause, and then leaves the agent to a node that may have the key.
-        if (this.#instances.get(instanceKey(agent, epoch)) !== instance) return;
-        this.#forget(agent, epoch);
-        events.failed(agent, epoch, error.message, false, true);
+        if (this.#instances.get(order) !== instance) return;
+        this.#forget(order);
+        onReport({ type: 'agentFailed', agent, epoch, reason, innocent: false, atRest: true });
       },
     );
   }
 
-  #prepare(runner: Runner, what: Parameters<Runner['prepare']>[0], events: RunnerEvents): void {
-    const coming = this.#variablesFor(what);
-    if (coming === undefined) return runner.prepare(what);
-    this.#preparing.set(what.agent, what.migration);
-    const { agent, migration } = what;
-    const isWanted = (): boolean => this.#preparing.get(agent) === migration && this.#preparing.delete(agent);
+  #prepare(runner: Runner, order: OrderOf<'prepareAgent'>, onReport: OnReport): void {
+    const coming = this.#variablesFor(order);
+    if (coming === undefined) return runner.send(order);
+    const { agent, migration } = order;
+    this.#preparing.set(agent, migration);
     void coming.then(
-      (variables) => isWanted() && runner.prepare({ ...what, variables }),
-      (error: Error) => isWanted() && events.prepared(agent, migration, error.message),
+      (variables) => this.#endPreparing(order) && runner.send({ ...order, variables }),
+      ({ message: reason }: Error) =>
+        this.#endPreparing(order) && onReport({ type: 'agentPrepared', agent, migration, reason }),
     );
   }
 
-  #inTurn(agent: string, epoch: number, call: () => void): void {
-    const { waiting } = this.#instances.get(instanceKey(agent, epoch)) ?? {};
-    if (waiting === undefined) call();
-    else waiting.push(call);
+  /** Returns whether the preparation was still wanted. */
+  #endPreparing({ agent, migration }: OrderOf<'prepareAgent' | 'releaseAgent'>): boolean {
+    return this.#preparing.get(agent) === migration && this.#preparing.delete(agent);
   }
 
-  #forget(agent: string, epoch: number): void {
-    const instance = this.#instances.get(instanceKey(agent, epoch));
-    this.#instances.delete(instanceKey(agent, epoch));
+  #forget(ended: InstanceName): void {
+    const instance = this.#instances.take(ended);
     instance?.waiting?.splice(0);
     for (const name of instance?.names ?? []) {
       const count = (this.#counts.get(name) ?? 1) - 1;

@@ -5,7 +5,7 @@ import { isRollback, noWayBack, type Versions } from '../../core/model/version-c
 import { parseExactly } from '../../core/primitives/exact-json.ts';
 import { reasonBytes } from '../../core/primitives/text.ts';
 import type { LineLimits } from '../runner/line-limits.ts';
-import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
+import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
 import { RateLimit } from '../runner/rate-limit.ts';
 import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
 import type { LineChannel, LineChannelEvents } from './line-channel.ts';
@@ -68,7 +68,7 @@ interface Instance<C extends LineChannel> extends LineInstance<C> {
 
 export interface LineRunnerInit<C extends LineChannel> {
   limits: LineLimits;
-  events: RunnerEvents;
+  onReport: OnReport;
   /** Whether the channel carries large states and results in parts, if the program wants that. */
   offersParts?: boolean;
   /** Starts the process or container of an agent. Throws if that is impossible. */
@@ -110,8 +110,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     this.#instances = new RunnerInstances({
       tasksWaitingMax: init.limits.tasksWaitingMax,
       release: (instance, why) => this.#release(instance, why),
-      failed: init.events.failed,
-      returned: init.events.returned,
+      onReport: init.onReport,
     });
   }
 
@@ -119,16 +118,44 @@ export class LineRunner<C extends LineChannel> implements Runner {
     return this.#instances.all;
   }
 
-  start(order: StartedInstance): void {
+  send(order: Order): void {
     if (this.#isStopped) return;
+    switch (order.type) {
+      case 'startAgent':
+        return this.#start(order);
+      case 'runTask': {
+        const instance = this.#instances.queue(order);
+        return instance && this.#runNext(instance);
+      }
+      case 'recallTasks':
+        return this.#instances.recall(order);
+      case 'cancelTask': {
+        const instance = this.#instances.cancel(order);
+        return instance && this.#askToGiveUp(instance, order.task);
+      }
+      case 'renewAgent':
+        return this.#renew(order);
+      case 'stopAgent':
+        return this.#instances.stop(order);
+      case 'prepareAgent': {
+        // Nothing can be prepared: a process or container gets its agent when it starts.
+        const { agent, migration } = order;
+        setImmediate(() => this.#init.onReport({ type: 'agentPrepared', agent, migration, reason: '' }));
+      }
+    }
+  }
+
+  #start(order: StartedInstance): void {
     const { agent, agentType, epoch, state, more = [], identity, change } = order;
     const config = order.target?.config;
-    this.stop(agent, epoch);
+    this.#instances.stop(order);
     const instance: Instance<C> = {
       ...newInstance(agent, epoch),
       agentType,
       identity: { ...(identity ?? { agent, epoch }), ...(config !== undefined && { config: parseExactly(config) }) },
-      state: new LineState(state && [state, ...more], (bytes) => this.#init.events.chunk(agent, instance.epoch, bytes)),
+      state: new LineState(state && [state, ...more], (bytes) =>
+        this.#init.onReport({ type: 'stateChunk', agent, epoch: instance.epoch, bytes }),
+      ),
       startsAnew: state === undefined || change !== undefined,
       change,
       prefix: '',
@@ -194,21 +221,6 @@ export class LineRunner<C extends LineChannel> implements Runner {
     this.#instances.expectWithin(instance, this.#init.limits.startTimeoutMs + moreMs, 'it did not start');
   }
 
-  run(agent: string, epoch: number, task: string, payload: Uint8Array, how: RunOptions = {}): void {
-    const instance = this.#instances.queue(agent, epoch, { task, payload, ...how });
-    if (instance !== undefined) this.#runNext(instance);
-  }
-
-  recall(agent: string, epoch: number): void {
-    this.#instances.recall(agent, epoch);
-  }
-
-  cancel(agent: string, epoch: number, task: string): void {
-    const instance = this.#instances.get(agent, epoch);
-    if (instance === undefined || this.#instances.cancelWaiting(instance, task)) return;
-    this.#askToGiveUp(instance, task);
-  }
-
   #askToGiveUp(instance: Instance<C>, task: string, why?: string): void {
     if (instance.running === task && instance.pending === 'handle') instance.channel?.send(cancelLine(task, why));
   }
@@ -225,20 +237,9 @@ export class LineRunner<C extends LineChannel> implements Runner {
     this.#instances.fail(instance as Instance<C>, reason);
   }
 
-  /** Nothing can be prepared: a process or container gets its agent when it starts. */
-  prepare({ agent, migration }: Parameters<Runner['prepare']>[0]): void {
-    setImmediate(() => this.#init.events.prepared(agent, migration, ''));
-  }
-
-  release(): void {}
-
-  stop(agent: string, epoch: number): void {
-    this.#instances.stop(agent, epoch);
-  }
-
-  renew(agent: string, from: number, epoch: number): void {
-    const instance = this.#instances.renew(agent, from, epoch);
-    if (instance !== undefined) instance.identity = { ...instance.identity, epoch };
+  #renew(order: OrderOf<'renewAgent'>): void {
+    const instance = this.#instances.renew(order);
+    if (instance !== undefined) instance.identity = { ...instance.identity, epoch: order.epoch };
     if (instance?.epochs === false) this.#instances.failSoon(instance, takesNoEpoch, true);
   }
 
@@ -336,7 +337,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
     }
     if (value === undefined || value.byteLength > progressBytesMax) return;
     if (instance.running !== task || instance.pending !== 'handle' || !instance.progressRate.passes(nowMs)) return;
-    this.#init.events.progress(instance.agent, instance.epoch, task, value);
+    this.#init.onReport({ type: 'taskProgress', agent: instance.agent, epoch: instance.epoch, task, value });
   }
 
   readonly #answers: { [A in Asked]: (instance: Instance<C>, answer: Answer) => void } = {
@@ -379,7 +380,7 @@ export class LineRunner<C extends LineChannel> implements Runner {
       clearTimeout(instance.timer);
       instance.change = undefined;
       instance.started = true;
-      this.#init.events.started(instance.agent, instance.epoch, state);
+      this.#init.onReport({ type: 'agentStarted', agent: instance.agent, epoch: instance.epoch, state });
       this.#runNext(instance);
     },
     handle: (instance, answer) => {
@@ -440,13 +441,13 @@ export class LineRunner<C extends LineChannel> implements Runner {
     }
   }
 
-  #finish(instance: Instance<C>, ok: boolean, value: Uint8Array, update?: StateUpdate, outputs?: Uint8Array): void {
+  #finish(instance: Instance<C>, ok: boolean, value: Uint8Array, state?: StateUpdate, outputs?: Uint8Array): void {
     const { agent, epoch, running } = instance;
     if (!this.#instances.has(instance) || running === undefined) return;
     clearTimeout(instance.timer);
     instance.running = undefined;
     instance.restMs = 0;
-    this.#init.events.ran(agent, epoch, running, ok, value, update, outputs);
+    this.#init.onReport({ type: 'taskRan', agent, epoch, task: running, ok, value, state, outputs });
     this.#runNext(instance);
   }
 

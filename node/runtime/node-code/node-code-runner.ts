@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { reasonBytes, toBytes } from '../../core/primitives/text.ts';
 import type { NodeAgent } from '../../flows/model/node-agent.ts';
-import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
+import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
 
 interface Instance {
   agent: string;
@@ -11,79 +11,97 @@ interface Instance {
   code: NodeAgent | undefined;
 }
 
+/** Rejects with the reason why the agent cannot start. */
+type CreateCode = (instance: StartedInstance) => Promise<NodeAgent>;
+
 /** The node answers others between two such parts of a state. */
 const restoredBytesMax = 512 * 1024;
 
-/** `create` rejects with the reason why the agent cannot start. */
-export function createNodeCodeRunner(
-  events: RunnerEvents,
-  create: (instance: StartedInstance) => Promise<NodeAgent>,
-): Runner {
-  const instances = new Map<string, Instance>();
-  const at = (agent: string, epoch: number): Instance | undefined =>
-    instances.get(agent)?.epoch === epoch ? instances.get(agent) : undefined;
+/** Runs the agents whose code is part of the node's program, in the node's own thread. */
+export class NodeCodeRunner implements Runner {
+  readonly #onReport: OnReport;
+  readonly #create: CreateCode;
+  readonly #instances = new Map<string, Instance>();
 
-  const stop = (instance: Instance | undefined): void => {
-    if (instance === undefined) return;
-    instances.delete(instance.agent);
-    instance.code?.stop();
-  };
+  constructor(onReport: OnReport, create: CreateCode) {
+    this.#onReport = onReport;
+    this.#create = create;
+  }
 
-  const fail = (instance: Instance, error: unknown, atRest: boolean): void => {
-    if (instances.get(instance.agent) !== instance) return;
-    stop(instance);
-    events.failed(
-      instance.agent,
-      instance.epoch,
-      error instanceof Error ? error.message : String(error),
-      false,
-      atRest,
-    );
-  };
-
-  const begin = async (instance: Instance, order: StartedInstance): Promise<void> => {
-    const code = await create(order);
-    const parts = order.state === undefined ? [] : [order.state, ...(order.more ?? [])];
-    await restore(code, parts);
-    if (instances.get(instance.agent) !== instance) return;
-    instance.code = code;
-    code.start(order.isPaused);
-    // The versions of a type have the same state, but the core takes that of another version from its runner.
-    events.started(instance.agent, instance.epoch, order.change === undefined ? noBytes : joined(parts));
-  };
-
-  return {
-    start(order) {
-      const instance = { agent: order.agent, epoch: order.epoch, code: undefined };
-      stop(instances.get(order.agent));
-      instances.set(order.agent, instance);
-      begin(instance, order).catch((error) => fail(instance, error, true));
-    },
-    run(agent, epoch, task, payload) {
-      const instance = at(agent, epoch);
-      try {
-        if (instance?.code !== undefined) step(events, instance, instance.code, task, payload);
-      } catch (error) {
-        if (instance !== undefined) fail(instance, error, false);
+  send(order: Order): void {
+    if (order.type === 'keepThreads') return;
+    const instance = this.#instances.get(order.agent);
+    const { agent } = order;
+    if (order.type === 'startAgent') {
+      if (instance !== undefined) this.#stop(instance);
+      void this.#start(order);
+    } else if (order.type === 'prepareAgent') {
+      setImmediate(() => this.#onReport({ type: 'agentPrepared', agent, migration: order.migration, reason: '' }));
+    } else if (order.type === 'recallTasks') {
+      // A task is done when `send` returns.
+      this.#onReport({ type: 'tasksReturned', agent, epoch: order.epoch, tasks: [], cause: 'recall' });
+    } else if (order.type === 'renewAgent') {
+      if (instance?.epoch === order.from) instance.epoch = order.epoch;
+    } else if (order.type !== 'releaseAgent' && instance?.epoch === order.epoch) {
+      if (order.type === 'runTask') this.#run(instance, order);
+      else if (order.type === 'stopAgent') this.#stop(instance);
+      else if (order.type === 'queryAgent') {
+        const { request, question } = order;
+        instance.code?.query(question, (answer) => this.#onReport({ type: 'agentQueried', request, answer }));
       }
-    },
-    query(agent, epoch, request, question) {
-      at(agent, epoch)?.code?.query(question, (answer) => events.queried?.(request, answer));
-    },
-    // A task is done when `run` returns.
-    recall: (agent, epoch) => events.returned(agent, epoch, [], 'recall'),
-    cancel() {},
-    stop: (agent, epoch) => stop(at(agent, epoch)),
-    renew(agent, from, epoch) {
-      const instance = at(agent, from);
-      if (instance !== undefined) instance.epoch = epoch;
-    },
-    prepare: ({ agent, migration }) => void nextTurn().then(() => events.prepared(agent, migration, '')),
-    release() {},
-    async stopAll() {
-      for (const instance of instances.values()) stop(instance);
-    },
-  };
+    }
+  }
+
+  async stopAll(): Promise<void> {
+    for (const instance of this.#instances.values()) this.#stop(instance);
+  }
+
+  async #start(order: StartedInstance): Promise<void> {
+    const { agent, epoch } = order;
+    const instance: Instance = { agent, epoch, code: undefined };
+    this.#instances.set(agent, instance);
+    try {
+      const code = await this.#create(order);
+      const parts = order.state === undefined ? [] : [order.state, ...(order.more ?? [])];
+      await restore(code, parts);
+      if (this.#instances.get(agent) !== instance) return;
+      instance.code = code;
+      code.start(order.isPaused);
+      // The versions of a type have the same state, but the core takes that of another version from its runner.
+      const state = order.change === undefined ? noBytes : joined(parts);
+      this.#onReport({ type: 'agentStarted', agent, epoch: instance.epoch, state });
+    } catch (error) {
+      this.#fail(instance, error, true);
+    }
+  }
+
+  #run(instance: Instance, { agent, epoch, task, payload }: OrderOf<'runTask'>): void {
+    const { code } = instance;
+    if (code === undefined) return;
+    try {
+      const { result, change, refusal, send = [], timers = [] } = code.run(task, payload);
+      const ok = refusal === undefined;
+      const value = ok ? toBytes(JSON.stringify(result)) : reasonBytes(refusal);
+      const outputs = ok && send.length + timers.length > 0 ? toBytes(JSON.stringify({ send, timers })) : undefined;
+      this.#onReport({ type: 'taskRan', agent, epoch, task, ok, value, state: ok ? change : undefined, outputs });
+      code.stepped?.();
+    } catch (error) {
+      this.#fail(instance, error, false);
+    }
+  }
+
+  #stop({ agent, code }: Instance): void {
+    this.#instances.delete(agent);
+    code?.stop();
+  }
+
+  #fail(instance: Instance, error: unknown, atRest: boolean): void {
+    const { agent, epoch } = instance;
+    if (this.#instances.get(agent) !== instance) return;
+    this.#stop(instance);
+    const reason = error instanceof Error ? error.message : String(error);
+    this.#onReport({ type: 'agentFailed', agent, epoch, reason, innocent: false, atRest });
+  }
 }
 
 async function restore(code: NodeAgent, parts: readonly Uint8Array[]): Promise<void> {
@@ -98,18 +116,4 @@ async function restore(code: NodeAgent, parts: readonly Uint8Array[]): Promise<v
       await nextTurn();
     }
   }
-}
-
-function step(
-  events: RunnerEvents,
-  { agent, epoch }: Instance,
-  code: NodeAgent,
-  task: string,
-  payload: Uint8Array,
-): void {
-  const { result, change, refusal, send = [], timers = [] } = code.run(task, payload);
-  const outputs = send.length + timers.length === 0 ? undefined : toBytes(JSON.stringify({ send, timers }));
-  if (refusal === undefined) events.ran(agent, epoch, task, true, toBytes(JSON.stringify(result)), change, outputs);
-  else events.ran(agent, epoch, task, false, reasonBytes(refusal), undefined);
-  code.stepped?.();
 }

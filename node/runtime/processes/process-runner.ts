@@ -1,13 +1,13 @@
 import { dirname, join } from 'node:path';
 import type { Confinement } from '../confinement/confinement.ts';
-import { advising } from '../confinement/refusal-advice.ts';
+import { advised } from '../confinement/refusal-advice.ts';
 import type { LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { type LineInstance, LineRunner } from '../json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
 import { cpuIsOver, memoryIsOver, Overrun } from '../runner/overrun.ts';
 import { endPackageScope } from '../runner/package-scope.ts';
-import type { Runner, RunnerEvents, StartedInstance } from '../runner/ports.ts';
+import type { OnReport, Runner, StartedInstance } from '../runner/ports.ts';
 import { ProcessTable, type Usage, usageBySession } from '../runner/process-table.ts';
 import { Scratch } from '../runner/scratch.ts';
 import { AgentProcess } from './agent-process.ts';
@@ -45,7 +45,7 @@ export interface ProcessRunnerInit {
   confinement: Confinement;
   /** Additional environment variables of agents. */
   variables?: Readonly<Record<string, string>>;
-  events: RunnerEvents;
+  onReport: OnReport;
   limits?: Partial<ProcessLimits>;
   /** Receives what agents print on their error stream, line by line. */
   log?: (agent: string, line: string) => void;
@@ -69,7 +69,7 @@ export function createProcessRunner(init: ProcessRunnerInit): Runner {
   const processes = new Processes(init, limits);
   const runner: LineRunner<AgentProcess> = new LineRunner({
     limits,
-    events: advising(init.events),
+    onReport: (report) => init.onReport(advised(report)),
     offersParts: true,
     open: (order, events) => processes.open(order, events, runner),
     begins: ({ channel }) => processes.forgetTime(channel),

@@ -3,7 +3,7 @@ import { remoteStartMsMax } from '../../core/model/type-capability.ts';
 import { LineRunner } from '../json-rpc/line-runner.ts';
 import type { GuardedClient } from '../registrants/guarded-client.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
-import type { Runner, RunnerEvents } from '../runner/ports.ts';
+import type { OnReport, Runner } from '../runner/ports.ts';
 import type { Dialect } from './dialect.ts';
 import { earlierDialect, type IsNeededAt } from './earlier-dialect.ts';
 import { HttpChannel } from './http-channel.ts';
@@ -12,7 +12,7 @@ import { SocketChannel } from './socket-channel.ts';
 
 export interface RemoteRunnerInit {
   client: GuardedClient;
-  events: RunnerEvents;
+  onReport: OnReport;
   isNeededAt?: IsNeededAt;
   limits?: Partial<LineLimits>;
 }
@@ -30,7 +30,7 @@ function conclaveDialect(client: GuardedClient, { lineBytesMax }: LineLimits): D
 }
 
 /** Creates the runner of `remote` agents. It has no timer and no connection until it starts an agent. */
-export function createRemoteRunner({ client, events, isNeededAt = () => false, ...init }: RemoteRunnerInit): Runner {
+export function createRemoteRunner({ client, onReport, isNeededAt = () => false, ...init }: RemoteRunnerInit): Runner {
   const limits = { ...defaultLineLimits, startTimeoutMs: remoteStartMsMax, ...init.limits };
   const dialects: Record<Registrant['protocol'], Dialect> = {
     conclave: conclaveDialect(client, limits),
@@ -38,7 +38,7 @@ export function createRemoteRunner({ client, events, isNeededAt = () => false, .
   };
   return new LineRunner({
     limits,
-    events,
+    onReport,
     open({ target, ...order }, channelEvents) {
       if (target === undefined) throw new Error('this node cannot call its container');
       return dialects[target.registrant.protocol].open({ ...order, target }, channelEvents);

@@ -1,10 +1,8 @@
 import type { ReturnCause } from '../../core/interface/event.ts';
 import { type TaskTimes, taskTimeMs, timeIsOver, whyLate } from '../../core/tasks/task-time.ts';
-import type { RunnerEvents, RunOptions } from './ports.ts';
+import type { OnReport, OrderOf } from './ports.ts';
 
-export interface WaitingTask extends RunOptions {
-  task: string;
-  payload: Uint8Array;
+export interface WaitingTask extends OrderOf<'runTask'> {
   /** The task is to be cancelled as soon as it runs. */
   isCancelled?: boolean;
 }
@@ -26,8 +24,7 @@ export interface RunnerInstancesInit<I extends RunnerInstance> {
   tasksWaitingMax: number;
   /** Ends what the instance runs in, because it was stopped or has failed. */
   release(instance: I, why: 'asked' | 'failed'): void;
-  failed: RunnerEvents['failed'];
-  returned: RunnerEvents['returned'];
+  onReport: OnReport;
 }
 
 /** The fields of an instance that has not started. */
@@ -46,13 +43,53 @@ export const timeOf = ({ task, merges, deadlineMs }: WaitingTask, times: TaskTim
 
 const reasonLengthMax = 2_000;
 
-/** Names an instance among all instances that a node has started. */
-export const instanceKey = (agent: string, epoch: number): string => `${agent}/${epoch}`;
+/** Names an instance among all instances that a node has started. Most orders and reports are such names. */
+export interface InstanceName {
+  readonly agent: string;
+  readonly epoch: number;
+}
+
+const keyOf = ({ agent, epoch }: InstanceName): string => `${agent}/${epoch}`;
+
+/** A value for each instance. */
+export class InstanceMap<T> {
+  readonly #values = new Map<string, T>();
+
+  get(name: InstanceName): T | undefined {
+    return this.#values.get(keyOf(name));
+  }
+
+  set(name: InstanceName, value: T): void {
+    this.#values.set(keyOf(name), value);
+  }
+
+  /** Removes the value of an instance, and returns it. */
+  take(name: InstanceName): T | undefined {
+    const value = this.get(name);
+    this.#values.delete(keyOf(name));
+    return value;
+  }
+
+  /** Moves the value of an instance to its new epoch, and returns it. */
+  renew(order: Omit<OrderOf<'renewAgent'>, 'type'>): T | undefined {
+    const value = this.take({ agent: order.agent, epoch: order.from });
+    if (value !== undefined) this.set(order, value);
+    return value;
+  }
+
+  values(): MapIterator<T> {
+    return this.#values.values();
+  }
+
+  clear(): void {
+    this.#values.clear();
+  }
+}
 
 /** The instances of a runner, with their task queues and time limits. */
 export class RunnerInstances<I extends RunnerInstance> {
   readonly #init: RunnerInstancesInit<I>;
-  readonly #byKey = new Map<string, I>();
+  readonly #byKey = new InstanceMap<I>();
 
   constructor(init: RunnerInstancesInit<I>) {
     this.#init = init;
@@ -64,23 +101,19 @@ export class RunnerInstances<I extends RunnerInstance> {
 
   /** Whether the instance has neither ended nor failed. */
   has(instance: I): boolean {
-    return this.#byKey.get(instanceKey(instance.agent, instance.epoch)) === instance;
-  }
-
-  get(agent: string, epoch: number): I | undefined {
-    return this.#byKey.get(instanceKey(agent, epoch));
+    return this.#byKey.get(instance) === instance;
   }
 
   add(instance: I): void {
-    this.#byKey.set(instanceKey(instance.agent, instance.epoch), instance);
+    this.#byKey.set(instance, instance);
   }
 
   /**
    * Queues a task at its instance and returns the instance. A task for an instance that has ended is dropped: the node
    * knows of that end and runs the task again.
    */
-  queue(agent: string, epoch: number, { payload, ...rest }: WaitingTask): I | undefined {
-    const instance = this.#byKey.get(instanceKey(agent, epoch));
+  queue(order: OrderOf<'runTask'>): I | undefined {
+    const instance = this.#byKey.get(order);
     if (instance === undefined) return undefined;
     const { tasksWaitingMax } = this.#init;
     if (instance.waiting.length >= tasksWaitingMax) {
@@ -88,7 +121,7 @@ export class RunnerInstances<I extends RunnerInstance> {
       return undefined;
     }
     // A copy, because a view keeps the whole buffer behind it in memory.
-    instance.waiting.push({ ...rest, payload: new Uint8Array(payload) });
+    instance.waiting.push({ ...order, payload: new Uint8Array(order.payload) });
     return instance;
   }
 
@@ -105,16 +138,18 @@ export class RunnerInstances<I extends RunnerInstance> {
     return next;
   }
 
-  /** Marks a waiting task as cancelled; its code is told once it runs. Returns whether the task was waiting here. */
-  cancelWaiting({ waiting }: I, task: string): boolean {
-    const found = waiting.find((one) => one.task === task);
-    if (found !== undefined) found.isCancelled = true;
-    return found !== undefined;
+  /** Marks a waiting task as cancelled; its code is told once it runs. Returns the instance if it may run the task now. */
+  cancel(order: OrderOf<'cancelTask'>): I | undefined {
+    const instance = this.#byKey.get(order);
+    const found = instance?.waiting.find(({ task }) => task === order.task);
+    if (found === undefined) return instance;
+    found.isCancelled = true;
+    return undefined;
   }
 
   /** Gives back the tasks that were not begun. */
-  recall(agent: string, epoch: number): void {
-    const instance = this.#byKey.get(instanceKey(agent, epoch));
+  recall(name: InstanceName): void {
+    const instance = this.#byKey.get(name);
     if (instance === undefined) return;
     const { waiting } = instance;
     instance.waiting = [];
@@ -128,7 +163,8 @@ export class RunnerInstances<I extends RunnerInstance> {
   /** Reports in a later turn, because the caller is in the middle of its own work. */
   #return(instance: I, tasks: string[], cause: ReturnCause): void {
     setImmediate(() => {
-      if (this.has(instance)) this.#init.returned(instance.agent, instance.epoch, tasks, cause);
+      const { agent, epoch } = instance;
+      if (this.has(instance)) this.#init.onReport({ type: 'tasksReturned', agent, epoch, tasks, cause });
     });
   }
 
@@ -162,21 +198,19 @@ export class RunnerInstances<I extends RunnerInstance> {
     if (!this.has(instance)) return;
     const { agent, epoch, running } = instance;
     this.#end(instance, 'failed');
-    this.#init.failed(agent, epoch, reason.slice(0, reasonLengthMax), innocent, running === undefined);
+    const why = { reason: reason.slice(0, reasonLengthMax), innocent, atRest: running === undefined };
+    this.#init.onReport({ type: 'agentFailed', agent, epoch, ...why });
   }
 
   /** Changes the epoch of an instance and returns the instance; undefined if there is none. */
-  renew(agent: string, from: number, epoch: number): I | undefined {
-    const instance = this.#byKey.get(instanceKey(agent, from));
-    if (instance === undefined) return undefined;
-    this.#byKey.delete(instanceKey(agent, from));
-    instance.epoch = epoch;
-    this.#byKey.set(instanceKey(agent, epoch), instance);
+  renew(order: OrderOf<'renewAgent'>): I | undefined {
+    const instance = this.#byKey.renew(order);
+    if (instance !== undefined) instance.epoch = order.epoch;
     return instance;
   }
 
-  stop(agent: string, epoch: number): void {
-    const instance = this.#byKey.get(instanceKey(agent, epoch));
+  stop(name: InstanceName): void {
+    const instance = this.#byKey.get(name);
     if (instance !== undefined) this.#end(instance, 'asked');
   }
 
@@ -186,7 +220,7 @@ export class RunnerInstances<I extends RunnerInstance> {
 
   #end(instance: I, why: 'asked' | 'failed'): void {
     clearTimeout(instance.timer);
-    this.#byKey.delete(instanceKey(instance.agent, instance.epoch));
+    this.#byKey.take(instance);
     instance.started = false;
     instance.waiting = [];
     this.#init.release(instance, why);

@@ -1,5 +1,5 @@
 import type { Worker } from 'node:worker_threads';
-import type { RunnerEvents } from '../runner/ports.ts';
+import type { OnReport, OrderOf } from '../runner/ports.ts';
 import type { ThreadPool } from './thread-pool.ts';
 import type { FromWorker, ToWorker } from './worker.ts';
 
@@ -16,13 +16,13 @@ interface Prepared {
 /** Threads that have started and loaded an agent's module, for agents that are about to migrate to this node. */
 export class PreparedThreads {
   readonly #threads: ThreadPool;
-  readonly #report: RunnerEvents['prepared'];
+  readonly #onReport: OnReport;
   readonly #timeoutMs: number;
   readonly #byAgent = new Map<string, Prepared>();
 
-  constructor(threads: ThreadPool, report: RunnerEvents['prepared'], timeoutMs: number) {
+  constructor(threads: ThreadPool, onReport: OnReport, timeoutMs: number) {
     this.#threads = threads;
-    this.#report = report;
+    this.#onReport = onReport;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -30,22 +30,14 @@ export class PreparedThreads {
     return this.#byAgent.size;
   }
 
-  /**
-   * Prepares a thread and reports the result as `prepared`. Throws the system's error when there are no more threads.
-   */
-  prepare(
-    agent: string,
-    migration: number,
-    source: string,
-    moduleUrl: string,
-    variables?: Record<string, string>,
-  ): void {
+  /** Prepares a thread and reports the result. Throws the system's error when there are no more threads. */
+  prepare({ agent, migration, source, variables }: OrderOf<'prepareAgent'>, moduleUrl: string): void {
     this.#drop(agent);
     const worker = this.#threads.take();
     const end = (reason: string): void => {
       if (this.#byAgent.get(agent)?.worker !== worker) return;
       this.#drop(agent);
-      this.#report(agent, migration, reason);
+      this.#onReport({ type: 'agentPrepared', agent, migration, reason });
     };
     const timer = setTimeout(() => end(`its code was not loaded within ${this.#timeoutMs} ms`), this.#timeoutMs);
     timer.unref();
@@ -57,7 +49,7 @@ export class PreparedThreads {
       const prepared = this.#byAgent.get(agent);
       if (prepared?.worker !== worker || prepared.isLoaded) return;
       prepared.isLoaded = true;
-      this.#report(agent, migration, '');
+      this.#onReport({ type: 'agentPrepared', agent, migration, reason });
     };
     const onError = (error: unknown): void => end(`its code cannot be loaded: ${String(error)}`);
     const onExit = (code: number): void => end(`its thread ended with code ${code}`);
@@ -80,7 +72,7 @@ export class PreparedThreads {
   }
 
   /** Ends the thread that was prepared for this migration. */
-  release(agent: string, migration: number): void {
+  release({ agent, migration }: OrderOf<'releaseAgent'>): void {
     if (this.#byAgent.get(agent)?.migration === migration) this.#drop(agent);
   }
 

@@ -2,8 +2,8 @@ import { pathToFileURL } from 'node:url';
 import type { Worker } from 'node:worker_threads';
 import { isRollback } from '../../core/model/version-change.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
-import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
-import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
+import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
+import { type InstanceName, newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
 import { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import { PreparedThreads } from './prepared-threads.ts';
@@ -64,7 +64,7 @@ export interface WorkerRunnerInit {
   directory: string;
   /** Environment variables of the agents. */
   variables?: Readonly<Record<string, string>> | undefined;
-  events: RunnerEvents;
+  onReport: OnReport;
   limits?: Partial<WorkerLimits>;
   /** Receives each line that agents print. */
   log?: (agent: string, line: string) => void;
@@ -73,11 +73,11 @@ export interface WorkerRunnerInit {
    */
   stuck?: () => void;
   /** Reports the thread that an agent runs in. */
-  assigned?: (agent: string, epoch: number, thread: number) => void;
-  /** Called right after each `chunk` event. Must call `more` when the chunk is processed. Default: in the next turn. */
+  assigned?: (instance: InstanceName, thread: number) => void;
+  /** Called right after each `stateChunk`. Must call `more` when the chunk is processed. Default: in the next turn. */
   afterChunk?: (more: () => void) => void;
   /**
-   * Called right after each `ran` event. Must call `next`, which begins the next task, when the event is sure to arrive
+   * Called right after each `taskRan`. Must call `next`, which begins the next task, when the report is sure to arrive
    * even if that task ends the process. Default: at once. `isAwaited`: the next task is already waiting.
    */
   afterRan?: (next: () => void, isAwaited: boolean) => void;
@@ -92,9 +92,7 @@ const atOnce = (next: () => void): void => next();
 const measureIntervalMs = 250;
 
 /** Creates a runner of `worker` agents. Throws the file system's error when the directory cannot be created. */
-export function createWorkerRunner(
-  init: WorkerRunnerInit,
-): Omit<Runner, 'keep'> & Pick<WorkerRunner, 'keep' | 'warnAll'> {
+export function createWorkerRunner(init: WorkerRunnerInit): Runner & Pick<WorkerRunner, 'keep' | 'warnAll'> {
   return new WorkerRunner(init);
 }
 
@@ -124,19 +122,45 @@ class WorkerRunner implements Runner {
     this.#limits = { ...defaultWorkerLimits, ...init.limits };
     this.#modules = new ModuleFiles(init.directory, this.#limits.modulesMax);
     this.#threads = new ThreadPool({ ...init, limits: this.#limits });
-    this.#preparedThreads = new PreparedThreads(this.#threads, init.events.prepared, this.#limits.startTimeoutMs);
+    this.#preparedThreads = new PreparedThreads(this.#threads, init.onReport, this.#limits.startTimeoutMs);
     this.#instances = new RunnerInstances({
       tasksWaitingMax: this.#limits.tasksWaitingMax,
       release: ({ place }) => place?.thread.leave(place.slot),
-      failed: init.events.failed,
-      returned: init.events.returned,
+      onReport: init.onReport,
     });
   }
 
-  start(order: StartedInstance): void {
+  send(order: Order): void {
     if (this.#isStopped) return;
+    switch (order.type) {
+      case 'startAgent':
+        return this.#start(order);
+      case 'runTask': {
+        const instance = this.#instances.queue(order);
+        return instance && this.#runNext(instance);
+      }
+      case 'recallTasks':
+        return this.#instances.recall(order);
+      case 'cancelTask': {
+        const place = this.#instances.cancel(order)?.place;
+        return place?.thread.cancel(place.slot, order.task);
+      }
+      case 'renewAgent': {
+        const place = this.#instances.renew(order)?.place;
+        return place?.thread.renew(place.slot, order.epoch);
+      }
+      case 'stopAgent':
+        return this.#instances.stop(order);
+      case 'prepareAgent':
+        return this.#prepare(order);
+      case 'releaseAgent':
+        return this.#preparedThreads.release(order);
+    }
+  }
+
+  #start(order: StartedInstance): void {
     const { agent, agentType, epoch, isolation } = order;
-    this.stop(agent, epoch);
+    this.#instances.stop(order);
     const instance: Instance = { ...newInstance(agent, epoch), place: undefined };
     this.#instances.add(instance);
     try {
@@ -175,26 +199,11 @@ class WorkerRunner implements Runner {
     const { agent, agentType: type, epoch, state, more, identity, change } = order;
     const slot = thread.take(agent, this.#eventsOf(instance));
     instance.place = { thread, slot };
-    this.#init.assigned?.(agent, epoch, thread.id);
+    this.#init.assigned?.(order, thread.id);
     const newerUrl = change?.newer && this.#urlOf(change.newer);
     const versions = change && { from: change.from, to: change.to, isBack: isRollback(change), newerUrl };
     const context = { agent: identity?.agent ?? agent, type, epoch: identity?.epoch ?? epoch };
     thread.start(slot, { moduleUrl, context, state, change: versions, variables: order.variables }, more);
-  }
-
-  run(agent: string, epoch: number, task: string, payload: Uint8Array, how: RunOptions = {}): void {
-    const instance = this.#instances.queue(agent, epoch, { task, payload, ...how });
-    if (instance !== undefined) this.#runNext(instance);
-  }
-
-  recall(agent: string, epoch: number): void {
-    this.#instances.recall(agent, epoch);
-  }
-
-  cancel(agent: string, epoch: number, task: string): void {
-    const instance = this.#instances.get(agent, epoch);
-    if (instance === undefined || this.#instances.cancelWaiting(instance, task)) return;
-    instance.place?.thread.cancel(instance.place.slot, task);
   }
 
   /** Asks all running tasks to give up. */
@@ -203,35 +212,20 @@ class WorkerRunner implements Runner {
   }
 
   /** Agents that share a thread need no preparation. */
-  prepare({ agent, source, file, isolation, migration, variables }: Parameters<Runner['prepare']>[0]): void {
-    if (this.#isStopped) return;
-    const { prepared } = this.#init.events;
-    if (isolation === 'type' && !this.#separatedAgents.has(agent)) {
-      setImmediate(() => prepared(agent, migration, ''));
-      return;
-    }
+  #prepare(order: OrderOf<'prepareAgent'>): void {
+    const { agent, isolation, migration } = order;
+    const reportSoon = (reason: string): void =>
+      void setImmediate(() => this.#init.onReport({ type: 'agentPrepared', agent, migration, reason }));
+    if (isolation === 'type' && !this.#separatedAgents.has(agent)) return reportSoon('');
     try {
-      this.#preparedThreads.prepare(agent, migration, source, this.#urlOf({ source, file }), variables);
+      this.#preparedThreads.prepare(order, this.#urlOf(order));
     } catch (error) {
-      setImmediate(() => prepared(agent, migration, `it cannot be started: ${thrownText(error)}`));
+      reportSoon(`it cannot be started: ${thrownText(error)}`);
     }
-  }
-
-  release(agent: string, migration: number): void {
-    this.#preparedThreads.release(agent, migration);
   }
 
   keep(threads: number): void {
     if (!this.#isStopped) this.#threads.keep(threads);
-  }
-
-  stop(agent: string, epoch: number): void {
-    this.#instances.stop(agent, epoch);
-  }
-
-  renew(agent: string, from: number, epoch: number): void {
-    const place = this.#instances.renew(agent, from, epoch)?.place;
-    place?.thread.renew(place.slot, epoch);
   }
 
   async stopAll(): Promise<void> {
@@ -251,26 +245,26 @@ class WorkerRunner implements Runner {
 
   #eventsOf(instance: Instance): SlotEvents {
     const { agent } = instance;
-    const { events, log, afterChunk = setImmediate, afterRan = atOnce } = this.#init;
+    const { onReport, log, afterChunk = setImmediate, afterRan = atOnce } = this.#init;
     return {
       chunk: (bytes, more) => {
-        events.chunk(agent, instance.epoch, bytes);
+        onReport({ type: 'stateChunk', agent, epoch: instance.epoch, bytes });
         afterChunk(more);
       },
       started: (state) => {
         instance.started = true;
-        events.started(agent, instance.epoch, state);
+        onReport({ type: 'agentStarted', agent, epoch: instance.epoch, state });
         this.#runNext(instance);
       },
-      ran: (task, ok, value, change, outputs) => {
-        events.ran(agent, instance.epoch, task, ok, value, change, outputs);
+      ran: (task, ok, value, state, outputs) => {
+        onReport({ type: 'taskRan', agent, epoch: instance.epoch, task, ok, value, state, outputs });
         const next = (): void => {
           instance.running = undefined;
           this.#runNext(instance);
         };
         afterRan(next, instance.waiting.length > 0);
       },
-      progress: (task, value) => events.progress(agent, instance.epoch, task, value),
+      progress: (task, value) => onReport({ type: 'taskProgress', agent, epoch: instance.epoch, task, value }),
       printed: (line) => log?.(agent, line),
       broke: () => this.#separatedAgents.add(agent),
       failed: (reason, innocent, atRest) => {

@@ -2,8 +2,8 @@ import type { ReturnCause } from '../../core/interface/event.ts';
 import { joined, noBytes } from '../../core/primitives/bytes.ts';
 import { localeOf } from '../runner/agent-locale.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
-import type { CodeFile, Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
-import { instanceKey } from '../runner/runner-instances.ts';
+import type { CodeFile, OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
+import { InstanceMap } from '../runner/runner-instances.ts';
 import type { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import { toMachineMs } from '../threads/machine-clock.ts';
@@ -33,7 +33,7 @@ export interface WorkerProcessRunnerInit
   separatedAgents: SeparatedAgents;
   /** Environment variables of the agents. Apart from these, agents see only their time zone, locale and home. */
   variables?: Readonly<Record<string, string>>;
-  events: RunnerEvents;
+  onReport: OnReport;
   limits?: Partial<AgentsLimits>;
   /** Receives each line that agents print. `agent` is undefined for output that bypasses the streams of the threads. */
   log?: (agent: string | undefined, line: string) => void;
@@ -54,7 +54,7 @@ interface Resident {
   readonly id: number;
   readonly agent: string;
   epoch: number;
-  order: Omit<StartedInstance, 'state' | 'more'>;
+  order: Omit<OrderOf<'startAgent'>, 'state' | 'more'>;
   isStarting: boolean;
   readonly tasks: Map<string, GivenTask>;
   thread: number | undefined;
@@ -79,7 +79,7 @@ export class WorkerProcessRunner implements Runner {
   readonly #init: WorkerProcessRunnerInit;
   readonly #limits: typeof defaults & Partial<AgentsLimits>;
   readonly #residents = new Map<number, Resident>();
-  readonly #byKey = new Map<string, Resident>();
+  readonly #byKey = new InstanceMap<Resident>();
   /** The agents under whose names the process may print, each with its number of recent instances. */
   readonly #printing = new Map<string, number>();
   /** Migrations for which agents are being prepared, by agent. */
@@ -104,10 +104,38 @@ export class WorkerProcessRunner implements Runner {
     else this.#process.send({ type: 'keep', threads });
   }
 
-  start({ state, more = [], ...order }: StartedInstance): void {
-    if (this.#isStopped) return;
+  send(order: Order): void {
+    if (this.#isStopped || order.type === 'keepThreads' || order.type === 'queryAgent') return;
+    if (order.type === 'startAgent') return this.#start(order);
+    if (order.type === 'prepareAgent') return this.#prepare(order);
+    if (order.type === 'releaseAgent') return this.#release(order);
+    const resident = order.type === 'renewAgent' ? this.#byKey.renew(order) : this.#byKey.get(order);
+    if (resident === undefined) return;
+    const { id } = resident;
+    switch (order.type) {
+      case 'runTask': {
+        const { task, payload, merges = false, deadlineMs, trace } = order;
+        resident.tasks.set(task, { deadlineMs, isRecalled: false });
+        const untilMs = deadlineMs === undefined ? undefined : toMachineMs(deadlineMs);
+        return this.#send(resident, { type: 'run', id, task, merges, untilMs, ...(trace && { trace }) }, payload);
+      }
+      case 'recallTasks':
+        for (const given of resident.tasks.values()) given.isRecalled = true;
+        return this.#send(resident, { type: 'recall', id });
+      case 'cancelTask':
+        return this.#send(resident, { type: 'cancel', id, task: order.task });
+      case 'renewAgent':
+        resident.epoch = order.epoch;
+        return this.#send(resident, { type: 'renew', id, epoch: order.epoch });
+      case 'stopAgent':
+        this.#forget(resident);
+        return this.#process?.send({ type: 'stop', id });
+    }
+  }
+
+  #start({ state, more = [], ...order }: OrderOf<'startAgent'>): void {
     const { agent, epoch } = order;
-    this.stop(agent, epoch);
+    this.send({ type: 'stopAgent', agent, epoch });
     this.#ids += 1;
     const resident: Resident = {
       id: this.#ids,
@@ -122,7 +150,7 @@ export class WorkerProcessRunner implements Runner {
     };
     this.#residents.set(resident.id, resident);
     this.#printing.set(agent, (this.#printing.get(agent) ?? 0) + 1);
-    this.#byKey.set(instanceKey(agent, epoch), resident);
+    this.#byKey.set(order, resident);
     try {
       const process = this.#ready();
       const { change } = order;
@@ -144,45 +172,7 @@ export class WorkerProcessRunner implements Runner {
     setImmediate(() => this.#uploadNext());
   }
 
-  run(agent: string, epoch: number, task: string, payload: Uint8Array, how: RunOptions = {}): void {
-    const { merges = false, deadlineMs, trace } = how;
-    const resident = this.#byKey.get(instanceKey(agent, epoch));
-    if (resident === undefined) return;
-    resident.tasks.set(task, { deadlineMs, isRecalled: false });
-    const untilMs = deadlineMs === undefined ? undefined : toMachineMs(deadlineMs);
-    this.#send(resident, { type: 'run', id: resident.id, task, merges, untilMs, ...(trace && { trace }) }, payload);
-  }
-
-  recall(agent: string, epoch: number): void {
-    const resident = this.#byKey.get(instanceKey(agent, epoch));
-    if (resident === undefined) return;
-    for (const taskHere of resident.tasks.values()) taskHere.isRecalled = true;
-    this.#send(resident, { type: 'recall', id: resident.id });
-  }
-
-  cancel(agent: string, epoch: number, task: string): void {
-    const resident = this.#byKey.get(instanceKey(agent, epoch));
-    if (resident !== undefined) this.#send(resident, { type: 'cancel', id: resident.id, task });
-  }
-
-  stop(agent: string, epoch: number): void {
-    const resident = this.#byKey.get(instanceKey(agent, epoch));
-    if (resident === undefined) return;
-    this.#forget(resident);
-    this.#process?.send({ type: 'stop', id: resident.id });
-  }
-
-  renew(agent: string, from: number, epoch: number): void {
-    const resident = this.#byKey.get(instanceKey(agent, from));
-    if (resident === undefined) return;
-    this.#byKey.delete(instanceKey(agent, from));
-    resident.epoch = epoch;
-    this.#byKey.set(instanceKey(agent, epoch), resident);
-    this.#send(resident, { type: 'renew', id: resident.id, epoch });
-  }
-
-  prepare(what: Parameters<Runner['prepare']>[0]): void {
-    if (this.#isStopped) return;
+  #prepare(what: OrderOf<'prepareAgent'>): void {
     const { agent, migration } = what;
     this.#preparingMigrations.set(agent, migration);
     try {
@@ -193,7 +183,7 @@ export class WorkerProcessRunner implements Runner {
     }
   }
 
-  release(agent: string, migration: number): void {
+  #release({ agent, migration }: OrderOf<'releaseAgent'>): void {
     if (this.#preparingMigrations.get(agent) === migration) this.#preparingMigrations.delete(agent);
     this.#process?.send({ type: 'release', agent, migration });
   }
@@ -288,23 +278,25 @@ export class WorkerProcessRunner implements Runner {
     // The agent was stopped in the meantime.
     if (resident === undefined) return;
     const { agent, epoch } = resident;
-    const { events } = this.#init;
+    const { onReport } = this.#init;
     const [first = noBytes, second = noBytes] = bytes;
     if (message.type === 'assigned') resident.thread = message.thread;
-    else if (message.type === 'chunk') events.chunk(agent, epoch, first);
+    else if (message.type === 'chunk') onReport({ type: 'stateChunk', agent, epoch, bytes: first });
     else if (message.type === 'failed') this.#fail(resident, message.reason, message.innocent, message.atRest);
     else if (message.type === 'started') {
       const state = bytes.length === 0 ? (resident.from ?? noBytes) : first;
       resident.isStarting = false;
       resident.from = undefined;
-      events.started(agent, epoch, state);
+      onReport({ type: 'agentStarted', agent, epoch, state });
     } else if (message.type === 'returned') this.#onReturned(resident, message.tasks, message.cause);
     else if (resident.tasks.has(message.task)) {
-      if (message.type === 'progress') return events.progress(agent, epoch, message.task, first);
-      const { task, ok, change, leads } = message;
+      const { task } = message;
+      if (message.type === 'progress') return onReport({ type: 'taskProgress', agent, epoch, task, value: first });
+      const { ok, change, leads } = message;
       resident.tasks.delete(task);
-      const update = change && { ...change, inserted: second };
-      events.ran(agent, epoch, task, ok, first, update, leads ? bytes.at(-1) : undefined);
+      const state = change && { ...change, inserted: second };
+      const outputs = leads ? bytes.at(-1) : undefined;
+      onReport({ type: 'taskRan', agent, epoch, task, ok, value: first, state, outputs });
     }
   }
 
@@ -325,7 +317,13 @@ export class WorkerProcessRunner implements Runner {
       if (!isRecalled && deadlineMs > nowMs) return this.#process?.end('it returned a task that was not recalled');
     }
     for (const task of returned) resident.tasks.delete(task);
-    this.#init.events.returned(resident.agent, resident.epoch, returned, cause);
+    this.#init.onReport({
+      type: 'tasksReturned',
+      agent: resident.agent,
+      epoch: resident.epoch,
+      tasks: returned,
+      cause,
+    });
   }
 
   /** Asks for the next chunk in a later turn, when the node has processed this one. */
@@ -337,20 +335,26 @@ export class WorkerProcessRunner implements Runner {
   #onPrepared(agent: string, migration: number, reason: string): void {
     if (this.#preparingMigrations.get(agent) !== migration) return;
     this.#preparingMigrations.delete(agent);
-    this.#init.events.prepared(agent, migration, reason);
+    this.#init.onReport({ type: 'agentPrepared', agent, migration, reason });
   }
 
   #fail(resident: Resident, reason: string, innocent: boolean, atRest = false): void {
     if (this.#residents.get(resident.id) !== resident) return;
     this.#forget(resident);
-    this.#init.events.failed(resident.agent, resident.epoch, reason, innocent, atRest);
+    this.#init.onReport({
+      type: 'agentFailed',
+      agent: resident.agent,
+      epoch: resident.epoch,
+      reason,
+      innocent,
+      atRest,
+    });
   }
 
   #forget(resident: Resident): void {
     this.#residents.delete(resident.id);
     setTimeout(this.#endPrinting.bind(this, resident.agent), lastLinesMs).unref();
-    if (this.#byKey.get(instanceKey(resident.agent, resident.epoch)) === resident)
-      this.#byKey.delete(instanceKey(resident.agent, resident.epoch));
+    if (this.#byKey.get(resident) === resident) this.#byKey.take(resident);
   }
 
   #endPrinting(agent: string): void {

@@ -1,8 +1,7 @@
 import type { ReturnCause } from '../../core/interface/event.ts';
-import type { VersionChange } from '../../core/model/version-change.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
-import type { Runner, StartedInstance } from '../runner/ports.ts';
+import type { OrderOf } from '../runner/ports.ts';
 import type { WorkerRunnerInit } from '../threads/worker-runner.ts';
 import type { ChannelMessage } from './channel.ts';
 
@@ -19,11 +18,7 @@ export type ToWorkerProcess =
   /** Bytes: chunks of the state. */
   | { type: 'state'; id: number }
   /** Bytes: the last chunks of the state; none if the agent starts without a state. */
-  | {
-      type: 'start';
-      id: number;
-      order: Omit<StartedInstance, 'state' | 'more'> & { change?: VersionChange | undefined };
-    }
+  | { type: 'start'; id: number; order: Omit<OrderOf<'startAgent'>, 'state' | 'more'> }
   /** Bytes: the payload. `untilMs`: deadline by the machine's clock. */
   | { type: 'run'; id: number; task: string; merges: boolean; untilMs?: number | undefined; trace?: TraceContext }
   | { type: 'recall'; id: number }
@@ -32,7 +27,7 @@ export type ToWorkerProcess =
   | { type: 'renew'; id: number; epoch: number }
   /** The node has processed one `chunk` chunk. */
   | { type: 'more' }
-  | { type: 'prepare'; what: Parameters<Runner['prepare']>[0] }
+  | { type: 'prepare'; what: OrderOf<'prepareAgent'> }
   | { type: 'release'; agent: string; migration: number }
   /** Asks all running tasks to give up, because the process has exceeded a limit. */
   | { type: 'warn'; why: string }

@@ -1,9 +1,9 @@
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import type { StateUpdate } from '../../core/model/state-change.ts';
+import type { EventOf } from '../../core/interface/event.ts';
 import { noBytes } from '../../core/primitives/bytes.ts';
-import type { RunnerEvents } from '../runner/ports.ts';
-import { instanceKey } from '../runner/runner-instances.ts';
+import type { RunnerReport } from '../runner/ports.ts';
+import { InstanceMap } from '../runner/runner-instances.ts';
 import { fromMachineMs } from '../threads/machine-clock.ts';
 import { createWorkerRunner } from '../threads/worker-runner.ts';
 import { type ChannelMessage, WorkerProcessChannel } from './channel.ts';
@@ -26,7 +26,8 @@ const unreadChunksMax = 4;
 
 /** A started agent, and the state that it was started from, if that came as one chunk. */
 interface Known {
-  agent: string;
+  readonly id: number;
+  readonly agent: string;
   epoch: number;
   from: Uint8Array | undefined;
 }
@@ -40,9 +41,9 @@ class WorkerProcessProgram {
   #runner: ReturnType<typeof createWorkerRunner> | undefined;
   /** Chunks of large states whose agents have not started yet, by id. */
   readonly #beginnings = new Map<number, Uint8Array[]>();
-  /** Running agents by id, and their ids by agent and epoch, which the runner knows them by. */
+  /** Running agents by id, and by agent and epoch, which the runner knows them by. */
   readonly #byId = new Map<number, Known>();
-  readonly #idOf = new Map<string, number>();
+  readonly #byName = new InstanceMap<Known>();
   /** Number of chunks that the node has not processed yet, and the callbacks that send the next ones. */
   #unreadChunks = 0;
   readonly #chunkCallbacks: (() => void)[] = [];
@@ -95,9 +96,9 @@ class WorkerProcessProgram {
         this.#unreadChunks -= 1;
         return this.#chunkCallbacks.shift()?.();
       case 'prepare':
-        return this.#runner?.prepare(message.what);
+        return this.#runner?.send(message.what);
       case 'release':
-        return this.#runner?.release(message.agent, message.migration);
+        return this.#runner?.send({ ...message, type: 'releaseAgent' });
       case 'keep':
         return this.#runner?.keep(message.threads);
       case 'warn':
@@ -118,44 +119,50 @@ class WorkerProcessProgram {
     const known = this.#byId.get(id);
     if (known === undefined) return;
     const { agent, epoch } = known;
-    if (message.type === 'run') this.#run(known, message, payload);
-    else if (message.type === 'recall') this.#runner?.recall(agent, epoch);
-    else if (message.type === 'cancel') this.#runner?.cancel(agent, epoch, message.task);
-    else if (message.type === 'stop') {
-      this.#forget(id);
-      this.#runner?.stop(agent, epoch);
-    } else {
-      this.#idOf.delete(instanceKey(agent, epoch));
-      known.epoch = message.epoch;
-      this.#idOf.set(instanceKey(agent, message.epoch), id);
-      this.#runner?.renew(agent, epoch, message.epoch);
+    switch (message.type) {
+      case 'run': {
+        const { task, merges, untilMs, trace } = message;
+        const deadlineMs = untilMs === undefined ? undefined : fromMachineMs(untilMs);
+        return this.#runner?.send({
+          type: 'runTask',
+          agent,
+          epoch,
+          task,
+          payload,
+          deadlineMs,
+          merges,
+          ...(trace && { trace }),
+        });
+      }
+      case 'recall':
+        return this.#runner?.send({ type: 'recallTasks', agent, epoch });
+      case 'cancel':
+        return this.#runner?.send({ type: 'cancelTask', agent, epoch, task: message.task });
+      case 'stop':
+        this.#forget(known);
+        return this.#runner?.send({ type: 'stopAgent', agent, epoch });
+      case 'renew': {
+        const order = { type: 'renewAgent', agent, from: epoch, epoch: message.epoch } as const;
+        this.#byName.renew(order);
+        known.epoch = order.epoch;
+        return this.#runner?.send(order);
+      }
     }
-  }
-
-  #run(
-    { agent, epoch }: Known,
-    { task, merges, untilMs, trace }: Extract<ToWorkerProcess, { type: 'run' }>,
-    payload: Uint8Array,
-  ): void {
-    const until = untilMs === undefined ? {} : { deadlineMs: fromMachineMs(untilMs) };
-    this.#runner?.run(agent, epoch, task, payload, { merges, trace, ...until });
   }
 
   #start({ id, order }: Extract<ToWorkerProcess, { type: 'start' }>, last: Uint8Array[]): void {
     const pieces = [...(this.#beginnings.get(id) ?? []), ...last];
     this.#beginnings.delete(id);
     const [state, ...more] = pieces;
-    const { agent, epoch } = order;
-    this.#byId.set(id, { agent, epoch, from: more.length === 0 ? state : undefined });
-    this.#idOf.set(instanceKey(agent, epoch), id);
-    this.#runner?.start({ ...order, state, ...(more.length > 0 && { more }) });
+    const known = { id, agent: order.agent, epoch: order.epoch, from: more.length === 0 ? state : undefined };
+    this.#byId.set(id, known);
+    this.#byName.set(known, known);
+    this.#runner?.send({ ...order, state, ...(more.length > 0 && { more }) });
   }
 
-  #forget(id: number): void {
-    const known = this.#byId.get(id);
-    if (known === undefined) return;
-    this.#byId.delete(id);
-    this.#idOf.delete(instanceKey(known.agent, known.epoch));
+  #forget(known: Known): void {
+    this.#byId.delete(known.id);
+    this.#byName.take(known);
   }
 
   #open({ workerUrl, unreadBytesMax, ...given }: Extract<ToWorkerProcess, { type: 'open' }>): void {
@@ -163,14 +170,16 @@ class WorkerProcessProgram {
     this.#runner = createWorkerRunner({
       workerUrl: new URL(workerUrl),
       ...given,
-      events: this.#events(),
+      onReport: (report) => this.#onReport(report),
       log: (agent, line) => this.#sendIfRead({ type: 'printed', agent, line }),
       stuck: () => {
         writeSync(2, 'a thread that was ended waits for a program that it started, as execSync does, and cannot end\n');
         end();
       },
-      assigned: (agent, epoch, thread) =>
-        this.#withId(agent, epoch, (id) => this.#send({ type: 'assigned', id, thread })),
+      assigned: (name, thread) => {
+        const known = this.#byName.get(name);
+        if (known !== undefined) this.#send({ type: 'assigned', id: known.id, thread });
+      },
       // The answers that many threads give in one turn are written together, unless a thread waits for the write.
       afterRan: (next, isAwaited) => (isAwaited ? this.#channel.write(next) : this.#channel.afterWrite(next)),
       afterChunk: (more) => {
@@ -180,43 +189,35 @@ class WorkerProcessProgram {
     });
   }
 
-  #events(): RunnerEvents {
-    return {
-      chunk: (agent, epoch, bytes) =>
-        this.#withId(agent, epoch, (id) => {
-          this.#unreadChunks += 1;
-          this.#send({ type: 'chunk', id }, bytes);
-        }),
-      started: (agent, epoch, state) =>
-        this.#withId(agent, epoch, (id, known) => {
-          const isKnown = state === known.from;
-          known.from = undefined;
-          this.#send({ type: 'started', id }, ...(isKnown ? [] : [state]));
-        }),
-      ran: (agent, epoch, task, ok, value, state, outputs) =>
-        this.#withId(agent, epoch, (id) => this.#sendRan(id, task, ok, value, state, outputs)),
-      returned: (agent, epoch, tasks, cause) =>
-        this.#withId(agent, epoch, (id) => this.#send({ type: 'returned', id, tasks, cause })),
-      progress: (agent, epoch, task, value) =>
-        this.#withId(agent, epoch, (id) => this.#sendIfRead({ type: 'progress', id, task }, value)),
-      failed: (agent, epoch, reason, innocent, atRest) =>
-        this.#withId(agent, epoch, (id) => {
-          this.#forget(id);
-          this.#send({ type: 'failed', id, reason: reason.slice(0, reasonLengthMax), innocent, atRest });
-        }),
-      prepared: (agent, migration, reason) =>
-        this.#send({ type: 'prepared', agent, migration, reason: reason.slice(0, reasonLengthMax) }),
-    };
+  #onReport(report: RunnerReport): void {
+    if (report.type === 'agentQueried') return;
+    if (report.type === 'agentPrepared')
+      return this.#send({ ...report, type: 'prepared', reason: report.reason.slice(0, reasonLengthMax) });
+    const known = this.#byName.get(report);
+    if (known === undefined) return;
+    const { id, from } = known;
+    switch (report.type) {
+      case 'stateChunk':
+        this.#unreadChunks += 1;
+        return this.#send({ type: 'chunk', id }, report.bytes);
+      case 'agentStarted':
+        known.from = undefined;
+        return this.#send({ type: 'started', id }, ...(report.state === from ? [] : [report.state]));
+      case 'taskRan':
+        return this.#sendRan(id, report);
+      case 'tasksReturned':
+        return this.#send({ type: 'returned', id, tasks: report.tasks, cause: report.cause });
+      case 'taskProgress':
+        return this.#sendIfRead({ type: 'progress', id, task: report.task }, report.value);
+      case 'agentFailed': {
+        const { reason, innocent = false, atRest = false } = report;
+        this.#forget(known);
+        return this.#send({ type: 'failed', id, reason: reason.slice(0, reasonLengthMax), innocent, atRest });
+      }
+    }
   }
 
-  #sendRan(
-    id: number,
-    task: string,
-    ok: boolean,
-    value: Uint8Array,
-    update: StateUpdate,
-    outputs: Uint8Array | undefined,
-  ): void {
+  #sendRan(id: number, { task, ok, value, state: update, outputs }: EventOf<'taskRan'>): void {
     // Threads report changes only, never a whole state.
     const change = update instanceof Uint8Array ? undefined : update;
     const bytes = [
@@ -244,12 +245,6 @@ class WorkerProcessProgram {
 
   #sendIfRead(message: FromWorkerProcess, ...bytes: Uint8Array[]): void {
     if (this.#channel.unreadBytes <= unreadForWatching) this.#send(message, ...bytes);
-  }
-
-  #withId(agent: string, epoch: number, run: (id: number, known: Known) => void): void {
-    const id = this.#idOf.get(instanceKey(agent, epoch));
-    const known = id === undefined ? undefined : this.#byId.get(id);
-    if (id !== undefined && known !== undefined) run(id, known);
   }
 }
 

@@ -1,6 +1,6 @@
-import { advising } from '../confinement/refusal-advice.ts';
-import type { Runner, RunnerEvents, RunOptions, StartedInstance } from '../runner/ports.ts';
-import { instanceKey } from '../runner/runner-instances.ts';
+import { advised } from '../confinement/refusal-advice.ts';
+import type { Order, OrderOf, Runner } from '../runner/ports.ts';
+import { InstanceMap, type InstanceName } from '../runner/runner-instances.ts';
 import { SeparatedAgents } from '../runner/separated-agents.ts';
 import { sparesMax } from '../threads/spares-max.ts';
 import { WorkerProcessRunner, type WorkerProcessRunnerInit, type WorkerProcessUse } from './client.ts';
@@ -36,7 +36,7 @@ export class TypeProcesses implements Runner {
   readonly #init: TypeProcessesInit;
   readonly #separatedAgents = new SeparatedAgents();
   readonly #byType = new Map<string, TypeProcess>();
-  readonly #byInstance = new Map<string, TypeProcess>();
+  readonly #byInstance = new InstanceMap<TypeProcess>();
   readonly #prepared = new Map<string, { migration: number; process: TypeProcess }>();
   readonly #endings = new Set<Promise<void>>();
   #spare: TypeProcess | undefined;
@@ -51,57 +51,55 @@ export class TypeProcesses implements Runner {
     this.#init = init;
   }
 
-  start(order: StartedInstance): void {
+  send(order: Order): void {
     if (this.#isStopped) return;
+    switch (order.type) {
+      case 'startAgent':
+        return this.#start(order);
+      case 'stopAgent':
+        return this.#stop(order);
+      case 'renewAgent':
+        return this.#byInstance.renew(order)?.runner.send(order);
+      case 'prepareAgent':
+        return this.#prepare(order);
+      case 'releaseAgent':
+        for (const { runner } of this.#byType.values()) runner.send(order);
+        return this.#endPrepared(order);
+      case 'keepThreads':
+        return this.#divideThreads(order);
+      default:
+        return this.#byInstance.get(order)?.runner.send(order);
+    }
+  }
+
+  #start(order: OrderOf<'startAgent'>): void {
     const { agent, agentType, epoch } = order;
-    this.stop(agent, epoch);
+    this.#stop({ type: 'stopAgent', agent, epoch });
     const process = this.#use(agentType);
-    this.#byInstance.set(instanceKey(agent, epoch), process);
-    process.runner.start(order);
+    this.#byInstance.set(order, process);
+    process.runner.send(order);
     // The start has used the prepared thread, or that thread ends when the migration is released.
     if (this.#prepared.get(agent)?.process === process) this.#forgetPrepared(agent);
   }
 
-  run(agent: string, epoch: number, task: string, payload: Uint8Array, how?: RunOptions): void {
-    this.#runnerOf(agent, epoch)?.run(agent, epoch, task, payload, how);
+  #stop(order: OrderOf<'stopAgent'>): void {
+    this.#byInstance.get(order)?.runner.send(order);
+    this.#forgetInstance(order);
   }
 
-  recall(agent: string, epoch: number): void {
-    this.#runnerOf(agent, epoch)?.recall(agent, epoch);
-  }
-
-  cancel(agent: string, epoch: number, task: string): void {
-    this.#runnerOf(agent, epoch)?.cancel(agent, epoch, task);
-  }
-
-  stop(agent: string, epoch: number): void {
-    this.#runnerOf(agent, epoch)?.stop(agent, epoch);
-    this.#forgetInstance(agent, epoch);
-  }
-
-  renew(agent: string, from: number, epoch: number): void {
-    const process = this.#byInstance.get(instanceKey(agent, from));
-    if (process === undefined) return;
-    this.#byInstance.delete(instanceKey(agent, from));
-    this.#byInstance.set(instanceKey(agent, epoch), process);
-    process.runner.renew(agent, from, epoch);
-  }
-
-  prepare(what: Parameters<Runner['prepare']>[0]): void {
-    if (this.#isStopped) return;
-    const { agent, agentType, migration } = what;
+  #prepare(order: OrderOf<'prepareAgent'>): void {
+    const { agent, agentType, migration } = order;
     const process = this.#use(agentType);
     this.#forgetPrepared(agent);
     this.#prepared.set(agent, { migration, process });
-    process.runner.prepare(what);
+    process.runner.send(order);
   }
 
-  release(agent: string, migration: number): void {
-    for (const { runner } of this.#byType.values()) runner.release(agent, migration);
+  #endPrepared({ agent, migration }: { agent: string; migration: number }): void {
     if (this.#prepared.get(agent)?.migration === migration) this.#forgetPrepared(agent);
   }
 
-  keep(threads: number, weights: ReadonlyMap<string, number>): void {
+  #divideThreads({ threads, weights }: OrderOf<'keepThreads'>): void {
     const total = Math.min(threads, sparesMax);
     const sum = weights.values().reduce((a, b) => a + b, 0) || 1;
     this.#threadsByType = new Map(weights.entries().map(([type, weight]) => [type, Math.ceil((total * weight) / sum)]));
@@ -114,10 +112,6 @@ export class TypeProcesses implements Runner {
     for (const process of this.#all()) this.#end(process);
     await Promise.all(this.#endings);
     await this.#init.scratch.settled();
-  }
-
-  #runnerOf(agent: string, epoch: number): WorkerProcessRunner | undefined {
-    return this.#byInstance.get(instanceKey(agent, epoch))?.runner;
   }
 
   #all(): TypeProcess[] {
@@ -147,23 +141,15 @@ export class TypeProcesses implements Runner {
   }
 
   #create(type: string | undefined): TypeProcess {
-    const events = advising(this.#init.events);
-    const own: RunnerEvents = {
-      ...events,
-      failed: (agent, epoch, ...why) => {
-        this.#forgetInstance(agent, epoch);
-        events.failed(agent, epoch, ...why);
-      },
-      prepared: (agent, migration, reason) => {
-        if (reason !== '' && this.#prepared.get(agent)?.migration === migration) this.#forgetPrepared(agent);
-        events.prepared(agent, migration, reason);
-      },
-    };
     const runner = new WorkerProcessRunner({
       ...this.#init,
       type,
       separatedAgents: this.#separatedAgents,
-      events: own,
+      onReport: (report) => {
+        if (report.type === 'agentFailed') this.#forgetInstance(report);
+        if (report.type === 'agentPrepared' && report.reason !== '') this.#endPrepared(report);
+        this.#init.onReport(advised(report));
+      },
       used: (use) => this.#onUse(process, use),
     });
     const use = { cpuMs: 0, residentBytes: 0 };
@@ -171,9 +157,8 @@ export class TypeProcesses implements Runner {
     return process;
   }
 
-  #forgetInstance(agent: string, epoch: number): void {
-    const process = this.#byInstance.get(instanceKey(agent, epoch));
-    this.#byInstance.delete(instanceKey(agent, epoch));
+  #forgetInstance(name: InstanceName): void {
+    const process = this.#byInstance.take(name);
     if (process !== undefined) this.#leave(process);
   }
 

@@ -11,14 +11,9 @@ import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { performWithBlobs } from '../../../node/runtime/blobs/blob-requests.ts';
 import { BlobRunner } from '../../../node/runtime/blobs/blob-runner.ts';
 import { CodeFiles } from '../../../node/runtime/blobs/code-files.ts';
-import type { Runner, RunnerEvents, StartedInstance } from '../../../node/runtime/runner/ports.ts';
+import type { OnReport, Order, RunnerReport, StartedInstance } from '../../../node/runtime/runner/ports.ts';
+import { type OrderedRunner, ordering } from '../../runtime/runner-stage.ts';
 import { MemoryBlobs } from './memory-blobs.ts';
-
-type Call = [name: string, ...values: unknown[]];
-
-/** An object whose methods note their calls. */
-const noting = <T extends object>(calls: Call[], names: string[]): T =>
-  Object.fromEntries(names.map((name) => [name, (...values: unknown[]) => calls.push([name, ...values])])) as T;
 
 const order: StartedInstance = { agent: 'a', agentType: 't', epoch: 1, source: '', state: undefined };
 const large = toBytes(JSON.stringify('x'.repeat(70_000)));
@@ -27,25 +22,34 @@ const silence = errors.agentNotReady({ agent: 'conclave.blobs:0' });
 let nowMs = 0;
 let directory: string;
 let blobs: MemoryBlobs;
-let orders: Call[];
-let reports: Call[];
-let inner: RunnerEvents;
-let runner: Runner;
+let orders: Order[];
+let reports: RunnerReport[];
+/** Reports as the inner runner. */
+let report: OnReport;
+let runner: OrderedRunner;
 let agentsOfHome: Set<string>;
 
-const names = (calls: Call[]) => calls.map(([name]) => name);
-const until = (calls: Call[], name: string) =>
-  vi.waitUntil(() => calls.find(([called]) => called === name), { interval: 1, timeout: 60_000 });
+type Sent = Order | RunnerReport;
+const names = (sent: Sent[]) => sent.map(({ type }) => type);
+const until = <T extends Sent['type']>(sent: Sent[], type: T) =>
+  vi.waitUntil(() => sent.find((one): one is Extract<Sent, { type: T }> => one.type === type), {
+    interval: 1,
+    timeout: 60_000,
+  });
+const ran = (agent: string, task: string, value: Uint8Array): void =>
+  report({ type: 'taskRan', agent, epoch: 1, task, ok: true, value, state: undefined });
+const failure = (reason: unknown, innocent: boolean, atRest: boolean) =>
+  ({ type: 'agentFailed', agent: 'a', epoch: 1, reason, innocent, atRest }) as RunnerReport;
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'conclave-code-'));
   [blobs, orders, reports] = [new MemoryBlobs(), [], []];
   agentsOfHome = new Set();
-  runner = new BlobRunner({
-    events: noting(reports, ['chunk', 'started', 'ran', 'returned', 'progress', 'failed', 'prepared']),
-    create(events) {
-      inner = events;
-      return noting(orders, ['start', 'run', 'recall', 'cancel', 'stop', 'renew', 'prepare', 'release']);
+  const blobRunner = new BlobRunner({
+    onReport: (one) => void reports.push(one),
+    create(onReport) {
+      report = onReport;
+      return { send: (one) => void orders.push(one), stopAll: async () => {} };
     },
     blobs,
     files: new CodeFiles(directory, blobs),
@@ -53,6 +57,7 @@ beforeEach(async () => {
     pauseMs: 0,
     monotonicMs: () => nowMs,
   });
+  runner = ordering(blobRunner);
 });
 afterEach(() => rm(directory, { recursive: true }));
 
@@ -70,9 +75,9 @@ describe('large code', () => {
     runner.start({ ...order, source, change: { from: 2, to: 1, newer: { source: newer } } });
     runner.renew('a', 1, 2);
     runner.recall('a', 2);
-    await until(orders, 'recall');
-    expect(names(orders)).toEqual(['stop', 'start', 'renew', 'recall']);
-    const { file = '', change } = (await until(orders, 'start'))[1] as StartedInstance;
+    await until(orders, 'recallTasks');
+    expect(names(orders)).toEqual(['stopAgent', 'startAgent', 'renewAgent', 'recallTasks']);
+    const { file = '', change } = await until(orders, 'startAgent');
     expect([readFileSync(file, 'utf8'), readFileSync(change?.newer?.file ?? '', 'utf8')]).toEqual(['old', 'new']);
   });
 
@@ -80,7 +85,7 @@ describe('large code', () => {
     const blob = await blobs.put(toBytes('code'));
     runner.start({ ...order, source: sourceIn(blob.replace('0:', '1:')) });
     await vi.waitUntil(() => reports.length > 0 || orders.length > 1, { interval: 1, timeout: 60_000 });
-    expect([names(orders), reports]).toEqual([['stop', 'start'], []]);
+    expect([names(orders), reports]).toEqual([['stopAgent', 'startAgent'], []]);
   });
 
   it('starts nothing that was stopped or released meanwhile', async () => {
@@ -90,17 +95,17 @@ describe('large code', () => {
     runner.stop('a', 1);
     runner.release('a', 3);
     runner.start({ ...order, source, agent: 'b' });
-    await until(orders, 'start');
-    const begun = orders.filter(([name]) => name === 'start' || name === 'prepare');
-    expect(begun).toMatchObject([['start', { agent: 'b' }]]);
+    await until(orders, 'startAgent');
+    const begun = orders.filter(({ type }) => type === 'startAgent' || type === 'prepareAgent');
+    expect(begun).toMatchObject([{ type: 'startAgent', agent: 'b' }]);
   });
 
   it('fails a start and a preparation when the blob is gone', async () => {
     runner.start({ ...order, source: sourceIn(missing) });
     runner.prepare({ ...order, source: sourceIn(missing), migration: 3 });
     const reason = expect.stringMatching(/its code cannot be read: .*no blob/);
-    expect(await until(reports, 'failed')).toEqual(['failed', 'a', 1, reason, false, true]);
-    expect(await until(reports, 'prepared')).toEqual(['prepared', 'a', 3, reason]);
+    expect(await until(reports, 'agentFailed')).toEqual(failure(reason, false, true));
+    expect(await until(reports, 'agentPrepared')).toEqual({ type: 'agentPrepared', agent: 'a', migration: 3, reason });
   });
 
   it('is not deployed when the blob is gone', async () => {
@@ -129,8 +134,8 @@ describe('a large result', () => {
   /** The value that the core gets for a result. */
   const kept = async (result: Uint8Array, started = order): Promise<Uint8Array> => {
     runner.start(started);
-    inner.ran('a', 1, 't1', true, result, undefined);
-    return (await until(reports, 'ran'))[5] as Uint8Array;
+    ran('a', 't1', result);
+    return (await until(reports, 'taskRan')).value;
   };
   const atClient = (value: Uint8Array) =>
     performWithBlobs(blobs, { type: 'task' } as Operation, async () => ({
@@ -161,27 +166,27 @@ describe('a large result', () => {
   it('keeps the later events of its agent behind it, and not those of others', async () => {
     runner.start(order);
     runner.start({ ...order, agent: 'b' });
-    inner.ran('a', 1, 't1', true, large, undefined);
-    inner.chunk('a', 1, toBytes('1'));
-    inner.ran('a', 1, 't2', true, toBytes('1'), undefined);
-    inner.failed('a', 1, 'crash', false, true);
-    inner.ran('b', 1, 't3', true, toBytes('1'), undefined);
-    await until(reports, 'failed');
-    expect(reports.map(([name, agent]) => `${name} ${agent}`)).toEqual([
-      'ran b',
-      'ran a',
-      'chunk a',
-      'ran a',
-      'failed a',
+    ran('a', 't1', large);
+    report({ type: 'stateChunk', agent: 'a', epoch: 1, bytes: toBytes('1') });
+    ran('a', 't2', toBytes('1'));
+    report(failure('crash', false, true));
+    ran('b', 't3', toBytes('1'));
+    await until(reports, 'agentFailed');
+    expect(reports.map((one) => `${one.type} ${'agent' in one && one.agent}`)).toEqual([
+      'taskRan b',
+      'taskRan a',
+      'stateChunk a',
+      'taskRan a',
+      'agentFailed a',
     ]);
   });
 
   it('is not reported after its instance was replaced', async () => {
     runner.start(order);
-    inner.ran('a', 1, 'old', true, large, undefined);
+    ran('a', 'old', large);
     runner.stop('a', 1);
     expect(blobOfResult(await kept(large))).toBeDefined();
-    expect(reports.map((report) => report[3])).toEqual(['t1']);
+    expect(reports).toMatchObject([{ task: 't1' }]);
   });
 
   it.each([
@@ -210,8 +215,8 @@ describe('a large result', () => {
     agentsOfHome.add('a');
     runner.start(order);
     agentsOfHome.clear();
-    inner.ran('a', 1, 't1', true, large, undefined);
-    expect(blobOfResult((await until(reports, 'ran'))[5] as Uint8Array)).toBeDefined();
+    ran('a', 't1', large);
+    expect(blobOfResult((await until(reports, 'taskRan')).value)).toBeDefined();
   });
 
   it('is refused above 16 MiB', async () => {
@@ -221,19 +226,19 @@ describe('a large result', () => {
   it('is stored again without a restart of its agent when the store has failed', async () => {
     vi.spyOn(blobs, 'put').mockRejectedValueOnce(silence).mockRejectedValueOnce(silence);
     runner.start(order);
-    inner.ran('a', 1, 't1', true, large, undefined);
+    ran('a', 't1', large);
     await vi.waitUntil(() => reports.length > 0, { interval: 1, timeout: 60_000 });
-    expect([names(orders), names(reports)]).toEqual([['start'], ['ran']]);
+    expect([names(orders), names(reports)]).toEqual([['startAgent'], ['taskRan']]);
   });
 
   it('costs its task a try when the store does not answer in time', async () => {
     blobs.put = failLate;
     runner.start(order);
-    inner.ran('a', 1, 't1', true, large, undefined);
-    inner.ran('a', 1, 't2', true, toBytes('1'), undefined);
-    await until(reports, 'failed');
-    expect(reports).toEqual([['failed', 'a', 1, expect.stringMatching(/cannot be stored/), false, false]]);
-    expect(names(orders)).toEqual(['start', 'stop']);
+    ran('a', 't1', large);
+    ran('a', 't2', toBytes('1'));
+    await until(reports, 'agentFailed');
+    expect(reports).toEqual([failure(expect.stringMatching(/cannot be stored/), false, false)]);
+    expect(names(orders)).toEqual(['startAgent', 'stopAgent']);
   });
 });
 
@@ -242,9 +247,9 @@ describe('a reply with a large result', () => {
     runner.start({ ...order, agent });
     runner.run(agent, 1, task, toBytes(`{"reply":12345678901234567890,"ok":true,"resultBlob":"${resultBlob}"}`));
     runner.recall(agent, 1);
-    await until(orders, 'recall');
-    expect(names(orders)).toEqual(['start', 'run', 'recall']);
-    return fromBytes(orders[1]?.[4] as Uint8Array);
+    await until(orders, 'recallTasks');
+    expect(names(orders)).toEqual(['startAgent', 'runTask', 'recallTasks']);
+    return fromBytes((await until(orders, 'runTask')).payload);
   };
 
   it.each(['~m:a:7-1-0-0-r', '~m:a:7-1-0-0-l'])('has the plain result in the task %s', async (task) => {
@@ -261,7 +266,7 @@ describe('a reply with a large result', () => {
     runner.start(order);
     runner.run('a', 1, '~m:a:7-1-0-0-r', toBytes(`{"ok":true,"resultBlob":"${await blobs.put(large)}"}`));
     await vi.waitUntil(() => orders.length > 1, { interval: 1, timeout: 60_000 });
-    expect([names(orders), reports]).toEqual([['start', 'run'], []]);
+    expect([names(orders), reports]).toEqual([['startAgent', 'runTask'], []]);
   });
 
   it('is tried again without blame when the store does not answer in time, after the steps before it', async () => {
@@ -269,12 +274,12 @@ describe('a reply with a large result', () => {
     blobs.put = () => stored.promise;
     const get = vi.spyOn(blobs, 'get').mockImplementation(failLate);
     runner.start(order);
-    inner.ran('a', 1, 't1', true, large, undefined);
+    ran('a', 't1', large);
     runner.run('a', 1, '~m:a:7-1-0-0-r', toBytes(`{"ok":true,"resultBlob":"${missing}"}`));
     await vi.waitUntil(() => get.mock.calls.length === 2 || reports.length > 0, { interval: 1, timeout: 60_000 });
     stored.resolve(missing);
-    expect(await until(reports, 'failed')).toEqual(['failed', 'a', 1, expect.stringMatching(/be read/), true, true]);
-    expect(names(reports)).toEqual(['ran', 'failed']);
+    expect(await until(reports, 'agentFailed')).toEqual(failure(expect.stringMatching(/be read/), true, true));
+    expect(names(reports)).toEqual(['taskRan', 'agentFailed']);
   });
 
   it('is an error when the blob is gone', async () => {

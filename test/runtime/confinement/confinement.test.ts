@@ -74,7 +74,7 @@ describe.runIf(process.platform === 'linux')('the mechanisms of Linux', () => {
 
   test.for(mechanisms)('a worker agent answers under $name', async (mechanism) => {
     const confinement = createConfinement({ mechanism });
-    const stage = new RunnerStage((events) => createAgents({ directory, confinement, events }));
+    const stage = new RunnerStage((onReport) => createAgents({ directory, confinement, onReport }));
     stage.runner.start({ agent: 'a', agentType: 'a', epoch: 1, source: scripted, state: undefined });
     const task = `return String((await import('node:child_process')).execSync('echo $PPID')) === process.pid + '\\n'`;
     expect(await stage.run('a', 't', task).finally(() => stage.runner.stopAll())).toMatchObject({ value: true });
@@ -196,8 +196,8 @@ describe.runIf(abi > 0)('a confined process', () => {
   test('a refusal in a task or in a start says how a path is granted', async () => {
     const read = `process.getBuiltinModule('node:fs').readFileSync('${file('paper')}');`;
     const interpreters = new Map([['node', process.execPath]]);
-    const workers = new RunnerStage((events) => createAgents({ directory, events }));
-    const programs = new RunnerStage((events) => createProcesses({ directory, interpreters, events }));
+    const workers = new RunnerStage((onReport) => createAgents({ directory, onReport }));
+    const programs = new RunnerStage((onReport) => createProcesses({ directory, interpreters, onReport }));
     onTestFinished(async () => void (await Promise.all([workers, programs].map(({ runner }) => runner.stopAll()))));
     const order = { agentType: 'a', epoch: 1, state: undefined };
     const refuses = `try { ${read} } catch ({ message }) { console.error(message); process.exit(1) }`;
@@ -213,8 +213,8 @@ describe.runIf(abi > 0)('a confined process', () => {
   test('Node runs scripts although the data directory lies in a project, whose package.json is closed', async () => {
     const data = join(dirname(file('project/package.json', '{"type":"module"}')), 'data');
     const interpreters = new Map([['node', process.execPath]]);
-    const workers = new RunnerStage((events) => createAgents({ directory: data, events }));
-    const programs = new RunnerStage((events) => createProcesses({ directory: data, interpreters, events }));
+    const workers = new RunnerStage((onReport) => createAgents({ directory: data, onReport }));
+    const programs = new RunnerStage((onReport) => createProcesses({ directory: data, interpreters, onReport }));
     onTestFinished(async () => void (await Promise.all([workers, programs].map(({ runner }) => runner.stopAll()))));
     const order = { agent: 'a', agentType: 'a', epoch: 1, state: undefined };
     workers.runner.start({ ...order, source: scripted });

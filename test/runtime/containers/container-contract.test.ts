@@ -21,13 +21,13 @@ describeWithDocker('the runtime container', () => {
     sharesProtocol: true,
     code: (source, memoryMb) => ({ source: '', container: { ...containerOf(image, source), memoryMb } }),
     create: (directory, { memoryMb: _memoryMb, restMsMax, ...limits }) =>
-      new RunnerStage((events, log) =>
+      new RunnerStage((onReport, log) =>
         createContainerRunner({
           directory,
           node: `contract-${process.pid}-${++nodes}`,
           socketPath: engineSocket,
           images: [image],
-          events,
+          onReport,
           log,
           limits: { ...limits, ...restLimits(restMsMax) },
         }),

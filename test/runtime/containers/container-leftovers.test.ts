@@ -25,7 +25,7 @@ test('a container that cannot be removed is reported, and does not block the rem
   const troubles: string[] = [];
   const trouble = (reason: string) => void troubles.push(reason);
   const init = { directory, node: 'n1', socketPath, images: [], trouble, limits: { tidyIntervalMs: 50 } };
-  const { runner } = new RunnerStage((events) => createContainerRunner({ ...init, events }));
+  const { runner } = new RunnerStage((onReport) => createContainerRunner({ ...init, onReport }));
   const names = () => readFile(join(directory, 'nodes'), 'utf8');
   try {
     await vi.waitFor(() => expect(troubles).toEqual([expect.stringMatching(/device or resource busy/)]), 60_000);
@@ -54,7 +54,7 @@ test('no container is removed before the cluster has admitted the node', async (
   const admission = Promise.withResolvers<void>();
   const create = (node: string, admitted?: Promise<void>) => {
     const init = { directory: join(directory, node), node, socketPath, images: [], ...(admitted && { admitted }) };
-    return new RunnerStage((events) => createContainerRunner({ ...init, events, limits: { tidyIntervalMs: 20 } }));
+    return new RunnerStage((onReport) => createContainerRunner({ ...init, onReport, limits: { tidyIntervalMs: 20 } }));
   };
   const stages = [create('copy', admission.promise), create('member')];
   try {

@@ -67,7 +67,7 @@ describeWithDocker('an agent as a container', () => {
     const trouble = (reason: string) => void troubles.push(reason);
     const about = { directory, node: called, socketPath: door.path, images, trouble, ...more };
     const init = { ...about, limits: { ...quick, ...limits } };
-    const stage = new RunnerStage((events, log) => createContainerRunner({ ...init, events, log }));
+    const stage = new RunnerStage((onReport, log) => createContainerRunner({ ...init, onReport, log }));
     stages.push(stage);
     return stage;
   };

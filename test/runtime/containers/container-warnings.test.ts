@@ -19,8 +19,8 @@ test('a limit that the engine does not enforce is reported once, not for every a
   engine.addImage('talk:1');
   await engine.listen(socketPath);
   const warned = vi.fn<(warning: string) => void>();
-  const stage = new RunnerStage((events, log) =>
-    createContainerRunner({ directory, node: 'n', socketPath, images: ['talk:1'], events, log, warned }),
+  const stage = new RunnerStage((onReport, log) =>
+    createContainerRunner({ directory, node: 'n', socketPath, images: ['talk:1'], onReport, log, warned }),
   );
   onTestFinished(async () => {
     await stage.runner.stopAll();

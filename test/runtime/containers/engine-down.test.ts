@@ -19,7 +19,7 @@ describe('agents in containers while the engine is down', () => {
   const create = (limits: Partial<ContainerLimits> = {}): void => {
     const engineChanged = (reason: string | undefined) => void changes.push(reason);
     const init = { directory, node: 'n', socketPath, images: ['talk:1'], engineChanged, limits };
-    stage = new RunnerStage((events, log) => createContainerRunner({ ...init, events, log }));
+    stage = new RunnerStage((onReport, log) => createContainerRunner({ ...init, onReport, log }));
   };
   const start = (agent: string): void =>
     stage.runner.start({ agent, agentType: 'talk', epoch: 1, source: '', container, state: undefined });

@@ -1,6 +1,13 @@
 import { expect, test } from 'vitest';
 import { AgentAccess } from '../../../node/runtime/gateway/agent-access.ts';
-import type { Runner, RunnerEvents, StartedInstance } from '../../../node/runtime/runner/ports.ts';
+import type {
+  CreateRunner,
+  OnReport,
+  Order,
+  RunnerReport,
+  StartedInstance,
+} from '../../../node/runtime/runner/ports.ts';
+import { ordering } from '../runner-stage.ts';
 
 const order: StartedInstance = { agent: 'a-1', agentType: 'a', epoch: 1, source: '', state: undefined };
 const caller = { agent: 'a-1', type: 'a' };
@@ -8,22 +15,22 @@ const caller = { agent: 'a-1', type: 'a' };
 function stage() {
   const calls: unknown[][] = [];
   const access = new AgentAccess(async ({ agent }) => ({ KEY: `of ${agent || 'the type'}` }), String);
-  let events = {} as RunnerEvents;
-  const runner = access.around({ failed() {} } as unknown as RunnerEvents, (given) => {
-    events = given;
-    return {
-      start: ({ epoch, variables }: StartedInstance) => calls.push(['start', epoch, variables?.['KEY']]),
-      prepare: ({ variables }: StartedInstance) => calls.push(['prepare', variables?.['KEY']]),
-      run: (_: string, epoch: number) => calls.push(['run', epoch]),
-      renew: (_: string, from: number, to: number) => calls.push(['renew', from, to]),
-      stop() {},
-      release() {},
-    } as unknown as Runner;
-  });
-  return { calls, access, runner, events };
+  let report: OnReport = () => {};
+  const send = (order: Order): void => {
+    if (order.type === 'startAgent') calls.push(['start', order.epoch, order.variables?.['KEY']]);
+    if (order.type === 'prepareAgent') calls.push(['prepare', order.variables?.['KEY']]);
+    if (order.type === 'runTask') calls.push(['run', order.epoch]);
+    if (order.type === 'renewAgent') calls.push(['renew', order.from, order.epoch]);
+  };
+  const create: CreateRunner = (onReport) => {
+    report = onReport;
+    return { send, stopAll: async () => {} };
+  };
+  const runner = ordering(access.around(create, () => {}));
+  return { calls, access, runner, report };
 }
 
-test('calls for an agent that waits for its variables follow its start in their order', async () => {
+test('orders for an agent that waits for its variables follow its start in their order', async () => {
   const { calls, runner } = stage();
   runner.start(order);
   runner.run('a-1', 1, 'first', new Uint8Array());
@@ -39,17 +46,16 @@ test('calls for an agent that waits for its variables follow its start in their 
 });
 
 test('an agent whose secret this node cannot read is neither started nor prepared, and the node is told why', async () => {
-  const told: unknown[][] = [];
-  const tell = (...event: unknown[]): number => told.push(event);
+  const told: (Order | RunnerReport)[] = [];
+  const tell = (one: Order | RunnerReport): void => void (one.type !== 'stopAgent' && told.push(one));
   const access = new AgentAccess(() => Promise.reject(new Error('no key')), String);
-  const inner = { start: tell, prepare: tell, stop() {} } as unknown as Runner;
-  const runner = access.around({ failed: tell, prepared: tell } as unknown as RunnerEvents, () => inner);
+  const runner = ordering(access.around(() => ({ send: tell, stopAll: async () => {} }), tell));
   runner.start(order);
   runner.prepare({ ...order, migration: 5 });
   await Promise.resolve();
   expect(told).toEqual([
-    ['a-1', 1, 'no key', false, true],
-    ['a-1', 5, 'no key'],
+    { type: 'agentFailed', agent: 'a-1', epoch: 1, reason: 'no key', innocent: false, atRest: true },
+    { type: 'agentPrepared', agent: 'a-1', migration: 5, reason: 'no key' },
   ]);
 });
 
@@ -75,12 +81,12 @@ test('agents in a shared thread have the key of their type, and a container has 
 });
 
 test('an agent runs here until its last instance has stopped or failed', () => {
-  const { access, runner, events } = stage();
+  const { access, runner, report } = stage();
   const seen = () => [caller, { ...caller, agent: '' }, { ...caller, type: 'b' }].map((one) => access.runsHere(one));
   for (const epoch of [1, 2]) runner.start({ ...order, epoch });
   runner.renew('a-1', 2, 3);
   runner.stop('a-1', 1);
   expect(seen()).toEqual([true, true, false]);
-  events.failed('a-1', 3, 'crashed', false, false);
+  report({ type: 'agentFailed', agent: 'a-1', epoch: 3, reason: 'crashed' });
   expect(seen()).toEqual([false, false, false]);
 });

@@ -12,7 +12,7 @@ let stage: RunnerStage;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'lines-'));
   const interpreters = new Map([['node', process.execPath]]);
-  stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log }));
+  stage = new RunnerStage((onReport, log) => createProcesses({ directory, interpreters, onReport, log }));
   const order = { agent: 'a', agentType: 'counter', epoch: 1, source: processCounter, interpreter: 'node' };
   stage.runner.start({ ...order, state: undefined });
   await stage.first('started');

@@ -12,10 +12,10 @@ describe('the runtime process', () => {
     broken: 'throw new Error("no desk")',
     slow: 'for (;;) {}',
     create: (directory, { memoryMb, restMsMax, ...limits }) =>
-      new RunnerStage((events, log) =>
+      new RunnerStage((onReport, log) =>
         createProcesses({
           directory,
-          events,
+          onReport,
           log,
           interpreters: new Map([['node', process.execPath]]),
           limits: { ...limits, ...restLimits(restMsMax), ...(memoryMb !== undefined && { memoryMbMax: memoryMb }) },

@@ -27,10 +27,13 @@ async function said(shell: string, script: string): Promise<string[]> {
     const started = () => new Promise((resolve) => { onStarted = resolve; });
     const runner = createProcesses({
       directory: ${JSON.stringify(directory)}, interpreters: new Map([['node', process.execPath]]),
-      events: { started: (agent) => onStarted?.(agent), failed: (agent, epoch, reason) => onFailed?.(reason) },
+      onReport({ type, agent, reason }) {
+        if (type === 'agentStarted') onStarted?.(agent);
+        if (type === 'agentFailed') onFailed?.(reason);
+      },
     });
     const begin = (agent, source) =>
-      runner.start({ agent, agentType: 'c', epoch: 1, source, interpreter: 'node', state: undefined });
+      runner.send({ type: 'startAgent', agent, agentType: 'c', epoch: 1, source, interpreter: 'node', state: undefined });
     ${script}
     await runner.stopAll();`;
   const node = [process.execPath, '--input-type=module', '-e', program];
@@ -65,7 +68,7 @@ describe('files in the directory of an agent', () => {
       const troubles: string[] = [];
       const interpreters = new Map([['node', process.execPath]]);
       const trouble = (reason: string) => void troubles.push(reason);
-      const stage = new RunnerStage((events) => createProcesses({ directory, interpreters, events, trouble }));
+      const stage = new RunnerStage((onReport) => createProcesses({ directory, interpreters, onReport, trouble }));
       const begin = (agent: string, text: string) =>
         stage.runner.start({
           agent,

@@ -16,7 +16,7 @@ let stage: RunnerStage;
 
 const create = (limits: Partial<ProcessLimits> = {}): void => {
   const interpreters = new Map([['node', process.execPath]]);
-  stage = new RunnerStage((events, log) => createProcesses({ directory, interpreters, events, log, limits }));
+  stage = new RunnerStage((onReport, log) => createProcesses({ directory, interpreters, onReport, log, limits }));
 };
 
 const begin = (agent: string, source = processCounter, state?: Uint8Array, interpreter = 'node'): void =>
@@ -143,7 +143,7 @@ describe('an agent as a process', () => {
     await stage.runner.stopAll();
     const variables = { MODEL_KEY: 'abc', HOME: '/root' };
     const interpreters = new Map([['node', process.execPath]]);
-    stage = new RunnerStage((events) => createProcesses({ directory, interpreters, variables, events }));
+    stage = new RunnerStage((onReport) => createProcesses({ directory, interpreters, variables, onReport }));
     await start('a');
     const { value } = await stage.run('a', 't', { environment: true });
     expect(value).toMatchObject({ MODEL_KEY: 'abc', HOME: expect.stringContaining(directory) });
@@ -157,7 +157,7 @@ describe('an agent as a process', () => {
     await stage.runner.stopAll();
     const variables = { TZ: 'Asia/Kolkata', LC_ALL: 'de_DE.UTF-8' };
     const interpreters = new Map([['node', process.execPath]]);
-    stage = new RunnerStage((events) => createProcesses({ directory, interpreters, variables, events }));
+    stage = new RunnerStage((onReport) => createProcesses({ directory, interpreters, variables, onReport }));
     await start('a');
     const { value: chosen } = await stage.run('a', 't', { environment: true });
     expect(chosen).toMatchObject({ ...variables, LANG: 'C.UTF-8' });
@@ -257,10 +257,10 @@ describe('processes of a killed node', () => {
   const killed = async (task: object): Promise<unknown> => {
     const program = `
       import { createProcesses } from ${JSON.stringify(new URL('../agents-kit.ts', import.meta.url).href)};
-      const events = { started() {}, ran: (a, e, t, ok, value) => console.log(String(Buffer.from(value))), failed: (a, e, reason) => console.log(reason) };
-      const runner = createProcesses({ directory: ${JSON.stringify(directory)}, interpreters: new Map([['node', process.execPath]]), events });
-      runner.start({ agent: 'a', agentType: 'c', epoch: 1, source: ${JSON.stringify(processCounter)}, interpreter: 'node', state: undefined });
-      runner.run('a', 1, 't', Buffer.from(${JSON.stringify(JSON.stringify(task))}));
+      const onReport = ({ type, value, reason }) => type !== 'agentStarted' && console.log(reason ?? String(Buffer.from(value)));
+      const runner = createProcesses({ directory: ${JSON.stringify(directory)}, interpreters: new Map([['node', process.execPath]]), onReport });
+      runner.send({ type: 'startAgent', agent: 'a', agentType: 'c', epoch: 1, source: ${JSON.stringify(processCounter)}, interpreter: 'node', state: undefined });
+      runner.send({ type: 'runTask', agent: 'a', epoch: 1, task: 't', payload: Buffer.from(${JSON.stringify(JSON.stringify(task))}) });
       setInterval(() => {}, 1000);`;
     const node = spawn(process.execPath, ['--input-type=module', '-e', program], {
       stdio: ['ignore', 'pipe', 'inherit'],

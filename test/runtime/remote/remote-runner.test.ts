@@ -22,7 +22,7 @@ const servers: Server[] = [];
 function host(networks = ['127.0.0.1']): RunnerStage {
   const client = new GuardedClient(new AddressGuard({ networks, nodeEndpoints: () => [] }));
   const limits = { lineBytesMax: 1024 * 1024 };
-  stages.push(new RunnerStage((events) => createRemoteRunner({ client, events, limits })));
+  stages.push(new RunnerStage((onReport) => createRemoteRunner({ client, onReport, limits })));
   return stages.at(-1) as RunnerStage;
 }
 

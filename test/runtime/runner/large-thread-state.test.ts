@@ -7,8 +7,8 @@ import type { StateChange } from '../../../node/core/model/state-change.ts';
 import { joined } from '../../../node/core/primitives/bytes.ts';
 import { StateBytes } from '../../../node/core/replication/state-bytes.ts';
 import { chunkBytes } from '../../../node/runtime/runner/chunk-bytes.ts';
-import type { Runner } from '../../../node/runtime/runner/ports.ts';
 import { createAgents } from '../agents-kit.ts';
+import { byType, type OrderedRunner, ordering } from '../runner-stage.ts';
 
 const stateBytes = 5 * chunkBytes + 1_000;
 const source = `
@@ -25,7 +25,7 @@ export default {
 const first = new Uint8Array(stateBytes).map((_, at) => at * 31);
 
 let directory: string;
-let runner: Runner;
+let runner: OrderedRunner;
 /** Chunks that arrived ahead of their state, and their sizes. */
 let ahead: Uint8Array[] = [];
 let sizes: number[] = [];
@@ -42,22 +42,15 @@ beforeEach(async () => {
     ahead = [];
     return all;
   };
-  runner = createAgents({
-    directory: join(directory, 'types'),
-    limits: { sparesMax: 0 },
-    events: {
-      chunk: (_agent, _epoch, bytes) => void ahead.push(bytes),
-      started: (_agent, _epoch, state) => void (started = take(state)),
-      ran: (_agent, _epoch, _task, _ok, _value, update) => {
-        if (update !== undefined && !(update instanceof Uint8Array))
-          ran = { ...update, inserted: take(update.inserted) };
-      },
-      returned: () => {},
-      progress: () => {},
-      prepared: () => {},
-      failed: (agent, _epoch, reason) => void failed.push(`${agent}: ${reason}`),
+  const onReport = byType({
+    stateChunk: ({ bytes }) => ahead.push(bytes),
+    agentStarted: ({ state }) => (started = take(state)),
+    taskRan: ({ state: update }) => {
+      if (update !== undefined && !(update instanceof Uint8Array)) ran = { ...update, inserted: take(update.inserted) };
     },
+    agentFailed: ({ agent, reason }) => failed.push(`${agent}: ${reason}`),
   });
+  runner = ordering(createAgents({ directory: join(directory, 'types'), limits: { sparesMax: 0 }, onReport }));
 });
 
 afterEach(async () => {

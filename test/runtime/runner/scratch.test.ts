@@ -49,7 +49,7 @@ test('a process that fills the disk is ended, and its files are deleted', async 
     setInterval(() => {}, 1_000);`;
   const interpreters = new Map([['node', process.execPath]]);
   const limits = { scratchMbMax: 2, scratchRoundMs: 20 };
-  const stage = new RunnerStage((events) => createProcesses({ directory, interpreters, events, limits }));
+  const stage = new RunnerStage((onReport) => createProcesses({ directory, interpreters, onReport, limits }));
   stage.runner.start({ agent: 'a', agentType: 'c', epoch: 1, source, interpreter: 'node', state: undefined });
   expect((await stage.failure('a')).reason).toMatch(/more than the 2 MB of files/);
   await stage.runner.stopAll();
@@ -63,8 +63,8 @@ test('threads that fill the disk are ended with their process, and restart in an
       return { state, result: process.cwd() };
     } };`;
   const scratch = new Scratch({ directory: join(directory, 'files'), trouble() {}, mbMax: 2, roundMs: 20 });
-  const stage = new RunnerStage((events) =>
-    createAgents({ directory: join(directory, 'types'), events, scratch, limits: { sparesMax: 0 } }),
+  const stage = new RunnerStage((onReport) =>
+    createAgents({ directory: join(directory, 'types'), onReport, scratch, limits: { sparesMax: 0 } }),
   );
   const begin = (epoch: number) => {
     stage.runner.start({ agent: 'a', agentType: 'c', epoch, source, state: undefined });
@@ -92,8 +92,8 @@ test('a task learns by its signal that there are too many files', async () => {
       return { state, result: signal.reason.message };
     } };`;
   const scratch = new Scratch({ directory: join(directory, 'files'), trouble() {}, mbMax: 2, roundMs: 20 });
-  const stage = new RunnerStage((events) =>
-    createAgents({ directory: join(directory, 'types'), events, scratch, limits: { sparesMax: 0 } }),
+  const stage = new RunnerStage((onReport) =>
+    createAgents({ directory: join(directory, 'types'), onReport, scratch, limits: { sparesMax: 0 } }),
   );
   stage.runner.start({ agent: 'a', agentType: 'c', epoch: 1, source, state: undefined });
   await stage.first('started', () => true);

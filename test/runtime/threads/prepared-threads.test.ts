@@ -15,7 +15,7 @@ const start = (agent: string, source: string, state?: Uint8Array) => {
 
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'prepared-'));
-  stage = new RunnerStage((events, log) => createAgents({ directory, limits: { sparesMax: 0 }, log, events }));
+  stage = new RunnerStage((onReport, log) => createAgents({ directory, limits: { sparesMax: 0 }, log, onReport }));
 });
 
 afterEach(async () => {

@@ -26,7 +26,7 @@ function failedAt(residentMb: number): string[] {
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
   directory = await mkdtemp(join(tmpdir(), 'resident-'));
-  stage = new RunnerStage((events) => createWorkerRunner({ workerUrl, directory, events }));
+  stage = new RunnerStage((onReport) => createWorkerRunner({ workerUrl, directory, onReport }));
 });
 
 afterEach(async () => {

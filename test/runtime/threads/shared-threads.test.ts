@@ -31,8 +31,8 @@ let directory: string;
 let stage: RunnerStage;
 
 function create(limits: Partial<WorkerLimits> = {}): void {
-  stage = new RunnerStage((events, log) =>
-    createAgents({ directory, confinement: granting(directory), limits: { sparesMax: 0, ...limits }, log, events }),
+  stage = new RunnerStage((onReport, log) =>
+    createAgents({ directory, confinement: granting(directory), limits: { sparesMax: 0, ...limits }, log, onReport }),
   );
 }
 

@@ -27,8 +27,8 @@ let directory: string;
 let stage: RunnerStage;
 
 function create(limits: Partial<WorkerLimits> = {}): void {
-  stage = new RunnerStage((events, log) =>
-    createAgents({ directory, limits: { sparesMax: 0, ...limits }, log, events }),
+  stage = new RunnerStage((onReport, log) =>
+    createAgents({ directory, limits: { sparesMax: 0, ...limits }, log, onReport }),
   );
 }
 

@@ -12,13 +12,13 @@ let directory: string;
 let stage: RunnerStage;
 
 function create(limits: Partial<WorkerLimits> = {}): void {
-  stage = new RunnerStage((events, log) =>
+  stage = new RunnerStage((onReport, log) =>
     createAgents({
       directory: join(directory, 'types'),
       confinement: granting(directory),
       limits: { sparesMax: 0, ...limits },
       log,
-      events,
+      onReport,
     }),
   );
 }
@@ -342,7 +342,7 @@ describe('what reaches an agent, and what it leaves', () => {
   test('the agent gets the variables of its operator', async () => {
     await stage.runner.stopAll();
     const variables = { MODEL_KEY: 'abc' };
-    stage = new RunnerStage((events) => createAgents({ directory: join(directory, 'types'), variables, events }));
+    stage = new RunnerStage((onReport) => createAgents({ directory: join(directory, 'types'), variables, onReport }));
     const { state } = await start('a', 1, 'export default { init: () => ({ ...process.env }), handle() {} };');
     const HOME = expect.stringContaining(directory);
     expect(JSON.parse(state)).toEqual({ ...variables, TZ: 'UTC', LANG: 'C.UTF-8', HOME, TMPDIR: HOME });
@@ -361,7 +361,7 @@ describe('what reaches an agent, and what it leaves', () => {
     const see = async (environment: Record<string, string>, variables = {}): Promise<void> => {
       await stage.runner.stopAll();
       const init = { directory: join(directory, 'types'), environment, variables };
-      stage = new RunnerStage((events) => createAgents({ ...init, events }));
+      stage = new RunnerStage((onReport) => createAgents({ ...init, onReport }));
       seen.push(JSON.parse((await start('a', 1, source)).state));
     };
     for (const environment of machines) await see(environment);

@@ -72,7 +72,7 @@ describe('the process that worker agents share', () => {
 
   test('the process has spare threads, and so has its successor', async () => {
     create({ sparesMax: 3 });
-    stage.runner.keep?.(2, new Map([['scripted', 1]]));
+    stage.runner.keep(2, new Map([['scripted', 1]]));
     for (const epoch of [1, 2]) {
       await begin('a', epoch);
       const pid = await pidOf('a', epoch);
@@ -217,15 +217,14 @@ describe('the process that worker agents share', () => {
     const script = `
       const { createAgents } = await import(${JSON.stringify(new URL('../agents-kit.ts', import.meta.url).href)});
       const { isFirstToGo, ProcessTable } = await import(${JSON.stringify(new URL('../../../node/runtime/runner/process-table.ts', import.meta.url).href)});
-      const nothing = () => {};
       const table = new ProcessTable(${JSON.stringify(join(directory, 'running'))}, isFirstToGo);
-      const runner = createAgents({ table, directory: ${JSON.stringify(directory)}, events: {
-        chunk: nothing, ran: nothing, failed: nothing, prepared: nothing,
-        progress: (_agent, _epoch, _task, value) => console.log(Buffer.from(value).toString()),
-        started: () => runner.run('a', 1, 't', Buffer.from(${JSON.stringify(JSON.stringify(task))})),
+      const runner = createAgents({ table, directory: ${JSON.stringify(directory)}, onReport(report) {
+        if (report.type === 'taskProgress') console.log(Buffer.from(report.value).toString());
+        if (report.type !== 'agentStarted') return;
+        runner.send({ type: 'runTask', agent: 'a', epoch: 1, task: 't', payload: Buffer.from(${JSON.stringify(JSON.stringify(task))}) });
       } });
-      runner.start({ agent: 'a', agentType: 'a', epoch: 1, source: ${JSON.stringify(scripted)}, state: undefined });
-      setInterval(nothing, 1_000);`;
+      runner.send({ type: 'startAgent', agent: 'a', agentType: 'a', epoch: 1, source: ${JSON.stringify(scripted)}, state: undefined });
+      setInterval(() => {}, 1_000);`;
     const node = spawn(process.execPath, ['--input-type=module', '-e', script], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -16,7 +16,9 @@ beforeEach(() => {
   const confinement = createConfinement({
     grants: [{ type: 'granted', path: import.meta.dirname, isWritable: false }],
   });
-  stage = new RunnerStage((events, log) => createAgents({ directory, table, confinement, lingerMs: 0, events, log }));
+  stage = new RunnerStage((onReport, log) =>
+    createAgents({ directory, table, confinement, lingerMs: 0, onReport, log }),
+  );
 });
 
 afterEach(async () => {
@@ -50,17 +52,17 @@ test.runIf(isLinux)('each type has one process, and none when its last agent has
 test.runIf(isLinux)(
   'the first agent of a type starts no process, and no spare one is kept when every type has its own',
   async () => {
-    stage.runner.keep?.(2, weights('a', 'b'));
+    stage.runner.keep(2, weights('a', 'b'));
     const [first] = processes();
     expect([await start('a', 'a')]).toEqual([first]);
     await expect.poll(() => processes().length).toBe(2);
-    stage.runner.keep?.(2, weights('a'));
+    stage.runner.keep(2, weights('a'));
     await expect.poll(processes).toEqual([first]);
   },
 );
 
 test.runIf(isLinux)('a type with grants does not take the spare process, which lacks them', async () => {
-  stage.runner.keep?.(1, weights('a', 'granted'));
+  stage.runner.keep(1, weights('a', 'granted'));
   const [spare] = processes();
   expect(await start('granted', 'granted')).not.toBe(spare);
   expect(await start('a', 'a')).toBe(spare);

@@ -3,10 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { transform } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Runner, RunnerEvents } from '../../../node/runtime/runner/ports.ts';
+import type { OnReport } from '../../../node/runtime/runner/ports.ts';
 import { createWorkerRunner } from '../../../node/runtime/threads/worker-runner.ts';
 import { agentModule } from '../../../sim/agents/agent-module.ts';
 import { workerUrl } from '../../runtime/agents-kit.ts';
+import { byType, type OrderedRunner, ordering } from '../../runtime/runner-stage.ts';
 import { stateAfter } from '../../state-after.ts';
 
 /** What a host reports of an instance: its first state, the answer to each task, and why it was lost. */
@@ -165,24 +166,12 @@ async function inSimulator({ agent, tasks = [], state, cancels = false }: Case):
 
 describe('agents behave alike in production and in the simulator', () => {
   let directory: string;
-  let runner: Runner;
-  let events: RunnerEvents;
+  let runner: OrderedRunner;
+  let onReport: OnReport;
 
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), 'contract-'));
-    runner = createWorkerRunner({
-      workerUrl,
-      directory,
-      events: {
-        chunk() {},
-        returned() {},
-        started: (...told) => events.started(...told),
-        ran: (...told) => events.ran(...told),
-        progress: (...told) => events.progress(...told),
-        prepared() {},
-        failed: (...told) => events.failed(...told),
-      },
-    });
+    runner = ordering(createWorkerRunner({ workerUrl, directory, onReport: (report) => onReport(report) }));
   });
 
   afterAll(async () => {
@@ -202,28 +191,25 @@ describe('agents behave alike in production and in the simulator', () => {
         else runner.run('a', epoch, `t${told.length}`, encoder.encode(task));
         if (cancels) runner.cancel('a', epoch, `t${told.length}`);
       };
-      events = {
-        chunk() {},
-        returned() {},
-        started(_agent, _epoch, first) {
+      onReport = byType({
+        agentStarted({ state: first }) {
           told.push({ started: decoder.decode(first) });
           kept = state === undefined ? first : encoder.encode(state);
           next();
         },
-        ran(_agent, _epoch, _task, ok, value, update) {
+        taskRan({ ok, value, state: update }) {
           kept = stateAfter(kept, update);
           const said = progress.length > 0 ? { progress } : undefined;
           progress = [];
           told.push({ ok, value: decoder.decode(value), state: decoder.decode(kept), ...said });
           next();
         },
-        progress: (_agent, _epoch, _task, value) => void progress.push(decoder.decode(value)),
-        prepared() {},
-        failed(_agent, _epoch, reason) {
+        taskProgress: ({ value }) => progress.push(decoder.decode(value)),
+        agentFailed({ reason }) {
           told.push({ failed: reason });
           resolve(told);
         },
-      };
+      });
       const from = state === undefined ? undefined : encoder.encode(state);
       runner.start({ agent: 'a', agentType: 'case', epoch, source, state: from });
     });
