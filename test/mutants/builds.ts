@@ -5,16 +5,7 @@ import { type BuildFailure, build, type Plugin } from 'esbuild';
 import { flowsCode } from '../sim/flows/flows-code.ts';
 import { applyMutant, type Mutant } from './mutant.ts';
 
-const folders = [
-  'consensus',
-  'strategies',
-  'node/core',
-  'node/store',
-  'node/flows',
-  'node/recover',
-  'sdk/flow',
-  'sim',
-] as const;
+const folders = ['consensus', 'strategies', 'node', 'sdk/flow', 'sim'] as const;
 
 /**
  * Runs a range of a swarm's seeds, prints a line of JSON for each, and ends with the first failed one. Only the parent
