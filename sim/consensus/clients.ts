@@ -101,6 +101,7 @@ export class Clients {
   readonly #settings: ClientSettings;
   readonly #clients: readonly Client[];
   #isStopping = false;
+  #burstCommands = 0;
   /** Nodes that clients try when they know no leader; all nodes when undefined. */
   entryNodes: readonly NodeId[] | undefined;
 
@@ -147,6 +148,16 @@ export class Clients {
   /** Begins no new requests. Those in progress are repeated until they are answered. */
   stop(): void {
     this.#isStopping = true;
+  }
+
+  /** Sends commands without an effect to a node, as further clients would that give up after one attempt. */
+  burst(node: NodeId, count: number): void {
+    const { patienceMs: ttlMs } = this.#settings;
+    for (let sent = 0; sent < count; sent++) {
+      const command: LogCommand = { do: 'nothing', serial: ++this.#burstCommands };
+      const payload = briefText(toJson(command));
+      this.#world.request(node, { type: 'task', agent: targets.log, task: 'burst', payload, ttlMs });
+    }
   }
 
   /** Begins one request, or a burst of them, and plans the next turn. */

@@ -7,6 +7,7 @@ import { fromBytes, fromJson, toBytes, toJson } from '../../node/core/primitives
 /** Commands that clients put into the log. */
 export type LogCommand =
   | { do: 'open'; client: string }
+  | { do: 'nothing'; serial: number }
   | { do: 'put'; session: string; serial: number; lowest: number; text: string; attempt: number };
 
 /** The effect of an entry at its index, which is the same on every node. */
@@ -64,6 +65,7 @@ export class Machine {
       return { kind: 'votersChanged', text, index, details: { voters, learners, hash } };
     }
     const command = parseCommand(text);
+    if (command.do === 'nothing') return { kind: 'noop', text, index, details: { hash } };
     if (command.do === 'open') {
       this.#sessions.open(String(index), index);
       return { kind: 'opened', text, index, details: { hash } };

@@ -46,6 +46,14 @@ export const marksOfConsensus = new MarkTable(raftMarks)
     return installed && snapshot && snapshotIndexIn(snapshot) === index && entry(index + 1);
   })
 
+  .mark('leader-returned', 'A node led again after another node had led.')
+  .on('sent appendRequest', ({ term }, scene) => {
+    const led = term > scene.term ? scene.last('sent appendRequest', scene.node) : undefined;
+    return led && led.it.term < scene.term;
+  })
+  .mark('reply-reached-a-later-term', 'A leader received the confirmation of entries that it sent in an earlier term.')
+  .on('received appendReply', ({ term, success }, scene) => success && term < scene.term && scene.leader === scene.node)
+
   .mark('two-voters', 'Two voters were left, so that both had to be available.')
   .on('votersChanged', ({ voters }, { ledger }) => ledger.voters.length > 0 && voters.length === 2)
   .mark('seven-voters', 'Seven nodes or more voted.')

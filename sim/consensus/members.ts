@@ -13,7 +13,19 @@ const askEveryMsMax = 4_000;
 /** Time after which an answered change is either on a disk or will never be, in ms. */
 const askedForMs = 10_000;
 const votersMin = 2;
+/** With fewer voters, nobody could replace an isolated leader. */
+const churnVotersMin = 3;
 const nodesMax = 12;
+
+const promoted = ({ voters, learners }: Configuration, node: NodeId): Configuration => ({
+  voters: [...voters, node],
+  learners: learners.filter((other) => other !== node),
+});
+
+const demoted = ({ voters, learners }: Configuration, node: NodeId): Configuration => ({
+  voters: voters.filter((other) => other !== node),
+  learners: [...learners, node],
+});
 
 /**
  * The operator in runs of consensus alone. It replaces lost machines by new nodes, adds and removes voters, and
@@ -27,6 +39,7 @@ export class Members implements Observer {
   #requestedChanges: { voters: readonly NodeId[]; untilMs: number; isAnswered: boolean }[] = [];
   #index = 0;
   #configuration: Configuration = { voters: [], learners: [] };
+  #lastRequested: Configuration | undefined;
   #leader: NodeId | undefined;
   #calm = false;
   #isResting = false;
@@ -90,6 +103,22 @@ export class Members implements Observer {
     this.#ask(targets.leader, to);
   }
 
+  /**
+   * Asks a leader to promote a learner or to demote a voter, mostly one of the `unreached` nodes. At times the request
+   * builds on the previous one, as that of an operator does who has not waited for the answer.
+   */
+  changeVoters(leader: NodeId, unreached: readonly NodeId[], random: Random): void {
+    const { voters, learners } = (random.chance(0.3) ? this.#lastRequested : undefined) ?? this.#configuration;
+    if ([...voters, ...learners].some(this.#isLost)) return;
+    const promotes = learners.length > 0 && (voters.length <= churnVotersMin || random.chance(0.5));
+    if (!promotes && voters.length <= churnVotersMin) return;
+    const from = { voters, learners };
+    const missing = voters.filter((node) => unreached.includes(node));
+    const demotable = missing.length > 0 && random.chance(0.7) ? missing : voters;
+    this.#leader = leader;
+    this.#request(promotes ? promoted(from, random.pick(learners)) : demoted(from, random.pick(demotable)));
+  }
+
   /** From now on requests only the changes that restore the full cluster. */
   calm(): void {
     this.#isResting = false;
@@ -119,6 +148,7 @@ export class Members implements Observer {
   #request(next: Configuration): void {
     const change = { voters: next.voters, untilMs: this.#world.nowMs + askedForMs, isAnswered: false };
     this.#requestedChanges.push(change);
+    this.#lastRequested = next;
     this.#ask(targets.members, toJson(next), () => (change.isAnswered = true));
   }
 
@@ -143,14 +173,10 @@ export class Members implements Observer {
   #change(): Configuration | undefined {
     const { voters, learners } = this.#configuration;
     const draw = this.#random.next();
-    if (draw < 0.35 && learners.length > 0) {
-      const node = this.#random.pick(learners);
-      return { voters: [...voters, node], learners: learners.filter((other) => other !== node) };
-    }
+    if (draw < 0.35 && learners.length > 0) return promoted(this.#configuration, this.#random.pick(learners));
     // Removing a voter while another one is lost may leave no majority, which no protocol can prevent.
     if (draw < 0.6 && voters.length > votersMin && !voters.some(this.#isLost)) {
-      const node = this.#random.pick(voters);
-      return { voters: voters.filter((other) => other !== node), learners: [...learners, node] };
+      return demoted(this.#configuration, this.#random.pick(voters));
     }
     if (draw < 0.7 && this.#world.nodes.length < nodesMax) this.#world.addNode();
     return undefined;

@@ -1,7 +1,14 @@
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/kinds/fault.ts';
-import { drawPlan, firstLossChance, type Plan, type Pressure, type Wishes } from '../faults/plan.ts';
+import {
+  type ChurnSettings,
+  drawPlan,
+  firstLossChance,
+  type Plan,
+  type Pressure,
+  type Wishes,
+} from '../faults/plan.ts';
 import { leaseDriftMax } from '../faults/settings.ts';
 import type { Strike } from '../faults/strike.ts';
 
@@ -52,13 +59,46 @@ function withUnpluggedLeaders(random: Random, { strikes, faultsMs }: Plan): Stri
   return all.sort((a, b) => a.atMs - b.atMs);
 }
 
+/** Probability of `Churn` in a run that may have all kinds of faults. */
+const churnChance = 0.5;
+
+function drawChurn(random: Random): ChurnSettings {
+  return {
+    termMsMax: random.pick([30, 100, 400]),
+    returnChance: random.pick([0.3, 0.6]),
+    lateChance: random.pick([0.3, 0.9]),
+    changeChance: random.pick([0, 0.3, 0.8]),
+    crashChance: random.pick([0, 0.03, 0.15]),
+    burstMax: random.pick([4, 12, 40]),
+  };
+}
+
+/** The timeouts of the Raft paper (9.3). Most of the time of a run with churn passes in election timeouts. */
+const shortTimeouts = { heartbeatIntervalMs: 50, electionTimeoutMsMin: 150, electionTimeoutMsMax: 300 };
+
+/** Whether a healthy leader gets its replies well within `shortTimeouts`. */
+const isFast = ({ network, disk, processor }: Plan): boolean =>
+  (network.latencyMsMax ?? 0) <= 10 && (disk.syncMsMax ?? 0) <= 10 && processor === undefined;
+
 /** Draws the plan for a run of consensus alone, with only the faults that apply to it. */
 export function drawConsensusPlan(seed: string, wishes: Wishes = {}): Plan {
   const wanted = wishes.faults ?? consensusFaults;
-  const plan = drawPlan(seed, { ...wishes, faults: consensusFaults.filter((kind) => wanted.includes(kind)) });
+  const kinds = consensusFaults.filter((kind) => wanted.includes(kind));
+  const random = new Random(seed).fork('churn');
+  const hasChurn = kinds.length === consensusFaults.length && wishes.minutes !== 0 && random.chance(churnChance);
+  // With five voters, an entry can be on two disks and still be replaced.
+  const size = hasChurn && { nodes: random.pick([3, 4, 5, 5, 5, 5, 6]) };
+  const plan = drawPlan(seed, { ...size, ...wishes, faults: kinds });
   const pressure = drawPressure(new Random(seed).fork('pressure'), plan.clockDriftMax);
   if (plan.mixedSettings?.leaseReads !== undefined && wanted.includes('unplug') && !plan.faultsFromStart) {
     plan.strikes = withUnpluggedLeaders(new Random(seed).fork('unplugged leaders'), plan);
+  }
+  if (hasChurn) {
+    pressure.churn = drawChurn(random);
+    if (isFast(plan)) Object.assign(pressure.options, shortTimeouts);
+    // Amid all strikes, a cluster is without a majority for much of the time, and has few elections.
+    const keptShare = random.pick([0, 0.1, 0.5]);
+    plan.strikes = plan.strikes.filter(() => random.chance(keptShare));
   }
   // Work is never preempted. On a slower core, a node that keeps restarting would stop all others for an election timeout.
   if (plan.processor !== undefined) plan.processor = { ...plan.processor, slowness: 1 };

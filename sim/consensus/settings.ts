@@ -16,7 +16,8 @@ const resultsMax = 4;
 
 export function drawSettings(random: Random, pressure?: Pressure): ConsensusSettings {
   return {
-    compactEntries: random.pick([5, 20, 100, 1_000_000]),
+    // A term under churn has few entries.
+    compactEntries: random.pick(pressure?.churn ? [2, 5, 20, 1_000_000] : [5, 20, 100, 1_000_000]),
     keptEntries: random.pick([0, 3, 20]),
     options: {
       snapshotChunkBytes: random.pick([64, 200, 10_000]),

@@ -6,6 +6,7 @@ import { DurableBeforeSaid } from '../checkers/anytime/durable-before-said.ts';
 import { ElectedByMajority } from '../checkers/anytime/elected-by-majority.ts';
 import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
 import { SameLog } from '../checkers/anytime/same-log.ts';
+import { SoundLogs } from '../checkers/anytime/sound-logs.ts';
 import { SoundRelay } from '../checkers/anytime/sound-relay.ts';
 import { SoundSnapshot } from '../checkers/anytime/sound-snapshot.ts';
 import { Startable } from '../checkers/anytime/startable.ts';
@@ -24,6 +25,7 @@ import { Losses } from '../oracle/losses.ts';
 import type { SimNode } from '../world/host.ts';
 import { World } from '../world/world.ts';
 import { AcknowledgedCommands } from './acknowledged-commands.ts';
+import { Churn } from './churn.ts';
 import { Clients } from './clients.ts';
 import { failForGood } from './lasting-faults.ts';
 import { indexOfState } from './machine.ts';
@@ -74,6 +76,7 @@ export class ConsensusSimulation {
   readonly director: Director;
   readonly members: Members;
   readonly losses: Losses;
+  readonly #churn: Churn | undefined;
   /** Called regularly with the virtual time, in ms. */
   onProgress: ((virtualMs: number) => void) | undefined;
 
@@ -102,13 +105,15 @@ export class ConsensusSimulation {
     const disk = (node: NodeId, key: string): Uint8Array | undefined => world.host(node).disk.read(key);
     const ledger = new Ledger();
     this.members = new Members(world, (node) => this.losses.isLost(node));
+    const commits = new CommittedByMajority();
     const checkers = [
       this.leaders,
       new ElectedByMajority(disk),
       new SameLog(),
-      new CommittedByMajority(),
+      commits,
       new SoundRelay(),
       new SoundSnapshot(indexOfState),
+      new SoundLogs(commits),
       new DurableBeforeSaid(disk),
       new Startable(world, (init) => new ConsensusNode(init, voters, settings)),
       commands,
@@ -125,6 +130,13 @@ export class ConsensusSimulation {
     });
     this.losses = new Losses(world, ledger, { requestedVoters: () => this.members.inQuestion });
     this.director = new Director(world, this.losses, new Operators(world));
+    const { electionTimeoutMsMax } = { ...defaultOptions, ...settings.options };
+    const churn = plan.pressure?.churn;
+    this.#churn = churn && new Churn(world, churn, this.members, this.clients, electionTimeoutMsMax);
+  }
+
+  get #hasFaults(): boolean {
+    return this.plan.strikes.length > 0 || this.#churn !== undefined;
   }
 
   /** Throws a `WorldFailure` when a guarantee is violated, or on an unexpected exception. */
@@ -132,7 +144,7 @@ export class ConsensusSimulation {
     guarded(() => {
       this.begin();
       this.world.runFor(this.plan.faultsMs, this.onProgress);
-      if (this.plan.pressure && this.plan.strikes.length > 0) this.healMajority();
+      if (this.plan.pressure && this.#hasFaults) this.healMajority();
       this.heal();
       this.judge();
     });
@@ -156,8 +168,9 @@ export class ConsensusSimulation {
     }
     world.act('phase', 'world', 'faults begin');
     // A plan without faults has no membership changes either.
-    if (plan.strikes.length > 0) this.members.begin();
+    if (this.#hasFaults) this.members.begin();
     this.director.begin(plan.strikes);
+    this.#churn?.begin();
   }
 
   /** Heals a majority of the voters, and leaves every other node with a fault that never ends. */
@@ -165,6 +178,7 @@ export class ConsensusSimulation {
     const { world, clients, members } = this;
     const random = world.random.fork('for good');
     this.director.end();
+    this.#churn?.end();
     members.rest();
     const majority = this.#chooseMajority(random);
     world.act('phase', 'world', `${majority.join(', ')} heal; every other fault is permanent`);
@@ -268,6 +282,7 @@ export class ConsensusSimulation {
   heal(): void {
     const { world, clients, commands, losses, members } = this;
     this.director.end();
+    this.#churn?.end();
     world.act('phase', 'world', 'everything heals');
     members.calm();
     world.network.calm();

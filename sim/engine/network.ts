@@ -132,6 +132,8 @@ export class Network {
   /** Messages that were carried so far, gossip included, and their bytes. */
   readonly traffic = { messages: 0, bytes: 0 };
   onFrame: OnFrame | undefined;
+  /** Returns true to take a direct message off its open connection. The message is lost unless `sendIntercepted` gets it. */
+  intercept: ((from: NodeId, to: NodeId, bytes: Uint8Array, type: string) => boolean) | undefined;
   /** Whether the keys of two nodes let one of them connect to the other. */
   mayConnect: (from: NodeId, to: NodeId) => boolean = () => true;
   /** Called when a connection opens. */
@@ -220,10 +222,17 @@ export class Network {
   ): void {
     const end = this.#end(from, to);
     if (end?.isOpen !== true) return waits ? this.#wait(from, to, bytes, type) : this.onFrame?.(from, to, type, true);
+    if (this.intercept?.(from, to, bytes, type)) return this.onFrame?.(from, to, type, true);
     const uplink = this.#uplinks.get(from);
     if (uplink === undefined) return this.#transmit(end, bytes, type);
     const leave = (): void => this.#transmit(end, bytes, type);
     if (!uplink.send(end, { byteLength: bytes.byteLength, leave }, precedence)) this.onFrame?.(from, to, type, true);
+  }
+
+  /** Sends a message that `intercept` took, over the connection that is open now. Without one the message is lost. */
+  sendIntercepted(from: NodeId, to: NodeId, bytes: Uint8Array, type: string): void {
+    const end = this.#end(from, to);
+    if (end?.isOpen) this.#transmit(end, bytes, type);
   }
 
   /** Lets the faults act on a message that leaves through this end. */

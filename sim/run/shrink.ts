@@ -143,6 +143,11 @@ const simpler: readonly Candidate[] = [
       },
   ),
   ({ lastStrike, ...plan }) => lastStrike && plan,
+  (plan) => {
+    if (plan.pressure?.churn === undefined) return undefined;
+    const { churn: _, ...pressure } = plan.pressure;
+    return { ...plan, pressure };
+  },
   ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
   ({ mixedSettings, ...plan }) => mixedSettings && plan,
   ({ hasNames, ...plan }) => hasNames && plan,
