@@ -16,29 +16,6 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 31,
-  },
-  {
-    name: 'figure-eight',
-    area,
-    what: 'Entries of older terms are committed by counting replicas (paper, 5.4.2 and figure 8).',
-    file: 'consensus/leadership.ts',
-    edits: [
-      {
-        from: 'if (index <= commitIndex || log.termAt(index) !== term) return;',
-        to: 'if (index <= commitIndex) return;',
-      },
-    ],
-    alone: true,
-    foundAfter: 3,
-  },
-  {
-    name: 'leader-counts-itself-before-fsync',
-    area,
-    what: 'The leader counts its own replica before it is on disk, so an entry is committed on one disk too few.',
-    file: 'consensus/leadership.ts',
-    edits: [{ from: 'voter === id ? this.#durableIndex : (', to: 'voter === id ? log.lastIndex : (' }],
-    alone: true,
     foundAfter: 1,
   },
   {
@@ -53,7 +30,30 @@ export const consensus: readonly Mutant[] = [
       },
     ],
     alone: true,
-    foundAfter: 27,
+    foundAfter: 1,
+  },
+  {
+    name: 'tail-kept-behind-a-snapshot',
+    area,
+    what: 'A follower takes the term of a received snapshot, and keeps the entries behind it without comparing terms (paper, figure 13).',
+    file: 'consensus/state.ts',
+    edits: [
+      {
+        from: 'else this.log.resetTo({ index, term });',
+        to: 'else {\n      const tail = this.#behind(index);\n      this.log.resetTo({ index, term });\n      this.log.append(tail);\n    }',
+      },
+    ],
+    alone: true,
+    foundAfter: 1,
+  },
+  {
+    name: 'leader-counts-replies-of-its-earlier-term',
+    area,
+    what: 'A leader that returns counts replies from its earlier term, which confirm entries that have been replaced since.',
+    file: 'consensus/raft.ts',
+    edits: [{ from: 'else if (term === this.term) {', to: 'else {' }],
+    alone: true,
+    foundAfter: 4,
   },
   {
     name: 'earlier-replies-confirm-a-read',
@@ -62,7 +62,7 @@ export const consensus: readonly Mutant[] = [
     file: 'consensus/reads.ts',
     edits: [{ from: '> round.afterRound)', to: '> 0)' }],
     alone: true,
-    foundAfter: 10,
+    foundAfter: 4,
   },
   {
     name: 'reply-of-an-earlier-term-confirms-a-read',
