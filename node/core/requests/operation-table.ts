@@ -29,6 +29,7 @@ import type { Peers } from '../membership/peers.ts';
 import { checkAccountName, checkAccountPassword, checkAccounts, checkAddAccount } from '../model/access/account.ts';
 import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
+import { kindOf as kindOfTask } from '../model/task-id.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import type { Sites } from '../sites/sites.ts';
 import { isCreatedOnUse, isPending } from '../state-machine/agent-silence.ts';
@@ -206,7 +207,7 @@ export const isThere = (agent: string, { decisions, autonomy }: Parts): boolean 
  * history of the majority.
  */
 export const branchHostOf = ({ agent, task }: TaskOperation, { autonomy }: Parts): NodeId | undefined =>
-  task.startsWith('~') ? undefined : autonomy.hostOf(agent);
+  kindOfTask(task).type === 'client' ? autonomy.hostOf(agent) : undefined;
 
 /** The node that has to run a task; undefined while the agent has no node. */
 export const taskHostOf = (operation: TaskOperation, at: Parts): NodeId | undefined =>
