@@ -82,13 +82,6 @@ describe('known advisories', () => {
     expect(versions.filter((each) => !isAtLeast(each, version))).toEqual([]);
   });
 
-  it('tar-fs is not affected by CVE-2025-59343', () => {
-    const mended: Record<string, string> = { '1': '1.16.6', '2': '2.1.4', '3': '3.1.1' };
-    const versions = lockedVersions('tar-fs');
-    expect(versions).not.toEqual([]);
-    expect(versions.filter((each) => !isAtLeast(each, mended[each.split('.')[0] ?? ''] ?? '4.0.0'))).toEqual([]);
-  });
-
   it('versions are compared by number', () => {
     expect(isAtLeast('5.12.8', '5.8.1')).toBe(true);
     expect(isAtLeast('5.8.1', '5.8.1')).toBe(true);

@@ -1,10 +1,10 @@
 import type { Writable } from 'node:stream';
-import { stripVTControlCharacters } from 'node:util';
+import { styleText } from 'node:util';
 import Table from 'cli-table3';
-import { createColors } from 'picocolors';
 import { FleetError } from '../../../docker/fleet.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, Unconfirmed, UsageError } from './command-error.ts';
 import { printableLines } from './printable.ts';
+import { columnsOf } from './terminal-text.ts';
 
 /** Output streams of a command. */
 export interface Console {
@@ -18,11 +18,24 @@ export const standardConsole: Console = { out: process.stdout, err: process.stde
 export const exitCodes = { ok: 0, failed: 1, usage: 2, unreachable: 3, unconfirmed: 4, interrupted: 130 };
 
 /** Colors are for terminals only, and off for users who set NO_COLOR (no-color.org). */
-export const colors = createColors(process.stdout.isTTY === true && !process.env['NO_COLOR']);
+const hasColors = process.stdout.isTTY === true && !process.env['NO_COLOR'];
+
+const style =
+  (format: Parameters<typeof styleText>[0]) =>
+  (text: string): string =>
+    hasColors ? styleText(format, text, { validateStream: false }) : text;
+
+export const colors = {
+  bold: style('bold'),
+  inverse: style('inverse'),
+  gray: style('gray'),
+  cyan: style('cyan'),
+  green: style('green'),
+  yellow: style('yellow'),
+  red: style('red'),
+};
 
 export const plural = (count: number, one: string, more = `${one}s`): string => `${count} ${count === 1 ? one : more}`;
-
-const widthOf = (text: string): number => stripVTControlCharacters(text).length;
 
 /** Columns of the terminal. A file or pipe has no limit, and neither has a terminal that says 0. */
 export const terminalWidth = (): number => (process.stdout.isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY;
@@ -39,12 +52,12 @@ export function tableOf(
   const table = new Table({
     head: head.map((title) => colors.bold(title)),
     chars: { mid: '', 'left-mid': '', 'mid-mid': '', 'right-mid': '' },
-    style: { head: [], border: colors.isColorSupported ? ['gray'] : [] },
+    style: { head: [], border: hasColors ? ['gray'] : [] },
   });
   for (const row of rows) table.push([...row]);
   const text = table.toString();
   const [border = ''] = text.split('\n', 1);
-  return widthOf(border) <= width ? text : rows.map((row) => paragraphOf(head, row, width)).join('\n');
+  return columnsOf(border) <= width ? text : rows.map((row) => paragraphOf(head, row, width)).join('\n');
 }
 
 /** Formats a row as its first cell and, in lines below it, the others with the titles of their columns. */
@@ -54,7 +67,7 @@ function paragraphOf(head: readonly string[], [name = '', ...cells]: readonly st
     const field = `${colors.gray(`${head[at + 1]}:`)} ${cell.replaceAll('\n', ' ')}`;
     const longer = `${lines.at(-1)}, ${field}`;
     // One column is left for the comma.
-    if (lines.length > 0 && widthOf(longer) < width) lines[lines.length - 1] = longer;
+    if (lines.length > 0 && columnsOf(longer) < width) lines[lines.length - 1] = longer;
     else lines.push(`  ${field}`);
   }
   return `${colors.bold(name)}\n${lines.join(',\n')}`;
