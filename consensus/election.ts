@@ -34,12 +34,10 @@ export class Election {
   #failover: Failover | undefined;
   /** The rank of this node after the last leader that was asked about: every heartbeat asks. */
   #ranked: { leader: string; voters: readonly string[]; rank: number } = { leader: '', voters: [], rank: 0 };
-  readonly #startedMs: number;
 
   constructor(state: State, transitions: Transitions) {
     this.#state = state;
     this.#transitions = transitions;
-    this.#startedMs = state.nowMs;
     this.#waitForLeader();
   }
 
@@ -262,8 +260,6 @@ export class Election {
   #holdsOnToLeader(): boolean {
     const { role, leader, nowMs, heardLeaderMs, grantedUntilMs, options } = this.#state;
     if (role === 'leader' || nowMs < grantedUntilMs) return true;
-    // A leader of an earlier version takes every reply for a lease, also one from before this node's start.
-    if (options.leaseReads) return nowMs - Math.max(heardLeaderMs, this.#startedMs) < options.electionTimeoutMsMin;
     return leader !== '' && !this.#leaderLost && nowMs - heardLeaderMs < options.electionTimeoutMsMin;
   }
 

@@ -11,13 +11,13 @@ export interface Entry {
   kind: number;
   data: Uint8Array;
   /**
-   * Wall clock of the leader that made a no-op or a configuration, ms since 1970; for display only. Missing in entries
-   * of earlier versions and in commands, whose data belongs to the state machine.
+   * Wall clock of the leader that made a no-op or a configuration, ms since 1970; for display only. Missing in commands,
+   * whose data belongs to the state machine.
    */
   atMs?: number;
   /**
    * Why the entry exists, for people: why the leader that made a no-op was elected, or what the proposer of a command
-   * gave. Missing in entries of earlier versions.
+   * gave.
    */
   reason?: string;
 }

@@ -24,7 +24,7 @@ export interface VoteReply {
   granted: boolean;
   /**
    * The voter's last committed entry, for a candidate that the voter's log no longer has as a voter. The candidate's
-   * removal is this entry or an earlier one. Missing for all other candidates, and from earlier versions.
+   * removal is this entry or an earlier one. Missing for all other candidates.
    */
   committedIndex?: number;
   committedTerm?: number;
@@ -69,7 +69,7 @@ export interface AppendReply {
   sentMs?: number;
   /**
    * The follower grants a lease: for this long after it got the request, ms, it neither votes nor campaigns, except in a
-   * leadership transfer. Missing without `leaseReads`, in replies to a relay, and from earlier versions.
+   * leadership transfer. Missing without `leaseReads`, and in replies to a relay.
    */
   leaseMs?: number;
 }
@@ -110,7 +110,7 @@ export interface Relay {
   term: number;
   children: string[];
   /** Rises with each change of the list. The same serial without a list renews the assignment. */
-  serial?: number;
+  serial: number;
 }
 
 /** The state of the learners that a relay serves. */
@@ -118,7 +118,7 @@ export interface RelayReport {
   term: number;
   /** `ageMs`: time since the relay sent the newest request that the learner answered. */
   children: { id: string; matchIndex: number; ageMs: number }[];
-  /** The state of all other learners of the assignment with that serial; missing from earlier versions. */
+  /** The state of all other learners of the assignment with that serial. */
   rest?: { serial: number; matchIndex: number; ageMs: number };
 }
 
@@ -128,7 +128,7 @@ export const childrenMax = 256;
 /** Asks the receiver to campaign now, as `TimeoutNow` does (thesis, 3.10). */
 export interface TransferLeadership {
   term: number;
-  /** Why the leader transfers its leadership, for people; missing from earlier versions. */
+  /** Why the leader transfers its leadership, for people. */
   reason?: string;
 }
 
@@ -178,7 +178,7 @@ const checks: { [K in RaftMessageType]: (body: Bodies[K]) => string | undefined 
     flagFault('success', body.success),
   snapshotChunk: checkChunk,
   snapshotReply: (body) => counts(body, ['term', 'index', 'offset', 'round']) ?? flagFault('installed', body.installed),
-  relay: (body) => counts({ serial: 0, ...body }, ['term', 'serial']) ?? checkIds(body.children),
+  relay: (body) => counts(body, ['term', 'serial']) ?? checkIds(body.children),
   relayReport: checkReport,
   transferLeadership: (body) => counts(body, ['term']) ?? checkReason(body.reason),
 };

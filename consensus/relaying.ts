@@ -20,8 +20,8 @@ export class Relaying {
   #passedOnMs = Number.NEGATIVE_INFINITY;
   /** `Replication.acks` at the last report. */
   #reportedAcks = 0;
-  /** Serial of the assignment; undefined under a leader of an earlier version, which needs every learner listed. */
-  #serial: number | undefined;
+  /** Serial of the assignment. */
+  #serial = 0;
 
   constructor(state: State) {
     this.#state = state;
@@ -43,7 +43,7 @@ export class Relaying {
     const { id, nowMs } = this.#state;
     this.#namedMs = nowMs;
     // A renewal repeats the serial without a list, and an old assignment may arrive after a newer one.
-    if (serial !== undefined && serial <= (this.#serial ?? 0)) return;
+    if (serial <= this.#serial) return;
     this.#serial = serial;
     this.#replication.match(new Set(children.filter((child) => child !== id)), () => Number.NEGATIVE_INFINITY);
   }
@@ -72,7 +72,6 @@ export class Relaying {
     }));
     const answered = all.filter(({ ageMs }) => ageMs < neverMs);
     if (answered.length === 0) return undefined;
-    if (this.#serial === undefined) return { term, children: answered };
     const { matchIndex, ageMs } = answered.reduce((best, child) => (child.ageMs < best.ageMs ? child : best));
     const children = all.filter((child) => child.matchIndex !== matchIndex || child.ageMs !== ageMs);
     return { term, children, rest: { serial: this.#serial, matchIndex, ageMs } };

@@ -6,7 +6,7 @@ import { tokenKeysOf } from './public-keys.ts';
 import { type Caller, keyIdOf } from './routes/access.ts';
 
 const tokensRememberedMax = 256;
-/** The audience of tokens that allow everything. Older nodes know no roles, and accept only this one. */
+/** The audience of tokens that allow everything, whatever other claims they have. */
 const adminAudience = 'conclave-admin';
 
 /**

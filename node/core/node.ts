@@ -667,7 +667,7 @@ export class Node {
 
   #tellAboutFounder(pledger: NodeId, founder: NodeId): void {
     this.#removed.sendNotice(pledger, founder);
-    if (this.#decisions.state.members.has(founder)) this.#founding.answerFor(founder, pledger, this.#cluster);
+    if (this.#decisions.state.members.has(founder)) this.#founding.answerFor(founder, pledger);
   }
 
   readonly #onMessageOf: Pick<MessageHandlers, PartMessageType> = {

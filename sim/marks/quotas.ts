@@ -55,7 +55,5 @@ export const quotaMarks = new MarkTable()
   .on('holderFull')
   .mark('keeper-full', 'A branch could not run because its host kept too many branches and forks.')
   .on('effect report', reportedWith(/keeps its limit of \d+ branches/))
-  .mark('branch-list-full', "A node's running and kept branches did not fit into one list of its report.")
-  .on('sent autonomy', ({ moreBranches }) => moreBranches.length > 0)
   .mark('branch-waits-for-room', 'A branch waited at its keeper because its agent had too many branches and forks.')
   .on('branchWaits');

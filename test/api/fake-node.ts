@@ -354,7 +354,7 @@ const defaults: Required<Answers> = {
     const at = site === undefined ? {} : { site: { name: site, cutSinceMs: undefined } };
     return { agent: agentView(agent, { ...at, siteMove: { ...move, direction: site === undefined ? 'in' : 'out' } }) };
   },
-  sealedStep: () => ({ epoch: 1, sequence: 0 }),
+  sealedStep: () => ({ epoch: 1, sequence: 0, receivers: [] }),
   sealedPiece: () => ({ total: 0, bytes: new Uint8Array(0) }),
   cancelMigration: ({ agent }) => ({ agent: agentView(agent) }),
   setTopics: ({ agent, topics }) => ({ agent: agentView(agent, { topics }) }),

@@ -265,7 +265,7 @@ describe('messages of a relay', () => {
   test('a relay forwards only committed entries', () => {
     const raft = single('x', log);
     raft.receive('a', append(2, log.at(-1), [], 2), 1);
-    raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'] } }, 1);
+    raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'], serial: 1 } }, 1);
     // The learner has everything committed, so it gets the next entries as soon as they may be relayed.
     raft.receive('y', success(settle(raft), 'y', 2), 2);
     const entry = { index: 3, term: 2, kind: 1, data: Buffer.from('new') };
@@ -281,7 +281,7 @@ describe('messages of a relay', () => {
   test('a relay without contact to its leader is silent, and stops when another node leads', () => {
     const raft = single('x', log);
     raft.receive('a', append(2, log.at(-1), [], 2), 1);
-    raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'] } }, 1);
+    raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'], serial: 1 } }, 1);
     settle(raft);
     raft.tick(5_000);
     expect(saidTo(settle(raft), 'y', 'appendRequest')).toEqual([]);
@@ -292,7 +292,7 @@ describe('messages of a relay', () => {
   test('a relay that became a voter and stands for election relays nothing', () => {
     const raft = single('x', log);
     raft.receive('a', append(2, log.at(-1), [], 2), 1);
-    raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'] } }, 1);
+    raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'], serial: 1 } }, 1);
     const data = encodeConfiguration({ voters: ['a', 'b', 'c', 'x'], learners: ['y'] });
     raft.receive('a', append(2, log.at(-1), [{ index: 3, term: 2, kind: entryKinds.configuration, data }], 2), 2);
     settle(raft);
@@ -301,24 +301,23 @@ describe('messages of a relay', () => {
     expect(saidTo(settle(raft), 'y', 'appendRequest')).toEqual([]);
   });
 
-  test('a relay lists every learner for a leader of an earlier version, which sends no serial', () => {
-    const reportFor = (serial: { serial?: number }) => {
+  test('a relay reports the learners that keep pace as one', () => {
+    const reportFor = (serial: number) => {
       const raft = single('x', log);
       raft.receive('a', append(2, log.at(-1), [], 2), 1);
-      raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'], ...serial } }, 1);
+      raft.receive('a', { type: 'relay', body: { term: 2, children: ['y'], serial } }, 1);
       raft.receive('y', success(settle(raft), 'y', 2), 2);
       raft.receive('a', append(2, log.at(-1), [], 2), 201);
       return saidTo(settle(raft), 'a', 'relayReport');
     };
     const progress = { matchIndex: 2, ageMs: 200 };
-    expect(reportFor({})).toEqual([{ term: 2, children: [{ id: 'y', ...progress }] }]);
-    expect(reportFor({ serial: 4 })).toEqual([{ term: 2, children: [], rest: { serial: 4, ...progress } }]);
+    expect(reportFor(4)).toEqual([{ term: 2, children: [], rest: { serial: 4, ...progress } }]);
   });
 
   test('only the leader assigns relays', () => {
     const raft = single('x', log);
     raft.receive('a', append(2, log.at(-1), [], 2), 1);
-    raft.receive('b', { type: 'relay', body: { term: 2, children: ['y'] } }, 1);
+    raft.receive('b', { type: 'relay', body: { term: 2, children: ['y'], serial: 1 } }, 1);
     raft.receive('a', append(2, log.at(-1), [], 2), 100);
     expect(saidTo(settle(raft), 'y', 'appendRequest')).toEqual([]);
   });
@@ -345,15 +344,6 @@ describe("the leader's record of a relay's learners", () => {
     group.reported('r', summary(1), 300);
     expect([x.lastAckMs, y.lastAckMs]).toEqual([200, 200]);
     expect(group.assignment(3, true)).toEqual({ serial: 2, children: [] });
-  });
-
-  test('a relay of an earlier version is always sent its list', () => {
-    const group = new RelayGroup();
-    const x = addTo(group, 'x');
-    group.assignment(1, false);
-    group.reported('r', { term: 1, children: [{ id: 'x', matchIndex: 1, ageMs: 10 }] }, 100);
-    expect([x.matchIndex, x.lastAckMs]).toEqual([1, 90]);
-    expect(group.assignment(2, true)).toEqual({ serial: 1, children: ['x'] });
   });
 });
 

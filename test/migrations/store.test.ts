@@ -10,13 +10,21 @@ import { recordVersion } from '../../node/store/record.ts';
 
 /** The byte by which every release decides whether it opens a store. */
 async function versionOf(directory: string): Promise<number | undefined> {
-  await using database = new Level<string, Buffer>(directory, { valueEncoding: 'buffer', compression: false } as object);
+  await using database = new Level<string, Buffer>(directory, {
+    valueEncoding: 'buffer',
+    compression: false,
+  } as object);
   return (await database.get(headKey))?.[0];
 }
 
 test('a store of eefb72b7 stays its own until the first batch, which shuts it out and changes no other record', async () => {
   await using scratch = await mkdtempDisposable(join(tmpdir(), 'conclave-store-'));
-  execFileSync('tar', ['-xzf', join(import.meta.dirname, '../cluster/releases/eefb72b7/site.tar.gz'), '-C', scratch.path]);
+  execFileSync('tar', [
+    '-xzf',
+    join(import.meta.dirname, '../cluster/releases/eefb72b7/site.tar.gz'),
+    '-C',
+    scratch.path,
+  ]);
   const directory = join(scratch.path, 'site/nodes/node-1/data/store');
   const read = await openStore(directory);
   const records = await read.load();

@@ -89,7 +89,7 @@ const metricOf = (host: LiveHost, wanted: string) =>
 describe('the live host', () => {
   test('a peer of another protocol version is logged once, explains the wait, and reaches no part of the node', async () => {
     const { host, transport, logged, seen } = await hosting({});
-    const frame = encode('c', { type: 'digest', body: { hash: 1 } });
+    const frame = encode('c', { type: 'digest', body: { hash: 1, groups: new Uint8Array() } });
     // What follows the version need not be readable.
     for (const bytes of [frame.with(1, wireVersion - 1), Uint8Array.of(frame[0] ?? 0, wireVersion - 1, 0xff)])
       transport.receive('n2', bytes);

@@ -16,7 +16,7 @@ import { agentOf, base, perform, type Route, siteErrors } from './route.ts';
 const url = `${base}/agents/:agent`;
 /** Time limit of a request: long enough for a failover, short enough for a person who looks at a page. */
 const ttlMs = 5_000;
-const errors: readonly ErrorCode[] = ['agentUnknown', 'agentNotReady', 'hostTooOld', ...siteErrors];
+const errors: readonly ErrorCode[] = ['agentUnknown', 'agentNotReady', ...siteErrors];
 const kib = (bytes: number): string => `${(bytes / 1024).toLocaleString('en')} KiB`;
 
 /** The routes that look into an agent. Its host answers them. */

@@ -1,22 +1,12 @@
-import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import type { NodeView } from '../../core/interface/operation.ts';
-import { nodeKey, nodesInOrder } from '../../core/requests/page.ts';
+import { nodeKey } from '../../core/requests/page.ts';
 import { NodeAnswer, NodeDrainAnswer, StatusAnswer } from '../json/answers.ts';
 import { list, text } from '../json/fields.ts';
 import { DrainBody, ListQuery, NodeParams, ReadQuery } from '../json/schemas.ts';
 import { nodeDrainJson, nodeJson, statusJson } from '../json/views.ts';
 import { findNode, memberIn } from './find-node.ts';
 import { cutToPage, next, pageIn } from './page.ts';
-import { type Api, base, consistencyIn, perform, type Route, read } from './route.ts';
-
-/** A leader of an early build leaves the programs out of its view, so this node adds those that it knows. */
-async function withPrograms(api: Api, request: FastifyRequest, nodes: readonly NodeView[]): Promise<NodeView[]> {
-  const { consistency = 'stale' } = consistencyIn(request);
-  if (consistency === 'stale' || nodes.some(({ program }) => program !== undefined)) return [...nodes];
-  const known = new Map((await perform(api, { type: 'nodes' })).map(({ id, program }) => [id, program]));
-  return nodes.map((node) => ({ ...node, program: known.get(node.id) }));
-}
+import { base, consistencyIn, perform, type Route, read } from './route.ts';
 
 /** The routes for the status of the cluster and its nodes. */
 export const nodeRoutes: readonly Route[] = [
@@ -27,8 +17,7 @@ export const nodeRoutes: readonly Route[] = [
     answer: StatusAnswer,
     querystring: ReadQuery,
     async handle(api, request, reply) {
-      const status = await read(api, { type: 'status', ...consistencyIn(request) }, reply);
-      return statusJson({ ...status, nodes: await withPrograms(api, request, status.nodes) });
+      return statusJson(await read(api, { type: 'status', ...consistencyIn(request) }, reply));
     },
   },
   {
@@ -39,8 +28,8 @@ export const nodeRoutes: readonly Route[] = [
     querystring: ListQuery,
     async handle(api, request, reply) {
       const nodes = await read(api, { type: 'nodes', ...pageIn(request) }, reply);
-      const page = cutToPage(request, nodes, nodeKey, nodesInOrder);
-      return { nodes: (await withPrograms(api, request, page.items)).map(nodeJson), next: page.next };
+      const page = cutToPage(request, nodes, nodeKey);
+      return { nodes: page.items.map(nodeJson), next: page.next };
     },
   },
   {
@@ -53,7 +42,7 @@ export const nodeRoutes: readonly Route[] = [
     querystring: ReadQuery,
     async handle(api, request, reply) {
       const nodes = await read(api, { type: 'nodes', ...consistencyIn(request) }, reply);
-      return nodeJson(findNode(await withPrograms(api, request, nodes), (request.params as NodeParams).node));
+      return nodeJson(findNode(nodes, (request.params as NodeParams).node));
     },
   },
   {

@@ -1,6 +1,5 @@
 import type { FastifyRequest } from 'fastify';
 import type { Page } from '../../core/interface/operation.ts';
-import { pageOf } from '../../core/requests/page.ts';
 import { orNull, text } from '../json/fields.ts';
 import type { ListQuery } from '../json/schemas.ts';
 import { consistencyIn } from './route.ts';
@@ -18,17 +17,14 @@ export function pageIn(request: FastifyRequest): Page & ReturnType<typeof consis
   };
 }
 
-/** Cuts a list to its page. A leader of an earlier version answers with the whole list. */
+/** Cuts off the one item more that `pageIn` has asked for. */
 export function cutToPage<T>(
   request: FastifyRequest,
-  items: readonly T[],
+  found: readonly T[],
   keyOf: (item: T) => string,
-  order?: (a: string, b: string) => number,
 ): { items: T[]; next: string | null } {
-  const asked = pageIn(request);
-  if (asked.limit === undefined && asked.after === undefined) return { items: [...items], next: null };
-  const found = pageOf(items, keyOf, asked, order);
-  const page = asked.limit === undefined ? found : found.slice(0, asked.limit - 1);
-  const last = page.at(-1);
-  return { items: page, next: last === undefined || found.length === page.length ? null : keyOf(last) };
+  const { limit } = pageIn(request);
+  const items = found.slice(0, limit === undefined ? undefined : limit - 1);
+  const last = items.at(-1);
+  return { items, next: last === undefined || found.length === items.length ? null : keyOf(last) };
 }

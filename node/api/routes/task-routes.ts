@@ -80,9 +80,7 @@ const fromHere: ReadonlySet<string> = new Set(['leaderUnknown', 'answerTooLarge'
  */
 async function subscribersOf(api: Api, topic: string): Promise<AgentView[]> {
   try {
-    const agents = await perform(api, { type: 'agents', topic, consistency: 'leader' });
-    // A leader of an earlier version lists all agents.
-    return agents.filter(({ topics }) => topics.includes(topic));
+    return await perform(api, { type: 'agents', topic, consistency: 'leader' });
   } catch (error) {
     if (!fromHere.has(problemOf(error).body.error.code)) throw error;
     return perform(api, { type: 'agents', topic });

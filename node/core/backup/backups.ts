@@ -113,7 +113,6 @@ export class Backups {
     wanted.nextMs = nowMs + cutTimes(context.settings).pauseMs;
     if (!outcome.ok) {
       wanted.error = outcome.error;
-      if (outcome.error.code === 'nodeTooOld') this.#answer(request, outcome);
       return;
     }
     const { cut, isFinal } = outcome;

@@ -119,7 +119,7 @@ export class CutAttempt {
       this.#ask(node, step, agents.get(node) ?? [], (outcome) => {
         if (this.#isOver) return;
         if (!outcome.ok) {
-          const isPlain = ['nodeTooOld', 'backupFailed', 'backlogFull'].includes(outcome.error.code);
+          const isPlain = ['backupFailed', 'backlogFull'].includes(outcome.error.code);
           return this.fail(`${profile.name} does not answer`, isPlain ? outcome.error : undefined);
         }
         if (outcome.result.start !== start) return this.fail(`${profile.name} has restarted`);

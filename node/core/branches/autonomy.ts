@@ -201,12 +201,8 @@ export class Autonomy {
     if (!isWanted || nowMs - this.#reportedMs < this.board.reportEveryMs) return;
     this.#reportedMs = nowMs;
     const own = this.#own();
-    // A branch that runs here is listed beside its copy, so a full node has more entries than one list may have.
-    const body = {
-      ...own,
-      branches: own.branches.slice(0, this.#keptMax),
-      moreBranches: own.branches.slice(this.#keptMax, 2 * this.#keptMax),
-    };
+    // A branch that runs here is listed beside its copy.
+    const body = { ...own, branches: own.branches.slice(0, 2 * this.#keptMax) };
     const { peers } = this.#init;
     const { leader } = this.#decisions;
     const isLeaderFar = leader !== '' && leader !== self && !peers.isConnected(leader);
@@ -241,7 +237,6 @@ export class Autonomy {
       forMs: this.#since === undefined ? 0 : Math.max(0, Math.round(nowMs - this.#since.nowMs)),
       index: state.index,
       branches: [...this.runs.here(), ...this.store.here()],
-      moreBranches: [],
       states: states.slice(0, this.#keptMax),
       everyMs: Math.ceil(this.board.reportEveryMs),
     };
@@ -257,9 +252,8 @@ export class Autonomy {
 
   /** A node that hears a majority has closed the branches that it keeps, and so does every node that hears of that. */
   onReport(from: NodeId, body: MessageOf<'autonomy'>): void {
-    const branches = [...body.branches, ...body.moreBranches];
-    this.board.note(from, { ...body, branches, moreBranches: [] });
-    for (const { agent, branch, closed } of branches) {
+    this.board.note(from, body);
+    for (const { agent, branch, closed } of body.branches) {
       const here = closed ? this.store.get(agent, branch) : undefined;
       if (here !== undefined && !here.closed) this.runs.close(here.key);
     }

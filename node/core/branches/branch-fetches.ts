@@ -16,8 +16,6 @@ interface FetchContext extends WindowContext {
 interface Source {
   /** The requests that were sent and are not answered. */
   open: Set<string>;
-  /** The requests that have timed out before. An earlier release never answers for a copy that it lacks. */
-  doubtful: Set<string>;
   /** The requests that are still to be sent, oldest first. */
   waiting: Map<string, Fetch>;
   /** Number of requests that may be open. */
@@ -65,7 +63,6 @@ export class BranchFetches {
     this.#requests.set(key, { node, take });
     const source: Source = this.#sources.get(node) ?? {
       open: new Set(),
-      doubtful: new Set(),
       waiting: new Map(),
       room: 2,
       sinceMs: nowMs,
@@ -88,8 +85,7 @@ export class BranchFetches {
 
   #send(node: NodeId, source: Source): void {
     for (const [key, body] of source.waiting) {
-      if ([...source.open].filter((open) => !source.doubtful.has(open)).length >= source.room) return;
-      if (source.doubtful.has(key) && source.open.size >= source.room) continue;
+      if (source.open.size >= source.room) return;
       if (source.open.size === 0) source.sinceMs = this.#context.nowMs;
       source.waiting.delete(key);
       source.open.add(key);
@@ -108,7 +104,6 @@ export class BranchFetches {
       // The patience shrinks slowly, since a small copy says little about the time that the next one needs.
       this.#waitAgain(source, Math.max(3 * (nowMs - source.sinceMs), 0.75 * source.patienceMs));
       source.open.delete(key);
-      source.doubtful.delete(key);
       source.waiting.delete(key);
       this.#send(from, source);
     }
@@ -137,7 +132,6 @@ export class BranchFetches {
     for (const [node, source] of this.#sources) {
       const silentMs = nowMs - source.sinceMs;
       if (source.open.size > 0 && silentMs >= source.patienceMs) {
-        source.doubtful = new Set([...source.doubtful, ...source.open].filter((key) => this.#requests.has(key)));
         source.open.clear();
         source.waiting.clear();
         source.room = 1;

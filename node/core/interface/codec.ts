@@ -35,7 +35,7 @@ export interface DiskMark {
 export interface Decoded {
   /** Cluster that the sender belongs to; empty while it belongs to none. */
   cluster: string;
-  /** Progress of the sender's disk; earlier versions do not send it. */
+  /** Progress of the sender's disk; missing in gossip. */
   disk?: DiskMark;
   message: Message;
 }

@@ -17,8 +17,8 @@ export type MoveOperation =
   | { type: 'sealedPiece'; agent: string; move: number; epoch: number; offset: number; ttlMs: number };
 
 export interface SealedResults {
-  /** `receivers`: the names to which the agent has open messages. Earlier releases leave them out. */
-  sealedStep: StepName & { receivers?: string[] };
+  /** `receivers`: the names to which the agent has open messages. */
+  sealedStep: StepName & { receivers: string[] };
   sealedPiece: CheckpointPiece;
 }
 

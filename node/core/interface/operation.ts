@@ -54,7 +54,7 @@ export interface Page {
 }
 
 export interface AgentsAsked extends Page {
-  /** Lists only the subscribers of this topic. A leader of an earlier version lists the others, too. */
+  /** Lists only the subscribers of this topic. */
   topic?: string;
 }
 
@@ -300,7 +300,7 @@ export interface NodeView {
 /** A node's program, and the newest formats that it knows. It reads all earlier ones. */
 export interface ProgramView {
   version: string;
-  /** Undefined for a program from before nodes told theirs. */
+  /** Undefined if the node named none at its last start. */
   build: string | undefined;
   wire: number;
   disk: number;

@@ -209,7 +209,7 @@ export const siteChecks: { [T in SiteOperation['type']]: Check } = {
     unless(f.attempt === undefined || Number.isSafeInteger(f.attempt), 'attempt'),
   siteAccount: (f) =>
     unless(isId(f.siteId) && isId(f.node) && text(512)(f.link) && isTtl(f.ttlMs) && isAccount(f.account), 'account') ??
-    unless(optional(text(512))(f.replaces), 'replaced link'),
+    unless(text(512)(f.replaces), 'replaced link'),
   siteLeft: (f) => unless(isId(f.siteId), 'site'),
   homeJoin: checkJoin,
   homeAddresses: (f) => unless(optional(isId)(f.siteId), 'site id') ?? checkAddresses(f),

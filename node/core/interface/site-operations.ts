@@ -24,18 +24,18 @@ export type SiteOperation =
   | { type: 'siteRemove'; site: string }
   /**
    * Sends a request to the site's leader, again if it may be lost. `attempt` counts from 1: the entry node wants to be
-   * told if this attempt does not leave home. `name`: the agent's name in the request. Older programs omit and ignore both.
+   * told if this attempt does not leave home. `name`: the agent's name in the request.
    */
   | { type: 'siteCall'; site: string; call: SiteCall; ttlMs: number; attempt?: number; name?: string }
   /**
    * From the node that holds a link to the leader: what the site has sent. `replaces`: the site's `linkVersion`
-   * when that node accepted the link; older programs omit it.
+   * when that node accepted the link.
    */
-  | ({ type: 'siteAccount'; node: NodeId; account: Account; replaces?: string; ttlMs: number } & OfLink)
+  | ({ type: 'siteAccount'; node: NodeId; account: Account; replaces: string; ttlMs: number } & OfLink)
   | { type: 'siteLeft'; siteId: string }
   // At a site.
   | { type: 'homeJoin'; home: HomeContact; allow?: Partial<Allowance> }
-  /** With `siteId`, it is refused when the site has another home by then. An older leader does not look at that. */
+  /** With `siteId`, it is refused when the site has another home by then. */
   | { type: 'homeAddresses'; addresses: string[]; credentials?: string; siteId?: string }
   | ({ type: 'home' } & Read)
   | { type: 'homeAllow'; allow: Partial<Allowance> }

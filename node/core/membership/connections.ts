@@ -128,7 +128,7 @@ export class Connections {
     for (const [node, askedMs] of this.#closingSinceMs) if (nowMs - askedMs >= answerWithinMs) this.#goOn(node);
     for (const node of this.#usedMs.keys()) {
       if (this.#closingSinceMs.has(node) || !this.#isIdle(node, settings.connectionIdleMs)) continue;
-      if (this.#peers.peer(node)?.closesIdle !== true) continue;
+      if (this.#peers.peer(node) === undefined) continue;
       this.#closingSinceMs.set(node, nowMs);
       out.sendUrgent(node, { type: 'connectionIdle', body: { idle: true } });
     }

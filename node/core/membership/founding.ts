@@ -156,13 +156,9 @@ export class Founding {
     out.send(member, { type: 'foundPledge', body });
   }
 
-  /**
-   * Answers that question for another member, which may be dead. An older node takes any answer from its own founder
-   * for a release, so no node answers for itself, and the founder of the cluster leaves the answer to others.
-   */
-  answerFor(member: NodeId, to: NodeId, cluster: string): void {
-    const { self, out } = this.#context;
-    if (member === self || cluster.endsWith(founderMark(self))) return;
+  /** Answers that question for a member, which may be dead. */
+  answerFor(member: NodeId, to: NodeId): void {
+    const { out } = this.#context;
     out.send(to, { type: 'foundRelease', body: { round: 0, founder: member } });
   }
 

@@ -95,7 +95,7 @@ export class KnownDisks {
     this.#disks = new Map(found.disks);
     this.#countsBatches = found.batch !== undefined;
     this.#foundBatch = found.batch ?? 0;
-    // A record with another boot number is stale: an earlier version has run since, and has not deleted it.
+    // A record of another boot is stale.
     this.#firstFoundBatch = found.unconfirmed?.boot === context.boot - 1 ? found.unconfirmed.found : this.#foundBatch;
     this.#batch = this.#foundBatch;
     this.#startedMs = context.nowMs;
@@ -191,7 +191,6 @@ export class KnownDisks {
     if (cluster === '' || (own !== '' && cluster !== own)) return true;
     this.#heardNodes.set(from, hello.votes === true || this.#voters.includes(from));
     if (own !== '') this.#compareOwn(from, hello);
-    // Earlier versions say nothing of their disks.
     if (start === undefined || disk === undefined) return true;
     const known = this.#knownOf(from);
     const wasReplaced = this.#replacedStarts.get(from) === start;
@@ -424,7 +423,7 @@ export class KnownDisks {
   }
 }
 
-/** The last batch that a confirmed start is known to have written; 0 in a record of an earlier version. */
+/** The last batch that a confirmed start is known to have written; 0 if the record names none. */
 const confirmedBatchOf = ({ confirmed, batch, firstFound = 0 }: Omit<KnownDisk, 'cluster'>): number =>
   confirmed === true ? batch : firstFound;
 

@@ -195,7 +195,7 @@ export class LoadBoard {
   /** The reports that the board with this digest may lack, as many as a message takes. */
   differing({ hash, groups }: MessageOf<'digest'>): Load[] {
     if (hash === this.digest().hash) return [];
-    const theirs = groups?.byteLength === 4 * groupsMax ? new DataView(groups.buffer, groups.byteOffset) : undefined;
+    const theirs = groups.byteLength === 4 * groupsMax ? new DataView(groups.buffer, groups.byteOffset) : undefined;
     const differing = this.#groups.flatMap((group, at) => {
       const difference = theirs && (group.hash ^ theirs.getUint32(4 * at)) >>> 0;
       return difference === 0 ? [] : [lackedOf(this.#reportsOf(group), difference)];

@@ -75,8 +75,6 @@ export interface Peer {
   cluster: string;
   /** The node waits for a cluster to join and founds none. */
   joinsOnly: boolean;
-  /** Whether the node closes idle connections, and can be asked to. */
-  closesIdle: boolean;
 }
 
 interface KnownPeer {
@@ -382,7 +380,7 @@ export class Peers {
     const profile = { ...this.#context.profile, logVersion: logVersionOf(this.#context.settings) };
     this.#introducedMs.set(node, nowMs);
     const joinsOnly = this.#joinsOnly;
-    const body = { boot, profile, known, wants, joinsOnly, closesIdle: true, ...this.#facts.introduction(node) };
+    const body = { boot, profile, known, wants, joinsOnly, ...this.#facts.introduction(node) };
     out.send(node, { type: 'hello', body });
   }
 
@@ -432,8 +430,8 @@ export class Peers {
     const { nowMs, settings } = this.#context;
     if (hello.profile === undefined) return;
     if (cluster !== '' && this.#growsTo > 0) this.#singlePeerUntilMs ??= nowMs + singlePeerMs;
-    const { boot, profile, joinsOnly = false, closesIdle = false } = hello;
-    this.#introducedPeers.set(from, { node: from, boot, profile, cluster, joinsOnly, closesIdle });
+    const { boot, profile, joinsOnly = false } = hello;
+    this.#introducedPeers.set(from, { node: from, boot, profile, cluster, joinsOnly });
     this.#reviewSinglePeer();
     this.learn(from, hello.profile.addresses, hello.boot, joinsOnly);
     const known = this.#knownPeers.get(from);

@@ -173,7 +173,7 @@ export class VoterChanges {
 
   /**
    * The cluster does not forget the member that the last note names, so a node that died before its vote would stay until
-   * the next change of voters. No command deletes a note, and older nodes must apply every entry alike: the leader
+   * the next change of voters. No command deletes a note, so the leader
    * replaces the note with one about its own vote.
    */
   #replaceStaleNote(): void {

@@ -18,10 +18,7 @@ export interface AgentLoss {
   readonly knownAgeMs?: number | undefined;
   /** Wall clock of the leader at the decision, ms since 1970: for people only. */
   readonly atMs?: number | undefined;
-  /**
-   * The agent is not placed until every host of an earlier epoch must have stopped. Nodes of the first release would
-   * otherwise not wait.
-   */
+  /** The agent is not placed until every host of an earlier epoch must have stopped. */
   readonly fenced?: boolean | undefined;
 }
 
@@ -58,8 +55,6 @@ export interface AgentRecoverCommand {
   knownAgeMs?: number | undefined;
   /** Time for which no later step had been acknowledged when the agent's host was missed, ms. */
   idleMs?: number | undefined;
-  /** As in `AgentLoss`. */
-  fenced?: boolean | undefined;
   /** Log index of the previous accepted loss, if there was one: the command is void if another one came meanwhile. */
   after?: number | undefined;
 }

@@ -137,20 +137,6 @@ const definitions = {
       `The state of agent "${d.agent}" has ${d.bytes} bytes, and an answer can have at most ${d.bytesMax}. Nothing was changed. ` +
       'Send the agent a task that returns the part you need.',
   ),
-  hostTooOld: define<{ agent: string; node: string; what: string }>(
-    501,
-    "the agent's host runs an older version, which does not know the request",
-    (d) =>
-      `${d.node} runs an older version of Conclave, which cannot report the ${d.what} of agent "${d.agent}". Nothing was changed. ` +
-      'Upgrade that node, or move the agent to a newer one with "conclave migrate".',
-  ),
-  nodeTooOld: define<{ node: string }>(
-    501,
-    'the node that has to carry out the request, usually the leader, runs an older version',
-    (d) =>
-      `${d.node} has to carry out this request, but runs an older version of Conclave, which does not know it. ` +
-      'Nothing was changed. Upgrade all nodes, then ask again.',
-  ),
   agentUnknown: define<{ agent: string }>(
     404,
     'there is no agent of that name',

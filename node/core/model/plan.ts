@@ -25,7 +25,7 @@ export interface PlanMove {
   bytes: number | undefined;
   /** Estimated time that the agent's tasks would wait, ms: the measured duration of moves and recoveries. */
   pauseMs: number;
-  /** The agents that would be preempted for this one; omitted when there are none, and by older leaders. */
+  /** The agents that would be preempted for this one; omitted when there are none. */
   preempted?: string[] | undefined;
 }
 

@@ -234,7 +234,6 @@ export class Holder {
       if (this.#isAnswered(offer, answer)) return;
       this.#copies.begin(from, offer, held, { done, repeat: begin }, local);
       const { sealedEpoch } = held;
-      // Hosts of older versions read this as a request for the full state, which their next offer satisfies.
       const full = { agent, epoch, sequence, accepted: false, needsFull: true, sealedEpoch, isFull: true };
       if (this.#copies.isTurnedAway(agent)) answer(full);
     };

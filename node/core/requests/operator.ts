@@ -389,7 +389,6 @@ export class Operator {
       missing: missing.map(({ node }) => node),
       lost,
       ...known,
-      fenced: true,
       after: agent.loss?.index,
       by,
     };

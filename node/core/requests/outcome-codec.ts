@@ -44,17 +44,6 @@ export function tooLargeToTell(operation: Operation): Outcome {
   return refusal(error);
 }
 
-/**
- * Explains the refusal of an older node that does not know an operation. That node calls the request malformed,
- * but the user has made no mistake.
- */
-export function explainOlderNode(outcome: Outcome, operation: Operation, node: string): Outcome {
-  if (outcome.ok || outcome.error.code !== 'bodyMalformed') return outcome;
-  if (!outcome.error.message.includes('unknown operation')) return outcome;
-  if (whatDoes(operation) !== 'readsAgent' || !('agent' in operation)) return refusal(errors.nodeTooOld({ node }));
-  return refusal(errors.hostTooOld({ agent: operation.agent, node, what: operation.type }));
-}
-
 export const unknownTask = ({ agent, task }: { agent: string; task: string }): ConclaveError =>
   errors.outcomeUnknown({ what: `task "${task}" of agent "${agent}"` });
 

@@ -114,7 +114,7 @@ export class ReportedEvents {
       this.#nextMs = this.#context.nowMs + pauseMs;
       for (const { each, count: before, numbers } of sentCounts) {
         if (outcome.ok) each.reports += 1;
-        // The events are reported with later ones, after a pause: a leader of an earlier version accepts none of them.
+        // The events are reported with later ones, after a pause.
         else {
           each.count += before;
           each.numbers = [...numbers, ...each.numbers].slice(0, numbersMax);

@@ -18,7 +18,6 @@ import { KeyOrder } from '../primitives/key-order.ts';
 import { textHash } from '../primitives/text-hash.ts';
 import type { CrossingOperation } from '../sites/agent-calls.ts';
 import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
-import { nameOf } from '../state-machine/member-name.ts';
 import { whyPaused } from '../state-machine/pauses.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
@@ -43,15 +42,7 @@ import {
   taskHostOf,
   whatDoes,
 } from './operation-table.ts';
-import {
-  decodeOutcome,
-  encodeOutcome,
-  explainOlderNode,
-  markedBy,
-  outcomeOf,
-  tooLargeToTell,
-  unknownTask,
-} from './outcome-codec.ts';
+import { decodeOutcome, encodeOutcome, markedBy, outcomeOf, tooLargeToTell, unknownTask } from './outcome-codec.ts';
 import { outcomeUnknown, whyOverdue } from './overdue.ts';
 import { RequestRoom } from './request-room.ts';
 import { Routes, routedMessage } from './routes.ts';
@@ -766,7 +757,7 @@ export class Requests {
     if (outcome === undefined) return;
     this.#noteAnswered(pending, from, body.byteLength);
     this.#commandWindows.confirmed(pending);
-    this.#onOutcome(pending, explainOlderNode(outcome, pending.operation, nameOf(this.#decisions.state, from)));
+    this.#onOutcome(pending, outcome);
   }
 
   onRouted(from: NodeId, routed: MessageOf<'routed'>): void {

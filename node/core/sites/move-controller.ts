@@ -181,7 +181,7 @@ export class MoveController {
     const { id: move, agent: name, direction } = work.move;
     if (direction === 'in' && !this.#isApplied(work, site, () => ({ kind: 'moveSeal', name, move }))) return;
     work.ends.readStep(
-      this.#then(work, ({ epoch, sequence, code, receivers = [] }) => {
+      this.#then(work, ({ epoch, sequence, code, receivers }) => {
         // A site could otherwise use up home's log indexes.
         if (epoch >= skippedIndexMax(this.#context.wallMs)) return this.#abort(work, `epoch ${epoch} is too high`);
         const reason = whyMisaddressed(this.#state, work.move, receivers);

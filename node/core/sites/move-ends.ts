@@ -14,7 +14,7 @@ const ttlMs = 10_000;
 /** The same for a piece on the line, where it may wait behind those of all other moves. */
 const lineTtlMs = 30_000;
 
-const isStep = ({ epoch, sequence, receivers = [] }: Fields): boolean =>
+const isStep = ({ epoch, sequence, receivers }: Fields): boolean =>
   isIndex(epoch) && isIndex(sequence) && Array.isArray(receivers);
 const isStored = ({ next, isStored }: Fields): boolean => isIndex(next) && typeof isStored === 'boolean';
 const isPiece = ({ total, bytes }: Fields): boolean =>

@@ -88,7 +88,7 @@ export class SiteAccounts {
  * would release the names of agents that have come to the site since. A site that is refused dials again.
  */
 const mayOpenLink = (site: Site, { account, replaces }: OperationOf<'siteAccount'>): boolean =>
-  account.serial === 1 && (replaces === undefined || replaces === linkVersion(site));
+  account.serial === 1 && replaces === linkVersion(site);
 
 /** A known status is logged again if it lacks an agent whose name was kept for a move that has ended since. */
 const changesState = (state: ClusterState, site: Site, status: SiteStatus): boolean =>

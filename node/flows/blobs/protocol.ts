@@ -7,7 +7,6 @@ export const blobLimits = {
   blobBytesMax: limits.blobBytesMax,
   shardBytesMax: limits.stateBytesMax,
   blobsOfShardMax: 8_192,
-  partsOfAnswerMax: 4,
   /** A blob up to this size does not wait for the parts of larger ones. */
   smallBytesMax: 16 * 1024,
   /** A blob stays for this long after its last use by a writer, whether anything refers to it or not. */
@@ -29,11 +28,10 @@ export type ShardQuery =
   /** The answer is a `Holding`. The hour of a blob that the shard has begins again. */
   | { kind: 'hold'; hash: string; size: number }
   /**
-   * The answer is the records of `parts` parts from this one on; empty unless the shard has the whole blob. With 0 parts
-   * it is the record of a small blob, or only the header of a larger one. Earlier versions neither send nor read `parts`,
-   * and mean `partsOfAnswerMax`.
+   * The answer is the record of this part; empty unless the shard has the whole blob. With 0 `parts` it is the record of a
+   * small blob, or only the header of a larger one.
    */
-  | { kind: 'read'; hash: string; index: number; parts?: number };
+  | { kind: 'read'; hash: string; index: number; parts: 0 | 1 };
 
 /** `room`: the shard would take the blob, or the rest of it. */
 export type Holding = 'whole' | 'room' | 'full';

@@ -39,9 +39,9 @@ export interface ShardClientPorts {
 const isSilence = (error: unknown): error is ConclaveError =>
   error instanceof ConclaveError && (error.code === 'deadlineExceeded' || error.code === 'agentNotReady');
 
-/** The indexes of the parts of a blob, from one on and in steps. */
-const indexesOf = (size: number, from: number, step: number): number[] =>
-  Array.from({ length: Math.ceil((partCount(size) - from) / step) }, (_, at) => from + at * step);
+/** The indexes of the parts of a blob, from one on. */
+const indexesOf = (size: number, from: number): number[] =>
+  Array.from({ length: partCount(size) - from }, (_, at) => from + at);
 
 /** Writes and reads blobs in parts. The caller computes and checks hashes. Every method rejects with a `ConclaveError`. */
 export class ShardClient {
@@ -111,7 +111,7 @@ export class ShardClient {
   #windowOf(direction: keyof typeof windows, shard: number): PartWindow {
     const key = `${direction}:${shard}`;
     // No blob has this hash, so the answer is empty.
-    const ping = () => this.#query(shard, { kind: 'read', hash: '', index: 0 }, lookTtlMs);
+    const ping = () => this.#query(shard, { kind: 'read', hash: '', index: 0, parts: 0 }, lookTtlMs);
     const window =
       this.#windows.get(key) ??
       new PartWindow(windows[direction], { monotonicMs: () => this.#ports.monotonicMs(), ping });
@@ -143,7 +143,7 @@ export class ShardClient {
     });
     const window = this.#windowOf('write', shard);
     await (size <= blobLimits.smallBytesMax ? send(0, ttlMs) : window.send([requestOf(0)]));
-    if (results.has('partial')) await window.send(indexesOf(size, 1, 1).map(requestOf));
+    if (results.has('partial')) await window.send(indexesOf(size, 1).map(requestOf));
     if (results.has('whole') || results.has('full')) return results.has('whole');
     // The shard has lost parts, as after a recovery from an older copy.
     throw errors.outcomeUnknown({ what: 'upload of the blob' });
@@ -184,18 +184,16 @@ export class ShardClient {
     if (size === undefined || size > blobLimits.blobBytesMax) return undefined;
     const blob = new Uint8Array(size);
     const had = copyParts(first, blob);
-    // A shard of an earlier version sends several parts, whatever it is asked for.
-    const parts = Math.max(1, had);
     let isWhole = true;
     const requestOf = (index: number): PartRequest => ({
-      bytes: Math.min(parts * recordBytesMax, headerBytes + size - index * partBytes),
+      bytes: Math.min(recordBytesMax, headerBytes + size - index * partBytes),
       send: async (withinMs) => {
-        const records = await this.#query(shard, { kind: 'read', hash, index, parts }, withinMs);
-        if (copyParts(records, blob) < Math.min(parts, partCount(size) - index)) isWhole = false;
+        const records = await this.#query(shard, { kind: 'read', hash, index, parts: 1 }, withinMs);
+        if (copyParts(records, blob) < 1) isWhole = false;
         return records.byteLength;
       },
     });
-    await this.#windowOf('read', shard).send(indexesOf(size, had, parts).map(requestOf));
+    await this.#windowOf('read', shard).send(indexesOf(size, had).map(requestOf));
     return isWhole ? blob : undefined;
   }
 
@@ -203,7 +201,7 @@ export class ShardClient {
   async #readFirst({ shard, hash }: BlobPlace): Promise<Uint8Array> {
     const window = this.#windowOf('read', shard);
     let records: Uint8Array = noBytes;
-    const ask = async (parts: number, withinMs: number): Promise<number> => {
+    const ask = async (parts: 0 | 1, withinMs: number): Promise<number> => {
       records = await this.#query(shard, { kind: 'read', hash, index: 0, parts }, withinMs);
       return records.byteLength;
     };

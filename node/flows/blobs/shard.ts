@@ -1,4 +1,4 @@
-import { joined, noBytes } from '../../core/primitives/bytes.ts';
+import { noBytes } from '../../core/primitives/bytes.ts';
 import { toBytes } from '../../core/primitives/text.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
@@ -68,13 +68,12 @@ export class Shard implements NodeAgent {
     return isWhole(blob) ? 'whole' : 'room';
   }
 
-  #read({ hash, index, parts = blobLimits.partsOfAnswerMax }: Extract<ShardQuery, { kind: 'read' }>): Uint8Array {
+  #read({ hash, index, parts }: Extract<ShardQuery, { kind: 'read' }>): Uint8Array {
     const blob = this.#state.blobs.get(hash);
     if (blob === undefined || !isWhole(blob)) return noBytes;
     if (parts === 0 && blob.size > blobLimits.smallBytesMax)
       return blob.records.get(0)?.slice(0, headerBytes) ?? noBytes;
-    const length = Math.min(Math.max(1, parts), blobLimits.partsOfAnswerMax);
-    return joined(Array.from({ length }, (_, at) => blob.records.get(index + at) ?? noBytes));
+    return blob.records.get(index)?.slice() ?? noBytes;
   }
 
   stop(): void {

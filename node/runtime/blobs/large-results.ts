@@ -24,8 +24,6 @@ export async function storeResult(result: Uint8Array, blobs: Blobs): Promise<Uin
   } catch (error) {
     if (hasCode(error, 'blobsFull'))
       return unkept(`${tooLarge(limits.resultBytesMax)} while the store of blobs is full`);
-    // The log's version has no blobs yet.
-    if (hasCode(error, 'commandInvalid')) return unkept(tooLarge(limits.resultBytesMax));
     throw error;
   }
 }

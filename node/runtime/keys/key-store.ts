@@ -108,12 +108,8 @@ export class KeyStore {
     const { network, trustedFrom } = this.#ring;
     if (network.length === 0) return [ticketKeyOf(this.#ownSecret)];
     const former = performance.now() < (this.#former?.untilMs ?? 0) ? (this.#former?.ring.network ?? []) : [];
-    // Older nodes derive the key of the first generation from the bytes of their file.
-    const own = this.#files.networkKey;
-    const fileOf = (key: string, generation: number): Uint8Array =>
-      generation === 1 && own !== undefined && readNetworkKey(own).key === key ? own : networkKeyFile(key);
     return [...network, ...former]
       .filter(({ generation }) => generation >= trustedFrom)
-      .map(({ key, generation }) => ticketKeyOf(fileOf(key, generation)));
+      .map(({ key }) => ticketKeyOf(networkKeyFile(key)));
   }
 }

@@ -17,7 +17,6 @@ const told = (more: Partial<Told> = {}): Told => ({
   forMs: 1_000,
   index: 50,
   branches: [],
-  moreBranches: [],
   states: [],
   ...more,
 });

@@ -79,13 +79,6 @@ test('a request is not sent while the same one is open, nor after it was forgott
   expect(asked).toEqual(['0', '1']);
 });
 
-test('a request that is never answered does not keep the room from the others', () => {
-  const { asked, request, pass } = stage();
-  pass(2 * defaultSettings.holderRetryMs);
-  for (const agent of [0, 1, 2, 3]) request(agent);
-  expect(asked).toEqual(['0', '1', '0', '2']);
-});
-
 test('a request is given up when its node connects again, but not one that has only waited for the connection', () => {
   const { fetches, request, pass } = stage();
   const firstMs = 2 * defaultSettings.holderRetryMs;

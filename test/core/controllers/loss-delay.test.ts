@@ -75,7 +75,6 @@ class Scene {
       ...step,
       missing: ['a'],
       lost: undefined,
-      fenced: true,
       after,
     });
   }

@@ -34,7 +34,10 @@ describe('the wire codec', () => {
       Envelope.encode({ version: wireVersion + 1, cluster: '', message: probe }),
       Envelope.encode({ version: wireVersion, cluster: '' }),
       // Of two consecutive messages the fields are merged into one.
-      Buffer.concat([encode('', probe), Envelope.encode({ message: { type: 'digest', body: { hash: 1 } } })]),
+      Buffer.concat([
+        encode('', probe),
+        Envelope.encode({ message: { type: 'digest', body: { hash: 1, groups: new Uint8Array() } } }),
+      ]),
       Envelope.encode({
         version: wireVersion,
         cluster: '',

@@ -43,10 +43,10 @@ class Stage {
     return this.effects();
   }
 
-  connect(node: string, closesIdle = true): string[] {
+  connect(node: string): string[] {
     this.peers.onConnected(node);
     this.connections.onConnected(node);
-    const hello = { boot: 1, profile, known: [], wants: false, incarnation: 0, closesIdle };
+    const hello = { boot: 1, profile, known: [], wants: false, incarnation: 0 };
     this.peers.onHello(node, '', hello);
     return this.effects();
   }
@@ -200,12 +200,6 @@ describe('an idle connection', () => {
     expect(stage.after(2_000)).toEqual([]);
     stage.connections.onIdle(far, { idle: true });
     expect(stage.effects()).toEqual([`${far}: in use`]);
-  });
-
-  test('a connection to a node of an earlier version stays open, since that would count its end as a failure', () => {
-    const other = new Stage();
-    other.connect(far, false);
-    expect(other.after(2 * connectionIdleMs)).toEqual([]);
   });
 
   test('a connection to a neighbour on the ring is never closed', () => {

@@ -185,10 +185,9 @@ describe('pledges of a node', () => {
     expect(node.founding.mayJoin('77.n9', 'n9')).toBe(false);
   });
 
-  test('a member answers for another founder, but not for itself, and not if it founded the cluster', () => {
+  test('a member answers for another founder', () => {
     const node = new Founder('n1', ['n3']);
-    for (const founder of ['n1', 'n2']) node.founding.answerFor(founder, 'n3', '5f.n4');
-    node.founding.answerFor('n2', 'n3', '5f.n1');
+    node.founding.answerFor('n2', 'n3');
     expect(node.sent()).toMatchObject([{ to: 'n3', message: { type: 'foundRelease', body: { founder: 'n2' } } }]);
   });
 

@@ -88,8 +88,8 @@ describe('a digest', () => {
     expect(behind.differing(ahead.digest())).toEqual([]);
   });
 
-  test('the digest of an earlier version returns all reports', () => {
+  test('a digest with another number of groups returns all reports', () => {
     const { hash } = boardOf(() => 1).digest();
-    expect(boardOf(() => 2).differing({ hash })).toHaveLength(nodes.length);
+    expect(boardOf(() => 2).differing({ hash, groups: new Uint8Array(4) })).toHaveLength(nodes.length);
   });
 });

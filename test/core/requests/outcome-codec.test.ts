@@ -4,14 +4,7 @@ import type { Operation, Outcome } from '../../../node/core/interface/operation.
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { limits } from '../../../node/core/model/settings.ts';
 import { reasonBytes } from '../../../node/core/primitives/text.ts';
-import { validate } from '../../../node/core/requests/operation-table.ts';
-import {
-  decodeOutcome,
-  encodeOutcome,
-  explainOlderNode,
-  outcomeOf,
-  tooLargeToTell,
-} from '../../../node/core/requests/outcome-codec.ts';
+import { decodeOutcome, encodeOutcome, outcomeOf, tooLargeToTell } from '../../../node/core/requests/outcome-codec.ts';
 
 const codeOf = (outcome: Outcome): string => (outcome.ok ? 'ok' : outcome.error.code);
 
@@ -30,21 +23,6 @@ test('an outcome that is too large is reported as such, never as a failed comman
   expect(codeOf(tooLargeToTell(put))).toBe('outcomeUnknown');
   expect(encodeOutcome(tooLargeToTell(put)).byteLength).toBeLessThan(limits.answerBytesMax);
   expect(limits.answerBytesMax).toBeLessThan(frameBytesMax);
-});
-
-test('a host that does not know a read of an agent is reported as too old', () => {
-  const read: Operation = { type: 'history', agent: 'a', ttlMs: 1 };
-  const refusalOf = (operation: object) =>
-    refusal(errors.bodyMalformed({ reason: validate(operation as Operation) ?? '' }));
-  expect(explainOlderNode(refusalOf({ type: 'of a later version' }), read, 'node-2')).toMatchObject({
-    error: {
-      code: 'hostTooOld',
-      message: expect.stringMatching(/^node-2 runs an older version.*history of agent "a"/),
-    },
-  });
-  expect(codeOf(explainOlderNode(refusalOf({ ...read, ttlMs: -1 }), read, 'node-2'))).toBe('bodyMalformed');
-  const change: Operation = { type: 'revokeToken', token: 'a', revokedBy: 'b' };
-  expect(codeOf(explainOlderNode(refusalOf({ type: 'of a later version' }), change, 'node-2'))).toBe('nodeTooOld');
 });
 
 test.each([

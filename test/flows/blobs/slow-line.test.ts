@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
-import { partBytes, storedBytes } from '../../../node/flows/blobs/parts.ts';
+import { partBytes } from '../../../node/flows/blobs/parts.ts';
 import type { BlobPlace } from '../../../node/flows/blobs/protocol.ts';
 import { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
 import { ShardStage } from './shard-stage.ts';
@@ -212,24 +212,5 @@ describe('a silent shard', () => {
     expect(line.nowMs).toBeLessThan(40_000);
     line.silent = undefined;
     await line.run(read(blob));
-  });
-});
-
-describe('a version that does not know the number of parts in a read', () => {
-  it('sends each part once as a shard', async () => {
-    const blobs = await Promise.all(times(2, () => stored(9 * partBytes + 5)));
-    line.rewrite = (operation) =>
-      operation.type === 'query'
-        ? { ...operation, question: JSON.stringify({ ...JSON.parse(operation.question), parts: undefined }) }
-        : operation;
-    await line.run(Promise.all(blobs.map(read)));
-    expect(line.bytes).toBe(2 * storedBytes(9 * partBytes + 5));
-  });
-
-  it('gets four parts as a reader', async () => {
-    const { hash } = await stored(5 * partBytes);
-    const question = JSON.stringify({ kind: 'read', hash, index: 0 });
-    const outcome = await stage.ask({ type: 'query', agent: 'conclave.blobs:0', question, ttlMs: 1_000 });
-    expect(outcome.ok && (outcome.result as Uint8Array).byteLength).toBe(storedBytes(4 * partBytes));
   });
 });

@@ -14,7 +14,7 @@ const ring = (generations: number[], behind: string[] = []): KeyRing => ({
   behind,
 });
 
-/** Encrypts with the library alone, as nodes of earlier versions do. */
+/** Encrypts with the library alone. */
 class SingleKey extends KeyGuard {
   override get protector() {
     return preSharedKey({ psk: networkKeyFile(keys[0]?.key ?? '') });
@@ -61,7 +61,7 @@ const dialUntil = (from: Started, to: Started, condition: () => boolean): Promis
 const connect = (from: Started, to: Started) =>
   dialUntil(from, to, () => from.peers.has(to.id) && to.peers.has(from.id));
 
-test('a node of an earlier version connects in both directions', async () => {
+test('a peer that encrypts with the library alone connects in both directions', async () => {
   const [dialler, listener] = [await start(new SingleKey(ring([1]))), await start(new SingleKey(ring([1])))];
   const node = await start(new KeyGuard(ring([1])));
   await connect(node, listener);

@@ -42,13 +42,13 @@ const AuditAnswer = Type.Object({
           node: text('name of the node at which the request arrived'),
           request_id: text('the header `X-Request-Id` of the request, or of its answer'),
         }),
-        '`null`: a node asked by itself, or a node of an older version handled the request',
+        '`null`: a node asked by itself, or a node of the first release handled the request',
       ),
     }),
     'newest first',
   ),
   next: orNull(number(), 'more entries match: ask again with this as `before`'),
-  gap_through: orNull(number(), 'this node may lack changes up to this log index: an older version made its snapshot'),
+  gap_through: orNull(number(), 'this node may lack changes up to this log index: the first release made its snapshot'),
 });
 export type AuditAnswer = Static<typeof AuditAnswer>;
 

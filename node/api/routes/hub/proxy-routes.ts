@@ -42,8 +42,7 @@ export async function callNode(api: Api, node: NodeView, call: CallRequest, ttlM
   try {
     return await perform(api, { type: 'nodeCall', node: node.id, call, ttlMs });
   } catch (error) {
-    if (!(error instanceof ConclaveError) || ['proxyRefused', 'backlogFull', 'nodeTooOld'].includes(error.code))
-      throw error;
+    if (!(error instanceof ConclaveError) || ['proxyRefused', 'backlogFull'].includes(error.code)) throw error;
     throw failed('its connection broke, or it did not answer in time');
   }
 }

@@ -49,7 +49,7 @@ export interface CutAnswer {
 export type CutOperation =
   | ({ type: 'backupBegin'; ttlMs: number } & CutOptions)
   | { type: 'backupEnd'; backup: string }
-  /** Between nodes. `agents` is for `release`. `index`: the entry node's at the beginning; older programs omit it. */
+  /** Between nodes. `agents` is for `release`. `index`: the entry node's at the beginning. */
   | { type: 'backupStep'; node: NodeId; backup: string; step: CutStep; agents: string[]; index?: number; ttlMs: number }
   /** Reads an agent's checkpoint from `offset` on; see `CheckpointBytes`. */
   | { type: 'backupPiece'; node: NodeId; backup: string; agent: string; offset: number };

@@ -87,8 +87,6 @@ const passed: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'commandInvalid',
   'answerTooLarge',
   'stateTooLargeToTell',
-  'hostTooOld',
-  'nodeTooOld',
 ]);
 
 /**

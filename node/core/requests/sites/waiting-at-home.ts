@@ -45,7 +45,7 @@ function cancelTask(at: Parts, operation: Call, request: string, done: Done<'sit
     callSite(at, { ...operation, call: { ...call, waitsAtHome: tasks.length > 0 } }, request, (outcome) => {
       const asked = { type: 'taskCancel', agent, task, ttlMs } as const;
       const read = outcomeFromSite(asked, site, outcome, false) as Outcome<'taskCancel'>;
-      // An older site cancels only a task that has arrived. The task may also wait at a node that did not answer.
+      // The task may still wait at a node of home, also at one that did not answer.
       const mayArrive = tasks.length > 0 || silent > 0;
       if (!read.ok) return done(read.error.code === 'taskUnknown' && mayArrive ? notReady : outcome);
       // An earlier attempt may have failed to end the task at the entry nodes, so all are told again.

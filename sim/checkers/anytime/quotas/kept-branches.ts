@@ -43,7 +43,7 @@ export class KeptBranchQuota implements Checker {
   sent(node: NodeId, _cluster: string, { type, body }: Message): void {
     const kept = this.#kept.get(node);
     if (type !== 'autonomy' || kept === undefined) return;
-    const copies = [...body.branches, ...body.moreBranches].filter(({ runs }) => !runs);
+    const copies = body.branches.filter(({ runs }) => !runs);
     const listed = new Set(copies.map(instanceName));
     for (const [branch, sinceMs = this.#nowMs()] of kept) {
       kept.set(branch, listed.has(branch) ? undefined : sinceMs);

@@ -31,12 +31,16 @@ const pids: number[] = [];
 
 function run(cluster: string, args: string[]): Record<string, unknown> {
   const words = [join(release, 'dist', 'cli.mjs'), '--name', cluster, '--json', '--timeout', '60', ...args];
-  const ran = spawnSync(process.execPath, words, { encoding: 'utf8', env: { ...process.env, CONCLAVE_HOME: directory } });
+  const ran = spawnSync(process.execPath, words, {
+    encoding: 'utf8',
+    env: { ...process.env, CONCLAVE_HOME: directory },
+  });
   if (ran.status !== 0) throw new Error(`conclave ${args.join(' ')}: ${ran.stdout}${ran.stderr}`);
   return JSON.parse(ran.stdout) as Record<string, unknown>;
 }
 const conclave = (...args: string[]) => run('home', args);
-const task = (agent: string, id: string, payload: object) => conclave('task', agent, JSON.stringify(payload), '--id', id);
+const task = (agent: string, id: string, payload: object) =>
+  conclave('task', agent, JSON.stringify(payload), '--id', id);
 
 function up(cluster: string, count: number, firstPort: number): void {
   const { nodes } = run(cluster, ['up', `${count}`, '--processes', '--port', `${firstPort}`]);
@@ -119,7 +123,11 @@ function issueToken(name: string): string {
 }
 
 const deployKept = (word: string): Promise<unknown> =>
-  ask('PUT', '/cluster/groups/kept', { type: 'kept', source: `export default { init: () => '${word}', handle() {} };`, replicas: 0 });
+  ask('PUT', '/cluster/groups/kept', {
+    type: 'kept',
+    source: `export default { init: () => '${word}', handle() {} };`,
+    replicas: 0,
+  });
 
 try {
   up('home', 3, port);
@@ -130,7 +138,11 @@ try {
   await addAgents();
   await addWaitingRun();
   await addSite();
-  const told: Told = { cluster: String(conclave('status')['cluster']), kept: issueToken('kept'), revoked: issueToken('revoked') };
+  const told: Told = {
+    cluster: String(conclave('status')['cluster']),
+    kept: issueToken('kept'),
+    revoked: issueToken('revoked'),
+  };
   conclave('tokens', '--revoke', 'revoked');
   writeFileSync(join(here, 'told.json'), `${JSON.stringify(told, null, 2)}\n`);
 
@@ -160,5 +172,12 @@ try {
 /** Caches, locks and logs, which a start makes anew. */
 const leftOut = ['node.log', 'LOCK', 'LOG', 'LOG.old', 'types/*', 'data/flows', 'data/blobs', 'programs'];
 for (const cluster of ['home', 'site'])
-  execFileSync('tar', ['-C', directory, '-czf', join(here, `${cluster}.tar.gz`), ...leftOut.map((name) => `--exclude=${name}`), cluster]);
+  execFileSync('tar', [
+    '-C',
+    directory,
+    '-czf',
+    join(here, `${cluster}.tar.gz`),
+    ...leftOut.map((name) => `--exclude=${name}`),
+    cluster,
+  ]);
 rmSync(directory, { recursive: true });

@@ -48,8 +48,11 @@ async function expectRunGoesOn(home: Testbed): Promise<void> {
 
 async function expectTokens({ nodes }: Testbed): Promise<void> {
   const statusWith = async (token: string, method = 'GET'): Promise<number> =>
-    (await fetch(`${nodes[0]?.admin}/api/v1/kv/page`, { method, headers: { authorization: `Bearer ${token}` } })).status;
-  expect([await statusWith(told.kept), await statusWith(told.kept, 'DELETE'), await statusWith(told.revoked)]).toEqual([200, 403, 401]);
+    (await fetch(`${nodes[0]?.admin}/api/v1/kv/page`, { method, headers: { authorization: `Bearer ${token}` } }))
+      .status;
+  expect([await statusWith(told.kept), await statusWith(told.kept, 'DELETE'), await statusWith(told.revoked)]).toEqual([
+    200, 403, 401,
+  ]);
 }
 
 /** Starts the stored site, which is migrated after its home. Only its home's port is new to it. */
@@ -119,7 +122,15 @@ test('a backup that eefb72b7 took is restored whole', async () => {
 test('a cluster is recovered from the one directory of eefb72b7 that is left', async () => {
   const story = async (home: Testbed): Promise<void> => {
     const data = join(home.home.directory, 'nodes', 'node-1', 'data');
-    await expectCommand(home, 'recover', data, '--force-new-cluster', '--confirm', told.cluster, '--accept-older-state');
+    await expectCommand(
+      home,
+      'recover',
+      data,
+      '--force-new-cluster',
+      '--confirm',
+      told.cluster,
+      '--accept-older-state',
+    );
     await home.fleet.start('node-1');
     home.nodes = await home.fleet.list();
     home.token = await signToken(home.home);

@@ -9,9 +9,9 @@ function keeper() {
   const checker = new KeptBranchQuota(1, () => nowMs);
   const write = (name: string, value: Uint8Array | undefined): void =>
     checker.queued('n1', { type: 'persist', writes: [{ key: keys.branch(name), value }] } as never);
-  const report = (branches: Partial<BranchHere>[], moreBranches: Partial<BranchHere>[] = []): void => {
+  const report = (branches: Partial<BranchHere>[]): void => {
     nowMs += 2_000;
-    checker.sent('n1', 'cluster', { type: 'autonomy', body: { branches, moreBranches } } as never);
+    checker.sent('n1', 'cluster', { type: 'autonomy', body: { branches } } as never);
   };
   checker.started('n1');
   write('a~b1', new Uint8Array());
@@ -28,7 +28,7 @@ test('anytime-kept-branches counts a branch until its record is deleted', () => 
 test('anytime-kept-branches finds reports that list a running branch without its copy', () => {
   const { report } = keeper();
   const running = { agent: 'a', branch: 'b1', runs: true };
-  for (let count = 0; count < 2; count++) report([running], [{ ...running, runs: false }]);
+  for (let count = 0; count < 2; count++) report([running, { ...running, runs: false }]);
   report([running]);
   expect(() => report([running])).toThrow('n1 keeps a~b1, and its reports do not list that copy');
 });
