@@ -144,7 +144,7 @@ module.exports = {
       name: 'core-knows-leaves-only',
       severity: 'error',
       from: { path: '^node/core/' },
-      to: { path: ours, pathNot: '^(node/core|node/migrations|consensus|strategies)/' },
+      to: { path: ours, pathNot: '^(node/core|node/kernel|node/migrations|consensus|strategies)/' },
     },
     {
       name: 'only-readers-know-migrations',
