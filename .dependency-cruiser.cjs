@@ -10,6 +10,15 @@ const readersOfStoredData = [
   '^sim/checkers/anytime/whole-snapshot\\.ts$',
 ];
 
+/** Files that run without a host: the kernel, the pure part of each feature, and their list. */
+const kernel = '^node/(core|kernel)/';
+const outerParts = '^node/features/[^/]+/(cli|host|http)(\\.ts$|/)';
+const featureModules = { path: '^node/features/', pathNot: outerParts };
+const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
+const httpParts = '^node/(api/|http/|features/[^/]+/http[./])';
+/** What every host of the core may know. */
+const pure = '^node/(kernel/|modules\\.ts$|features/[^/]+/(?!(cli|host|http)[./]))';
+
 /** The folders inside a larger one, in order: a file may import from its own folder and those before it. */
 const orders = {
   'node/core': [
@@ -143,8 +152,9 @@ module.exports = {
     {
       name: 'core-knows-leaves-only',
       severity: 'error',
-      from: { path: '^node/core/' },
-      to: { path: ours, pathNot: '^(node/core|node/kernel|node/migrations|consensus|strategies)/' },
+      comment: 'The kernel knows no feature: it gets the list of modules from its host.',
+      from: { path: kernel },
+      to: { path: ours, pathNot: [kernel, '^(node/migrations|consensus|strategies)/'] },
     },
     {
       name: 'only-readers-know-migrations',
@@ -159,16 +169,45 @@ module.exports = {
       comment: 'The log applies them, also in the simulator.',
       severity: 'error',
       from: { path: pureMigrations },
-      to: { pathNot: ['^(node/core/(primitives|model|state-machine)|consensus)/', pureMigrations] },
+      to: { pathNot: ['^(node/core/(primitives|model|state-machine)|node/kernel|consensus)/', pureMigrations] },
+    },
+    {
+      name: 'modules-know-kernel-only',
+      comment: 'The pure part of a feature knows no host, no other feature, and none of its own outer parts.',
+      severity: 'error',
+      from: { ...featureModules, path: '^(node/features/[^/]+)/' },
+      to: { path: ours, pathNot: [kernel, '^(consensus|strategies)/', '^$1/(?!(cli|host|http)[./])'] },
+    },
+    {
+      name: 'modules-without-builtins',
+      severity: 'error',
+      from: featureModules,
+      to: { dependencyTypes: ['core'] },
+    },
+    {
+      name: 'list-has-modules-only',
+      severity: 'error',
+      from: { path: '^node/modules\\.ts$' },
+      to: { pathNot: [kernel, '^node/features/[^/]+/module\\.ts$'] },
+    },
+    {
+      name: 'routes-know-no-other-host',
+      severity: 'error',
+      from: { path: httpParts },
+      to: {
+        path: ours,
+        pathNot: [httpParts, pure, '^(node/(core|lib|store|backup|flows)|sdk/flow|consensus|strategies)/'],
+      },
     },
     {
       name: 'hosts-know-core-only',
       comment: 'The runtime, the API and the simulator are hosts of the same core and do not know each other.',
       severity: 'error',
-      from: { path: '^(node/runtime|node/api|sim)/' },
+      from: { path: '^(node/runtime|sim)/' },
       to: {
         path: ours,
         pathNot: [
+          pure,
           '^($1|node/core|node/migrations|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
           '^node/outgoing/',
           recoveryDecisions,
@@ -188,7 +227,7 @@ module.exports = {
       comment: 'The simulator runs these files on its own disks.',
       severity: 'error',
       from: { path: recoveryDecisions },
-      to: { pathNot: ['^(node/core|node/migrations|consensus)/', recoveryDecisions] },
+      to: { pathNot: ['^(node/core|node/migrations|consensus)/', recoveryDecisions, pure] },
     },
     {
       name: 'backup-knows-core-only',
@@ -244,7 +283,7 @@ module.exports = {
       from: { path: '^node/recover/' },
       to: {
         path: ours,
-        pathNot: '^(node/recover|node/migrations|node/backup|node/runtime|node/core|consensus|strategies)/',
+        pathNot: ['^(node/recover|node/migrations|node/backup|node/runtime|node/core|consensus|strategies)/', pure],
       },
     },
     {
@@ -252,14 +291,14 @@ module.exports = {
       comment: 'A bundle of the command line that decodes what a backup has of the core, and the journals of flows.',
       severity: 'error',
       from: { path: '^node/restore/' },
-      to: { path: ours, pathNot: '^node/(restore|backup|core|migrations|flows/journal)/' },
+      to: { path: ours, pathNot: ['^node/(restore|backup|core|migrations|flows/journal)/', pure] },
     },
     {
       name: 'only-main-wires',
       comment: 'The other files beside node/main.ts may know the core, nothing else.',
       severity: 'error',
       from: { path: '^node/[^/]+\\.ts$', pathNot: '^node/main\\.ts$' },
-      to: { path: ours, pathNot: '^(node/[^/]+\\.ts$|node/core/|consensus/|strategies/)' },
+      to: { path: ours, pathNot: ['^(node/[^/]+\\.ts$|node/core/|consensus/|strategies/)', pure] },
     },
     {
       name: 'main-stays-inside',
@@ -267,7 +306,10 @@ module.exports = {
       from: { path: '^node/main\\.ts$' },
       to: {
         path: ours,
-        pathNot: '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|outgoing|start)/|consensus/|strategies/)',
+        pathNot: [
+          '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|outgoing|start)/|consensus/|strategies/)',
+          pure,
+        ],
       },
     },
     {
@@ -288,15 +330,15 @@ module.exports = {
       comment: 'docker/ and web/ speak to a node over Docker and HTTP.',
       severity: 'error',
       from: { path: '^(docker|web)/' },
-      to: { path: ours, pathNot: '^($1|node/core|node/api|node/lib|node/outgoing|sdk/client|timeline)/' },
+      to: { path: ours, pathNot: ['^($1|node/core|node/lib|node/outgoing|sdk/client|timeline)/', httpParts] },
     },
     {
       name: 'cli-stays-outside',
       severity: 'error',
-      from: { path: '^node/cli/' },
+      from: { path: cliParts },
       to: {
         path: ours,
-        pathNot: '^(node/cli|docker|node/core|node/api|node/backup|node/flows|node/recover|node/restore|sdk|sim)/',
+        pathNot: [cliParts, httpParts, '^(docker|node/(core|backup|flows|recover|restore)|sdk|sim)/'],
       },
     },
     {
@@ -304,9 +346,9 @@ module.exports = {
       severity: 'error',
       comment:
         'How numbers, files, names and invitations are read, states compared, and losses named, is the same on all sides.',
-      from: { path: '^(docker|node/backup|node/cli|web)/' },
+      from: { path: ['^(docker|node/backup|web)/', cliParts] },
       to: {
-        path: '^(node/(core|api|recover|restore)|sim)/',
+        path: ['^(node/(core|recover|restore)|sim)/', httpParts, pure],
         pathNot:
           '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|loss-text|name-text|site-invitation-text)\\.ts$',
         dependencyTypesNot: ['type-only'],
@@ -329,7 +371,7 @@ module.exports = {
       name: 'pure-without-builtins',
       comment: 'No I/O, no clock and no randomness of their own: those come in as events.',
       severity: 'error',
-      from: { path: '^(consensus|strategies|node/core|node/flows)/' },
+      from: { path: '^(consensus|strategies|node/core|node/kernel|node/flows)/' },
       to: { dependencyTypes: ['core'] },
     },
     {
@@ -342,7 +384,7 @@ module.exports = {
       name: 'core-with-pure-packages',
       comment: 'Codecs and schemas only.',
       severity: 'error',
-      from: { path: '^node/core/' },
+      from: { path: [kernel, pure] },
       to: {
         path: '(^|/)node_modules/',
         pathNot: '(^|/)node_modules/(pbf|typebox)/',

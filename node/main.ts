@@ -31,10 +31,12 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
+import { tokens } from './features/tokens/module.ts';
 import { gatewayBypassIn } from './flows/model/gateway-bypass.ts';
 import type { BlobStore } from './flows/model/value.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
+import { modules } from './modules.ts';
 import { OutgoingHttp } from './outgoing/outgoing-http.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
 import { performWithBlobs } from './runtime/blobs/blob-requests.ts';
@@ -440,6 +442,7 @@ function createHost(
     },
     createNode: (at) => {
       const node = new Node({
+        modules,
         id: transport.self,
         start: randomUUID(),
         builtinTypes: parts.builtinTypes,
@@ -689,7 +692,7 @@ function servicesForApi(
     callContainer: (url, call) => registrantCalls.client.request(url, call),
     startSpan: tracing?.startRequest,
     reports,
-    isRevoked: (id) => host.node?.isRevoked(id) ?? true,
+    isRevoked: (id) => host.node?.stateOf(tokens).isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
     isStopping: () => goneByMs !== undefined,
     metrics: () => [

@@ -73,6 +73,14 @@ const barePrices = {
   },
 };
 
+/** The bundles that have the modules share one copy of TypeBox, which is a tenth of each. */
+const sharedTypebox = {
+  name: 'shared-typebox',
+  setup({ onResolve }) {
+    onResolve({ filter: /^typebox(\/schema)?$/ }, () => ({ path: './typebox.mjs', external: true }));
+  },
+};
+
 /** Globals that CommonJS dependencies expect inside an ES module. */
 const commonJs = [
   "import { createRequire as $createRequire } from 'node:module';",
@@ -167,6 +175,7 @@ function bundles() {
       ...program,
       entryPoints: ['node/api/earlier/earlier-api.ts'],
       outfile: 'dist/earlier.mjs',
+      plugins: [sharedTypebox],
       ...smallest,
     },
     ...['a2a', 'mcp'].map((name) => ({
@@ -175,6 +184,7 @@ function bundles() {
       outfile: `dist/${name}.mjs`,
       ...smallest,
     })),
+    { ...shared, entryPoints: ['scripts/typebox.js'], outfile: 'dist/typebox.mjs', ...smallest },
     { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
@@ -222,6 +232,7 @@ function bundles() {
       ...program,
       entryPoints: ['sim/main.ts'],
       outfile: 'dist/sim.mjs',
+      plugins: [sharedTypebox],
       ...smallest,
       lineLimit: 160,
     },
@@ -234,13 +245,25 @@ function bundles() {
       ...compact,
       lineLimit: 160,
     },
-    { ...shared, entryPoints: ['node/api/routes/all-routes.ts'], outfile: 'dist/api.mjs', minify: true },
-    { ...shared, entryPoints: ['node/restore/main.ts'], outfile: 'dist/restore.mjs', ...compact },
+    {
+      ...shared,
+      entryPoints: ['node/api/routes/all-routes.ts'],
+      outfile: 'dist/api.mjs',
+      plugins: [sharedTypebox],
+      minify: true,
+    },
+    {
+      ...shared,
+      entryPoints: ['node/restore/main.ts'],
+      outfile: 'dist/restore.mjs',
+      plugins: [sharedTypebox],
+      ...compact,
+    },
     {
       ...program,
       entryPoints: ['node/recover/main.ts'],
       outfile: 'dist/recover.mjs',
-      plugins: [nativeLevel, lightHttp],
+      plugins: [sharedTypebox, nativeLevel, lightHttp],
       ...compact,
     },
     {

@@ -1,7 +1,7 @@
 // Writes the table of commands in docs/cli.md from the definitions of the command line: `node scripts/cli-page.js`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { commandGroups, createProgram } from '../node/cli/program.ts';
+import { createProgram, groupsOf } from '../node/cli/program.ts';
 
 const page = new URL('../docs/cli.md', import.meta.url);
 const begin = '<!-- commands: written by scripts/cli-page.js -->';
@@ -25,10 +25,10 @@ function rowsOf(command, parents = '') {
 export function withCommands(text) {
   const silent = { out: process.stdout, err: process.stderr };
   const { program } = createProgram(silent);
-  const rows = Object.entries(commandGroups).flatMap(([heading, names]) => {
-    const commands = names.map((name) => program.commands.find((command) => command.name() === name));
-    return [`| **${heading}** | |`, ...commands.flatMap((command) => rowsOf(command))];
-  });
+  const rows = groupsOf(program).flatMap(([heading, commands]) => [
+    `| **${heading}** | |`,
+    ...commands.flatMap((command) => rowsOf(command)),
+  ]);
   const table = ['| command | does |', '| --- | --- |', ...rows].join('\n');
   const [before, rest] = text.split(begin);
   const after = rest?.split(end)[1];

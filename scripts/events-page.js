@@ -1,7 +1,8 @@
 // Writes the tables of events in docs/events.md from the events of the program: `node scripts/events-page.js`.
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { eventCodes } from '../node/core/model/event-codes.ts';
+import { modules } from '../node/modules.ts';
 
 const page = new URL('../docs/events.md', import.meta.url);
 const begin = '<!-- events: written by scripts/events-page.js -->';
@@ -9,7 +10,7 @@ const end = '<!-- end of events -->';
 
 /** The codes of one level, those that only one node has with an asterisk. */
 const eventsOf = (wanted) =>
-  Object.entries(eventCodes)
+  [...modules.events]
     .filter(([, { level }]) => level === wanted)
     .map(([code, { scope, meaning }]) => ({ name: `\`${code}\`${scope === 'node' ? '\\*' : ''}`, meaning }));
 

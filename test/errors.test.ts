@@ -1,7 +1,9 @@
 import { globSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { errorCodes, errors, statusOf } from '../node/core/model/errors.ts';
+import { errors } from '../node/core/model/errors.ts';
+import { modules } from '../node/modules.ts';
 
+const errorCodes = [...modules.errors.keys()];
 const page = readFileSync(new URL('../docs/errors.md', import.meta.url), 'utf8');
 
 /** The codes in the rows of the page's first table: | status | meaning | codes | */
@@ -10,14 +12,14 @@ const listed = [...page.matchAll(/^\| (\d{3}|—) \| .+ \| (.+) \|$/gm)].flatMap
 );
 
 it('docs/errors.md lists every error once, with its HTTP status', () => {
-  expect(listed.toSorted()).toEqual(errorCodes.map((code) => `${code} ${statusOf(code)}`).toSorted());
+  expect(listed.toSorted()).toEqual(errorCodes.map((code) => `${code} ${modules.statusOf(code)}`).toSorted());
 });
 
 it('every error is raised somewhere', () => {
   const root = new URL('..', import.meta.url);
   const sources = globSync('node/**/*.ts', { cwd: root }).map((file) => readFileSync(new URL(file, root), 'utf8'));
   const raised = new Set(
-    sources.flatMap((text) => [...text.matchAll(/\berrors\s*\.(\w+)\(/g)].map(([, code]) => code)),
+    sources.flatMap((text) => [...text.matchAll(/[eE]rrors\s*\.(\w+)\(/g)].map(([, code]) => code)),
   );
   expect(errorCodes.filter((code) => !raised.has(code))).toEqual([]);
 });

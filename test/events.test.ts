@@ -1,9 +1,9 @@
 import { globSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { eventCodes, isAtLeast, levelOf } from '../node/core/model/event-codes.ts';
+import { modules } from '../node/modules.ts';
 
 const root = new URL('..', import.meta.url);
-const codes = Object.keys(eventCodes);
+const codes = [...modules.events.keys()];
 
 it('docs/events.md has the events of the program (scripts/events-page.js writes them)', async () => {
   const { withEvents } = await import(new URL('scripts/events-page.js', root).href);
@@ -21,8 +21,8 @@ it('every event is reported somewhere', () => {
 });
 
 it('an unknown event of a later version counts as a warning', () => {
-  expect(levelOf('somethingNew')).toBe('warn');
-  expect(levelOf('toString')).toBe('warn');
-  expect(isAtLeast('agentStuck', 'warn')).toBe(true);
-  expect(isAtLeast('agentPlaced', 'warn')).toBe(false);
+  expect(modules.levelOf('somethingNew')).toBe('warn');
+  expect(modules.levelOf('toString')).toBe('warn');
+  expect(modules.isAtLeast('agentStuck', 'warn')).toBe(true);
+  expect(modules.isAtLeast('agentPlaced', 'warn')).toBe(false);
 });

@@ -20,9 +20,13 @@ function readTree(folder = root): [string, string][] {
 
 const tree = readTree().filter(([file]) => file !== generated);
 const product = tree.filter(([file]) => /^(consensus|strategies|node|sim|docker|timeline|web)\/.*\.tsx?$/.test(file));
-const pure = product.filter(([file]) => /^(consensus|strategies|node\/core)\//.test(file));
+const pure = product.filter(([file]) =>
+  /^(consensus|strategies|node\/(core|kernel)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//.test(file),
+);
 /** The launcher is a program of its own, whose environment is its only input. */
-const insideNode = product.filter(([file]) => /^node\/(?!cli\/|main\.ts$|.*\/launcher\.ts$)/.test(file));
+const insideNode = product.filter(([file]) =>
+  /^node\/(?!cli\/|features\/[^/]+\/cli[./]|main\.ts$|.*\/launcher\.ts$)/.test(file),
+);
 
 type Files = readonly (readonly [string, string])[];
 type Rule = (file: string, text: string) => string[];

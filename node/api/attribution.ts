@@ -3,7 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { Operation } from '../core/interface/operation.ts';
 import { encodeOperation } from '../core/interface/operation-codec.ts';
 import { encodeRequester, type RequesterLine, withRetryId } from '../core/model/access/requester.ts';
-import { isAudited } from '../core/requests/operation-table.ts';
+import { modules } from '../modules.ts';
 import { keySpaceOf } from './routes/access.ts';
 import type { Api } from './routes/route.ts';
 
@@ -18,7 +18,7 @@ export function apiFor(api: Api, request: FastifyRequest, reply: FastifyReply): 
   let requester: RequesterLine | undefined;
   let changeCount = 0;
   const ask: Api['ask'] = (operation, progress) => {
-    if (!isAudited(operation)) return api.ask(operation, progress, request.trace);
+    if (!api.operations.isAudited(operation)) return api.ask(operation, progress, request.trace);
     requester ??= requesterOf(api.nodeName, request, reply);
     const retryId = retryIdFor(request, operation, changeCount++);
     return api.ask(operation, progress, request.trace, retryId ? withRetryId(requester, retryId) : requester);
@@ -40,7 +40,7 @@ function retryIdFor(
   // These operations carry ids of their own.
   if (key === undefined || 'request' in operation || operation.type === 'noteRun') return undefined;
   // Each attempt seals a secret with another nonce.
-  const content = operation.type === 'putSecret' ? JSON.stringify([url, body]) : encodeOperation(operation);
+  const content = operation.type === 'putSecret' ? JSON.stringify([url, body]) : encodeOperation(operation, modules);
   return createHash('sha256')
     .update(JSON.stringify([key, caller && keySpaceOf(caller), number]))
     .update(content)

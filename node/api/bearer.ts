@@ -1,6 +1,6 @@
 import type { KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
-import { type Grant, type Right, rights, roles } from '../core/model/access/listed-token.ts';
+import { type Grant, type Right, rights, roles } from '../core/model/access/roles.ts';
 import { errors } from '../core/model/errors.ts';
 import { tokenKeysOf } from './public-keys.ts';
 import { type Caller, keyIdOf } from './routes/access.ts';

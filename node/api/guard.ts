@@ -1,7 +1,6 @@
 import type { FastifyRequest, onRequestHookHandler } from 'fastify';
 import type { Outcome } from '../core/interface/operation.ts';
 import { ConclaveError } from '../core/model/errors.ts';
-import { validate } from '../core/requests/operation-table.ts';
 import type { BearerCheck } from './bearer.ts';
 import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope } from './routes/access.ts';
 import type { Api, Route } from './routes/route.ts';
@@ -9,12 +8,10 @@ import type { TokenIds } from './streams/event-tickets.ts';
 
 /** The type of an agent; undefined when there is none of that name. Throws when the cluster cannot tell. */
 async function typeOf(api: Api, agent: string): Promise<string | undefined> {
-  const operation = { type: 'agent', agent } as const;
-  if (validate(operation) !== undefined) return undefined;
-  const outcome = (await api.ask(operation)) as Outcome<'agent'>;
+  const outcome = (await api.ask({ type: 'agent', agent })) as Outcome<'agent'>;
   if (outcome.ok) return outcome.result.type;
   const { code, message, details } = outcome.error;
-  if (code === 'agentUnknown') return undefined;
+  if (code === 'agentUnknown' || code === 'bodyMalformed') return undefined;
   throw new ConclaveError(code, 0, message, details);
 }
 

@@ -3,7 +3,9 @@ import type { Server } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { errors } from '../core/model/errors.ts';
+import { Operations } from '../core/requests/operation-table.ts';
 import { FlowService } from '../flows/service/flow-service.ts';
+import { modules } from '../modules.ts';
 import { apiFor } from './attribution.ts';
 import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
@@ -22,7 +24,6 @@ import { type StartRequestSpan, traceRequests } from './request-tracing.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import { type CallContainer, createHub } from './routes/hub/hub.ts';
 import { proxyBase, proxyRoutes } from './routes/hub/proxy-routes.ts';
-import { kvRoutes } from './routes/kv-routes.ts';
 import { Settling } from './routes/orchestration/settling.ts';
 import { noDiscovery } from './routes/registrants/discovery-routes.ts';
 import type { Api, Route } from './routes/route.ts';
@@ -120,7 +121,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
     send(reply, problem);
   });
   if (init.extension !== undefined) await extend(server, init.extension, api, init.log);
-  const rawRoutes = allRoutes.filter((route) => route.takesBytes || proxyRoutes.includes(route));
+  const rawRoutes = allRoutes.filter((route) => route.takesBytes || route.ignoresBody || proxyRoutes.includes(route));
   for (const route of allRoutes) if (!rawRoutes.includes(route)) register(server, route, api, bearer);
   if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
   await server.register(async (raw) => {
@@ -130,7 +131,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
     raw.addContentTypeParser('*', { parseAs: 'buffer' }, ({ routeOptions }, body, done) =>
       done(jsonUrls.has(routeOptions.url ?? '') ? nestingRefusal(body.toString()) : null, body),
     );
-    for (const route of [...kvRoutes, ...rawRoutes]) register(raw, route, api, bearer);
+    for (const route of rawRoutes) register(raw, route, api, bearer);
   });
   return server;
 }
@@ -145,6 +146,7 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
     hub: createHub(init.self, init.callContainer),
     stateReads: new SharedReads(),
     ask,
+    operations: new Operations(modules),
     nodeName,
     settling: new Settling(init.self, ask),
     whyWithdrawn({ id, keyId }) {
@@ -180,7 +182,7 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
 }
 
 async function extend(server: FastifyInstance, extension: Extension, api: Api, log: ServerInit['log']): Promise<void> {
-  const methods = new AllowedMethods([...allRoutes, ...kvRoutes]);
+  const methods = new AllowedMethods(allRoutes);
   await server.register((scope) =>
     extension(scope, {
       apiFor: (request, reply) => apiFor(api, request, reply),
@@ -211,7 +213,7 @@ class AllowedMethods {
 
 /** Answers requests that match no route, and adds the CORS headers. */
 function answerUnrouted(server: FastifyInstance, origins: ReadonlySet<string>): void {
-  const methods = new AllowedMethods([...allRoutes, ...kvRoutes]);
+  const methods = new AllowedMethods(allRoutes);
   // A hook responds before the request body is read; a handler would get the whole body.
   server.addHook('onRequest', ({ is404, method, url, headers: { origin } }, reply, done) => {
     const cors = corsHeaders(origins, origin);

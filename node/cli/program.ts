@@ -1,8 +1,10 @@
 import { Command, CommanderError, Option } from 'commander';
 import type { EventLevel } from '../core/model/event-codes.ts';
+import { registerAccounts } from '../features/accounts/cli.ts';
+import { registerKvCommands } from '../features/kv/cli.ts';
+import { registerToken } from '../features/tokens/cli.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
-import { registerAccounts } from './commands/access/accounts.ts';
 import { registerAudit } from './commands/access/audit.ts';
 import { registerInvitations } from './commands/access/invitations.ts';
 import { registerInvite } from './commands/access/invite.ts';
@@ -26,7 +28,6 @@ import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
 import { registerHub } from './commands/hub/hub.ts';
 import { kill } from './commands/kill.ts';
-import { registerKvCommands } from './commands/kv-commands.ts';
 import { registerLead } from './commands/lead.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
 import { registerOpen } from './commands/open.ts';
@@ -40,7 +41,6 @@ import { registerContainers } from './commands/registrants/containers.ts';
 import { registerSimCommand } from './commands/sim.ts';
 import { registerSites } from './commands/sites/site.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
-import { registerToken } from './commands/token.ts';
 import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
 import { registerNodesWait } from './commands/upgrade/nodes-wait.ts';
@@ -87,9 +87,9 @@ Examples:
   conclave up 5 --docker --interpreters python3=/usr/bin/python3 --base my-node-python:1
   conclave up 5 --docker --containers conversation-agent:1`;
 
-/** Headings of `conclave help` and of docs/cli.md, with their commands. */
-export const commandGroups: Record<string, readonly string[]> = {
-  'Local cluster': ['up', 'upgrade-nodes', 'down', 'kill', 'logs', 'token', 'tokens', 'keys', 'accounts'],
+/** Headings of `conclave help` and of docs/cli.md, with those of their commands that call no `helpGroup`. */
+const commandGroups: Record<string, readonly string[]> = {
+  'Local cluster': ['up', 'upgrade-nodes', 'down', 'kill', 'logs', 'keys'],
   'Several hosts': ['invite', 'invitations', 'join', 'image'],
   'Remote sites': ['sites', 'site'],
   'Cluster and nodes': [
@@ -114,9 +114,59 @@ export const commandGroups: Record<string, readonly string[]> = {
   Tasks: ['task', 'publish', 'tasks', 'hub'],
   Flows: ['dev', 'flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
   Models: ['secret', 'provider', 'usage'],
-  'Keys and values': ['kv'],
+  'Keys and values': [],
   Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
 };
+
+/** The commands of the kernel and of each feature, in the order of `conclave help`. */
+const commands: readonly ((program: Command, session: Session) => void)[] = [
+  registerFleetCommands,
+  registerToken,
+  registerAccounts,
+  registerKeys,
+  registerInvite,
+  registerInvitations,
+  registerJoin,
+  registerImage,
+  registerSites,
+  registerRestore,
+  registerViewCommands,
+  registerAudit,
+  registerTop,
+  registerVerify,
+  registerAgentCommands,
+  registerFlowCommands,
+  registerDev,
+  registerApply,
+  registerGroupCommands,
+  registerContainers,
+  registerOpen,
+  registerDrain,
+  registerPlan,
+  registerLead,
+  registerHub,
+  registerRebalance,
+  registerTimeouts,
+  registerRejoin,
+  registerSecret,
+  registerProvider,
+  registerUsage,
+  registerKvCommands,
+  registerApiCommand,
+  registerSimCommand,
+  registerRecoverCommand,
+  registerBackup,
+];
+
+/** The commands under each heading, for docs/cli.md. */
+export function groupsOf({ commands: all }: Command): [heading: string, commands: Command[]][] {
+  const own = Map.groupBy(all, (command) => command.helpGroup().slice(0, -1));
+  const headings = new Set([...Object.keys(commandGroups), ...own.keys()]);
+  return [...headings.values().filter(Boolean)].map((heading) => {
+    const named = commandGroups[heading]?.flatMap((name) => all.filter((command) => command.name() === name)) ?? [];
+    return [heading, [...new Set([...named, ...(own.get(heading) ?? [])])]];
+  });
+}
 
 /** Runs one command line, without the program's name, and resolves with the exit code. */
 export async function runCommandLine(argv: readonly string[], console: Console = standardConsole): Promise<number> {
@@ -153,39 +203,7 @@ export function createProgram(console: Console): { program: Command; session: Se
     .configureHelp({ showGlobalOptions: true })
     .addHelpText('after', examples);
   addTrustOptions(program);
-  registerFleetCommands(program, session);
-  registerInvite(program, session);
-  registerInvitations(program, session);
-  registerJoin(program, session);
-  registerImage(program, session);
-  registerSites(program, session);
-  registerRestore(program, session);
-  registerViewCommands(program, session);
-  registerAudit(program, session);
-  registerTop(program, session);
-  registerVerify(program, session);
-  registerAgentCommands(program, session);
-  registerFlowCommands(program, session);
-  registerDev(program, session);
-  registerApply(program, session);
-  registerGroupCommands(program, session);
-  registerContainers(program, session);
-  registerOpen(program, session);
-  registerDrain(program, session);
-  registerPlan(program, session);
-  registerLead(program, session);
-  registerHub(program, session);
-  registerRebalance(program, session);
-  registerTimeouts(program, session);
-  registerRejoin(program, session);
-  registerSecret(program, session);
-  registerProvider(program, session);
-  registerUsage(program, session);
-  registerKvCommands(program, session);
-  registerApiCommand(program, session);
-  registerSimCommand(program, session);
-  registerRecoverCommand(program, session);
-  registerBackup(program, session);
+  for (const register of commands) register(program, session);
   registerHelp(program);
   for (const command of program.commands) {
     const [heading] = Object.entries(commandGroups).find(([, names]) => names.includes(command.name())) ?? [];
@@ -251,9 +269,6 @@ function registerFleetCommands(program: Command, session: Session): void {
       if (await isRemote(wanted, session.globals)) return remoteLogs(session, wanted, lines);
       session.exitCode = await logs(wanted, { name, json, lines }, console);
     });
-  registerToken(program, session);
-  registerAccounts(program, session);
-  registerKeys(program, session);
 }
 
 interface Reading {

@@ -1,4 +1,6 @@
 import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts';
+import { RunningModules } from '../kernel/module.ts';
+import { type Registry, type Slice, type SliceOwner } from '../kernel/registry.ts';
 import { Backups } from './backup/backups.ts';
 import { MessageHold } from './backup/message-hold.ts';
 import { Autonomy } from './branches/autonomy.ts';
@@ -51,14 +53,12 @@ import { nodeCodeTypes } from './requests/flows/node-code-types.ts';
 import { Queries } from './requests/flows/queries.ts';
 import { Lender } from './requests/gateway/lender.ts';
 import { HubParts } from './requests/hub/parts.ts';
-import { isUrgent, validate } from './requests/operation-table.ts';
 import { Operator } from './requests/operator.ts';
 import { ReportedEvents } from './requests/reported-events.ts';
 import { Requests, type TaskEvents } from './requests/requests.ts';
 import { Views } from './requests/views.ts';
 import { linkEvents, Sites } from './sites/sites.ts';
 import type { Applied } from './state-machine/applied.ts';
-import { kvChanged } from './state-machine/appliers/kv-apply.ts';
 import { changesMembers } from './state-machine/apply.ts';
 import type { ClusterState } from './state-machine/cluster-state.ts';
 import { nameOf } from './state-machine/member-name.ts';
@@ -82,6 +82,8 @@ export interface Instant {
 }
 
 export interface NodeInit {
+  /** The features of the program. */
+  modules: Registry;
   id: NodeId;
   /** Name of this start of the process, unique among all starts of all nodes. */
   start: string;
@@ -226,7 +228,7 @@ export class Node {
     this.#peers = peers;
     this.#connections = new Connections(context, peers);
     this.#founding = new Founding(context, peers, init.expect, restored.pledge, this.#foundingEvents);
-    const decisions = new Decisions(context, restored.log, this.#decisionEvents);
+    const decisions = new Decisions(context, restored.log, this.#decisionEvents, init.modules);
     this.#decisions = decisions;
     this.#disks = new KnownDisks(context, peers, decisions, { ...restored, batch: init.batch });
     const detector = new Detector(context, peers, this.#detectorEvents);
@@ -297,6 +299,7 @@ export class Node {
       restores: this.#restores,
       lender: this.#lender,
       keys: this.#keys,
+      features: new RunningModules({ context: this.#context, log: this.#decisions, ask: this.#ask }),
       events: this.#taskEvents,
       receiverOf: (name) => this.#addressing.receiverOf(name),
     });
@@ -353,9 +356,9 @@ export class Node {
     return this.#decisions.state.logVersion;
   }
 
-  /** Whether the token with this id is revoked, as far as this node has applied the log. */
-  isRevoked(id: string): boolean {
-    return this.#decisions.state.tokens.get(id)?.revokedMs !== undefined;
+  /** A module's slice, as far as this node has applied the log. Only to be read. */
+  stateOf<State extends Slice>(module: SliceOwner<State>): State {
+    return this.#decisions.state.of(module);
   }
 
   /** The registrant with this id, as far as this node has applied the log. */
@@ -600,11 +603,12 @@ export class Node {
       this.#context.out.persisted(id);
     },
     request: ({ request, operation, trace, requester }) => {
-      const reason = validate(operation);
+      const reason = this.#requests.operations.validate(operation);
       if (reason !== undefined) {
         this.#context.out.reply(request, refusal(errors.bodyMalformed({ reason })));
       } else {
-        const reply: Done = (outcome) => this.#context.out.reply(request, outcome, isUrgent(operation));
+        const reply: Done = (outcome) =>
+          this.#context.out.reply(request, outcome, this.#requests.operations.isUrgent(operation));
         this.#requests.ask(
           operation,
           this.#hold.ifForBlobs(operation, reply),
@@ -841,8 +845,7 @@ export class Node {
   }
 
   #onApplied(applied: Extract<Applied, { ok: true }>): void {
-    // No decision of the manager depends on keys and values.
-    if (applied.kind === kvChanged) return;
+    if (this.#decisions.state.modules.isFrequentEvent(applied.kind)) return;
     this.#manager.touch();
     this.#addressing.onApplied(applied.kind);
     if (applied.agents.length === 0) this.#keys.touch();

@@ -9,6 +9,7 @@ import type { ClusterState, TypeRecord } from '../core/state-machine/cluster-sta
 import type { Command } from '../core/state-machine/command.ts';
 import { textForHome } from '../core/state-machine/sites/home-notes.ts';
 import { pruned } from '../core/state-machine/type-version.ts';
+import { type Table } from '../kernel/registry.ts';
 
 /** Applies a command by the present rules. */
 export type Apply = (command: Command) => Decided;
@@ -212,8 +213,10 @@ export const rules: readonly Rule[] = [
   {
     // Also a full list of 1,000 tokens kept each of them for a week after its end.
     below: 12,
-    apply({ tokens }, command, next) {
-      if (command.kind !== 'tokenList' || tokens.size < 1_000 || tokens.has(command.token.id)) return next(command);
+    apply(state, command, next) {
+      if (command.kind !== 'tokenList') return next(command);
+      const tokens = state.slices['tokens'] as Table<{ expiresMs: number }>;
+      if (tokens.size < 1_000 || tokens.has(command.token.id)) return next(command);
       const before = [...tokens];
       const expired = before.filter(([, { expiresMs }]) => expiresMs + 7 * 24 * 3_600_000 < command.atMs);
       if (tokens.size - expired.length >= 1_000)

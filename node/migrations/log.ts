@@ -15,8 +15,8 @@ import { type Apply, rules } from './log-rules.ts';
  */
 export function applyStored(state: ClusterState, command: Command, index: number, requester?: RequesterLine): Decided {
   const apply: Apply = (adapted) => applyOnce(state, adapted, index, requester);
-  // These have a binary encoding without a format, and the same rules in all releases.
-  if (command.kind === 'kvPut' || command.kind === 'kvDelete') return apply(command);
+  // A binary encoding has no format, and its commands have the same rules in all releases.
+  if (state.modules.commands.get(command.kind)?.codec !== undefined) return apply(command);
   if (command.format !== undefined) {
     state.logVersion = Math.max(state.logVersion, firstLogVersion);
     return apply(command);
@@ -36,7 +36,7 @@ export function replayEntry(state: ClusterState, { index, kind, data, reason }: 
   if (kind === entryKinds.configuration) state.configure(decodeConfiguration(data)?.voters ?? [], state.index);
   if (kind !== entryKinds.command) return [];
   const decided: Decided[] = [];
-  for (const command of commandsOf(state, decodeCommand(data)))
+  for (const command of commandsOf(state, decodeCommand(data, state.modules)))
     decided.push(applyStored(state, command, state.index, reason));
   return decided;
 }

@@ -12,6 +12,7 @@ import type { AgentRecord, ClusterState } from '../core/state-machine/cluster-st
 import { decodeCommand } from '../core/state-machine/command.ts';
 import { encodeState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
+import { modules } from '../modules.ts';
 import { publicKeysFile } from '../runtime/network/key-files.ts';
 import { openSurvivor } from './data-directory.ts';
 import { byLog, isOfSuccessor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
@@ -110,7 +111,7 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
 
 function lastMsOf({ entries }: Restored['log']): number | undefined {
   const last = entries.at(-1);
-  return last?.kind === entryKinds.command ? decodeCommand(last.data).atMs : last?.atMs;
+  return last?.kind === entryKinds.command ? decodeCommand(last.data, modules).atMs : last?.atMs;
 }
 
 function refuseStranger({ directory, cluster }: Survivor, first: Survivor | undefined): void {

@@ -9,6 +9,7 @@ import { loadState } from '../core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../core/wire/message.ts';
 import { replayEntry } from '../migrations/log.ts';
 import { migrateSnapshot } from '../migrations/snapshots.ts';
+import { modules } from '../modules.ts';
 
 type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;
 
@@ -111,15 +112,15 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
 
 /** Returns the names of nodes from the state in the log's snapshot, and from members that joined since. */
 function namesIn({ snapshot, entries }: Restored['log']): Record<NodeId, string> {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   if (snapshot !== undefined) loadState(state, migrateSnapshot(snapshot.data));
-  const joined = [...state.members.values(), ...joinsIn(entries)];
+  const joined = [...state.members.values(), ...joinsIn(entries, modules)];
   return Object.fromEntries(joined.map(({ node, profile }) => [node, profile.name]));
 }
 
 /** Applies the whole log, as the recovered cluster will: the state machine may refuse a removal that an entry has. */
 export function stateAfter({ snapshot, entries }: Restored['log']): ClusterState {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   if (snapshot !== undefined) loadState(state, migrateSnapshot(snapshot.data));
   for (const entry of entries.filter(({ index }) => index > state.raftIndex)) replayEntry(state, entry);
   return state;

@@ -28,6 +28,7 @@ import { loadState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
 import { journalOfCopy } from '../flows/journal/copy.ts';
 import { migrateSnapshot } from '../migrations/snapshots.ts';
+import { modules } from '../modules.ts';
 import { checkpointsIn } from './checkpoints.ts';
 
 /** A file has the right checksums, but this program cannot restore what is in it. */
@@ -44,7 +45,7 @@ export type Step = { type: RestoreOperation['type'] };
 
 /** Checks a step as the cluster will, so that no step is refused for its form after others have taken effect. */
 function stepOf(operation: RestoreOperation): Step {
-  const wrong = restoreChecks[operation.type](operation as unknown as Fields);
+  const wrong = restoreChecks[operation.type](operation as unknown as Fields, modules);
   if (wrong !== undefined) throw new BackupUnusable(`it has a wrong ${wrong}`);
   return JSON.parse(toJson(operation));
 }
@@ -107,7 +108,7 @@ export class OpenedBackup {
     }
     const { header, tokenKeys, missing, stateParts } = collector;
     if (header === undefined) throw new BackupUnusable('it has no header');
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     decoded("the cluster's state", () => loadState(state, migrateSnapshot(joined(stateParts))));
     const { cluster, index, takenMs } = header;
     const source = { id: decoded('its time', () => idOf(header)), cluster, index, takenMs };

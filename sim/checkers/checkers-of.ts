@@ -3,6 +3,7 @@ import { defaultSettings, limits } from '../../node/core/model/settings.ts';
 import { Node } from '../../node/core/node.ts';
 import { joinsIn } from '../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { modules } from '../../node/modules.ts';
 import { deploymentFor, type ExtensionSettings, installedOn } from '../clients/extensions/extensions.ts';
 import type { Checker } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';
@@ -124,7 +125,7 @@ export function checkersOf(judged: Judged): Checker[] {
         const found = world.nodes
           .map((node) => read(node, keys.entry(ledger.raftIndexOf(index))))
           .find((entry) => entry !== undefined);
-        return found && joinsIn([entryOf(found)]).find(({ node }) => node === joiner)?.start;
+        return found && joinsIn([entryOf(found)], modules).find(({ node }) => node === joiner)?.start;
       },
     }),
     ...(plan.isKeyless ? [] : [new SoundKeys(world.keys), new Entitled((node) => world.credentials.of(node))]),

@@ -1,6 +1,7 @@
 import type { Report } from '../../node/core/interface/effect.ts';
-import { type EventLevel, isAtLeast } from '../../node/core/model/event-codes.ts';
+import { type EventLevel } from '../../node/core/model/event-codes.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { modules } from '../../node/modules.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 
 /** The events of the log that the manual says are not sent. */
@@ -57,6 +58,6 @@ export class Notified implements Checker {
   }
 
   #isWanted(kind: string): boolean {
-    return !neverSent.has(kind) && isAtLeast(kind, this.#level);
+    return !neverSent.has(kind) && modules.isAtLeast(kind, this.#level);
   }
 }

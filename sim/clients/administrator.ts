@@ -5,6 +5,7 @@ import { encodeRequester } from '../../node/core/model/access/requester.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
 import { defaultProvider } from '../../node/core/model/gateway/provider.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { modules } from '../../node/modules.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
@@ -172,7 +173,7 @@ export class Administrator implements Participant {
       sent: (from, cluster, message, to) => {
         const latest = this.#latest;
         if (message.type !== 'forward' || from !== latest?.node || to === undefined) return;
-        if (decodeOperation(message.body.operation).type === latest.type)
+        if (decodeOperation(message.body.operation, modules).type === latest.type)
           latest.repeat = () => world.network.send(from, to, encode(cluster, message), 'forward');
       },
     });

@@ -1,6 +1,7 @@
 import { entryKinds } from '../../consensus/entry.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import { decodeCommand } from '../../node/core/state-machine/command.ts';
+import { modules } from '../../node/modules.ts';
 import { mailerName } from '../agents/mailer.ts';
 import { type LogWrite, logWritesIn } from '../oracle/written.ts';
 import type { Observations } from './observations.ts';
@@ -20,7 +21,7 @@ const reportedWith =
 const forgetsTypes = (write: LogWrite): boolean =>
   write.type === 'entry' &&
   write.entry.kind === entryKinds.command &&
-  decodeCommand(write.entry.data).kind === 'typesForget';
+  decodeCommand(write.entry.data, modules).kind === 'typesForget';
 
 export const quotaMarks = new MarkTable()
   .mark('kv-keys-full', 'A write was refused because the key-value space had its most keys.')

@@ -3,6 +3,7 @@ import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
 import { kindOf, readMessageId } from '../../node/core/model/task-id.ts';
 import { fromBytes } from '../../node/core/primitives/text.ts';
 import type { MessageOf } from '../../node/core/wire/message.ts';
+import { modules } from '../../node/modules.ts';
 import type { DeskTask } from '../agents/desk.ts';
 import { epochOf, type Observations } from './observations.ts';
 import type { Scene } from './scene.ts';
@@ -72,7 +73,7 @@ export const taskMarks = new MarkTable()
   .on('answered', cancelled('running'))
   .mark('cancelled-at-the-node-that-was-asked', 'A task was cancelled before its host had received it.')
   .on('sent forward', ({ operation }) => {
-    const passedOn = decodeOperation(operation);
+    const passedOn = decodeOperation(operation, modules);
     return passedOn.type === 'doorTasks' && passedOn.cancelled;
   })
   .mark('dead-lettered-task-evicted', 'A dead-lettered task was cancelled to make room for a newer one.')
@@ -105,7 +106,7 @@ export const taskMarks = new MarkTable()
   .remember('sent forward', ({ request }) => request)
   .on('sent forward', ({ request, operation }, { peer, last }) => {
     const before = last('sent forward', request);
-    return before && before.peer !== peer && commanded(decodeOperation(operation));
+    return before && before.peer !== peer && commanded(decodeOperation(operation, modules));
   })
   .mark('command-ended-unknown', 'An operator was told that nobody knows whether a command took effect.')
   .on('answered', ({ operation, outcome }) => {

@@ -1,6 +1,7 @@
 import { entryKinds } from '../../consensus/entry.ts';
 import type { Report, Write } from '../../node/core/interface/effect.ts';
 import { type Command, type CommandOf, decodeCommand } from '../../node/core/state-machine/command.ts';
+import { modules } from '../../node/modules.ts';
 import { logWritesIn } from './written.ts';
 
 /** The commands on any disk that no node has applied yet. They have fields that their reports lack. */
@@ -24,7 +25,9 @@ export class LoggedCommands {
 
   /** The command of a report, if it is of this kind or none is given. Its time tells it from entries of other terms at that index. */
   of<K extends Command['kind']>({ index, atMs }: Report, kind?: K): CommandOf<K> | undefined {
-    const commands = [...(this.#entries.get(this.#raftIndexOf(index))?.values() ?? [])].map(decodeCommand);
+    const commands = [...(this.#entries.get(this.#raftIndexOf(index))?.values() ?? [])].map((bytes) =>
+      decodeCommand(bytes, modules),
+    );
     return commands.find(
       (command): command is CommandOf<K> => command.kind === (kind ?? command.kind) && command.atMs === atMs,
     );
@@ -35,7 +38,7 @@ export class LoggedCommands {
     const found: [number, Command][] = [];
     for (const [index, terms] of this.#entries) {
       const data = index > after && index < before ? terms.get(term) : undefined;
-      if (data !== undefined) found.push([index, decodeCommand(data)]);
+      if (data !== undefined) found.push([index, decodeCommand(data, modules)]);
     }
     return found.sort(([a], [b]) => a - b);
   }

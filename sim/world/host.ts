@@ -12,6 +12,7 @@ import type { KeysInit } from '../../node/core/membership/key-rotation.ts';
 import type { ReachFailure, Registrant } from '../../node/core/model/registrants/registrant.ts';
 import type { Instant, NodeInit } from '../../node/core/node.ts';
 import type { Message, NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
+import { modules } from '../../node/modules.ts';
 import { Clock } from '../engine/clock.ts';
 import { type Disk, DiskDamaged, type Unsynced } from '../engine/disk.ts';
 import { Inbox } from '../engine/inbox.ts';
@@ -238,7 +239,7 @@ export class Host {
     const { batch } = disk;
     this.#foundBatch = batch;
     const random = (): number => drawn.next();
-    this.#node = createNode({ id, start, profile, records, batch, join, expect, growsTo, random, keys, at });
+    this.#node = createNode({ modules, id, start, profile, records, batch, join, expect, growsTo, random, keys, at });
     this.feed({ type: 'wake' });
     if (this.#registrantAccess !== undefined) this.allowRegistrants(this.#registrantAccess);
     this.#sampleLoad(lifeRandom.fork('load'));

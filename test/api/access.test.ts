@@ -1,7 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { allRoutes } from '../../node/api/routes/all-routes.ts';
-import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
 import type { Route } from '../../node/api/routes/route.ts';
 import { errors } from '../../node/core/model/errors.ts';
 import { agentView, makeToken, publicKeyPem } from './fake-node.ts';
@@ -9,7 +8,7 @@ import { Served } from './served.ts';
 
 const served = new Served('');
 const cluster = '/api/v1/cluster';
-const guarded = [...allRoutes, ...kvRoutes].filter((route) => !route.open);
+const guarded = allRoutes.filter((route) => !route.open);
 const nameOf = ({ method, url }: Route): string => `${method} ${url.replace(cluster, '')}`;
 const pathOf = ({ url }: Route): string => url.replaceAll(/:\w+|\*/g, 'a');
 
@@ -217,12 +216,12 @@ const byRight = {
 describe('roles', () => {
   it('the server has no route beside those that this matrix tries', () => {
     const methods = served.server.printRoutes().match(/\b(GET|POST|PUT|PATCH|DELETE)\b/g);
-    expect(methods).toHaveLength(allRoutes.length + kvRoutes.length);
+    expect(methods).toHaveLength(allRoutes.length);
   });
 
   it('a request without a token has the open routes and no others', async () => {
     const answered: string[] = [];
-    for (const route of [...allRoutes, ...kvRoutes]) {
+    for (const route of allRoutes) {
       const { statusCode } = await served.server.inject({ method: route.method, url: pathOf(route) });
       if (statusCode !== 401) answered.push(nameOf(route));
     }

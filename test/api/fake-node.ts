@@ -17,7 +17,7 @@ import type {
 import type { InvitationView } from '../../node/core/model/access/invitation.ts';
 import type { BranchEntry } from '../../node/core/model/branch.ts';
 import type { DrainView } from '../../node/core/model/drain.ts';
-import { type ConclaveError, toErrorBody } from '../../node/core/model/errors.ts';
+import { type ConclaveError, errors, toErrorBody } from '../../node/core/model/errors.ts';
 import type { GroupView } from '../../node/core/model/group.ts';
 import { encodeMailbox } from '../../node/core/model/mailbox.ts';
 import type { RebalanceView } from '../../node/core/model/rebalance.ts';
@@ -27,6 +27,7 @@ import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
 import { cutOf } from '../backup/cut.ts';
+import { operations } from '../core/operations.ts';
 import { MemoryBlobs } from '../flows/blobs/memory-blobs.ts';
 import { registrantView } from './registrants/registrant-view.ts';
 import { fakeTransport, siteAnswers } from './sites/site-answers.ts';
@@ -547,6 +548,8 @@ export class FakeNode {
   }
 
   async #answer(operation: Operation): Promise<Outcome> {
+    const reason = operations.validate(operation);
+    if (reason !== undefined) return { ok: false, error: toErrorBody(errors.bodyMalformed({ reason })) };
     this.asked.push(operation);
     const answer = (this.answers[operation.type] ?? defaults[operation.type]) as (o: Operation) => unknown;
     const result = await answer(operation);

@@ -3,7 +3,6 @@ import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { allRoutes } from '../../node/api/routes/all-routes.ts';
-import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
 import { Served } from './served.ts';
 
 const served = new Served('/api/v1/cluster');
@@ -12,7 +11,7 @@ const page = 'https://desk.example.com';
 
 describe('HEAD', () => {
   it('HEAD works wherever GET does, with the same headers and without a body', async () => {
-    const readable = [...allRoutes, ...kvRoutes].filter(({ method }) => method === 'GET');
+    const readable = allRoutes.filter(({ method }) => method === 'GET');
     for (const { url } of readable) {
       const path = url.replace('*', 'a').replaceAll(/:\w+/g, (name) => (name === ':node' ? 'node-1' : 'counter'));
       if (path.endsWith('/events')) continue;

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
-import { errors } from '../../node/core/model/errors.ts';
-import { limits } from '../../node/core/model/settings.ts';
+import { kvRoutes } from '../../node/features/kv/http.ts';
+import { kvErrors, kvLimits } from '../../node/features/kv/module.ts';
 import { Served } from './served.ts';
 
 const served = new Served('/api/v1/kv');
@@ -47,7 +46,7 @@ describe('keys and values', () => {
       { type: 'kvPut', ifIndex: 0 },
       { type: 'kvDelete', ifIndex: 12 },
     ]);
-    served.node.answers.kvPut = ({ key, ifIndex = 0 }) => errors.keyChanged({ key, ifIndex, index: 9 });
+    served.node.answers.kvPut = ({ key, ifIndex = 0 }) => kvErrors.keyChanged({ key, ifIndex, index: 9 });
     const answer = await served.send('PUT', '/a?if-index=8', 'x');
     expect([answer.statusCode, answer.json().error.code]).toEqual([412, 'keyChanged']);
     expect(answer.json().error.details).toEqual({ key: 'a', if_index: 8, index: 9 });
@@ -67,7 +66,7 @@ describe('keys and values', () => {
 
 describe('refused requests for keys and values', () => {
   it('an oversized value, an invalid key and an invalid query are refused without asking the node', async () => {
-    const large = await served.send('PUT', '/a', Buffer.alloc(limits.kvValueBytesMax + 1));
+    const large = await served.send('PUT', '/a', Buffer.alloc(kvLimits.valueBytesMax + 1));
     expect([large.statusCode, large.json().error.code]).toEqual([413, 'bodyTooLarge']);
     for (const path of ['/.hidden', '/a%20b', '/', `/${'x'.repeat(257)}`, '/a?if-index=-1', '/a?if-index=x']) {
       const answer = await served.send('PUT', path, 'x');
@@ -75,7 +74,7 @@ describe('refused requests for keys and values', () => {
     }
     expect((await served.send('GET', '/a?consistency=maybe')).statusCode).toBe(400);
     expect(served.node.asked).toEqual([]);
-    expect((await served.send('PUT', '/a', Buffer.alloc(limits.kvValueBytesMax))).statusCode).toBe(200);
+    expect((await served.send('PUT', '/a', Buffer.alloc(kvLimits.valueBytesMax))).statusCode).toBe(200);
   });
 
   it('every request without a token is refused', async () => {
@@ -86,11 +85,11 @@ describe('refused requests for keys and values', () => {
   });
 
   it('a refusal has the error code of the node', async () => {
-    served.node.answers.kvGet = ({ key }) => errors.keyUnknown({ key });
+    served.node.answers.kvGet = ({ key }) => kvErrors.keyUnknown({ key });
     const answer = await served.send('GET', '/nothing');
     expect([answer.statusCode, answer.json().error.code]).toEqual([404, 'keyUnknown']);
     expect(answer.headers['content-type']).toContain('application/json');
-    served.node.answers.kvPut = () => errors.kvFull({ what: 'keys', max: 10_000 });
+    served.node.answers.kvPut = () => kvErrors.kvFull({ what: 'keys', max: 10_000 });
     expect((await served.send('PUT', '/a', 'x')).statusCode).toBe(409);
   });
 });

@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { patternWords } from '../../node/api/json/schemas.ts';
 import { allRoutes } from '../../node/api/routes/all-routes.ts';
-import { kvRoutes } from '../../node/api/routes/kv-routes.ts';
 import type { openapi } from '../../node/api/routes/openapi.ts';
 import { Served } from './served.ts';
 
@@ -58,7 +57,7 @@ describe('the OpenAPI document', () => {
   });
 
   it('every pattern of a request has words for the error message', () => {
-    const schemas = [...allRoutes, ...kvRoutes].map(({ params, querystring, body }) => [params, querystring, body]);
+    const schemas = allRoutes.map(({ params, querystring, body }) => [params, querystring, body]);
     const patterns = [...JSON.stringify(schemas).matchAll(/"pattern":("(?:[^"\\]|\\.)*")/g)];
     expect(patterns.length).toBeGreaterThan(20);
     expect(patterns.map(([, text = '']) => JSON.parse(text)).filter((text) => !patternWords.has(text))).toEqual([]);

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
-import { commandGroups, createProgram } from '../../node/cli/program.ts';
+import { createProgram, groupsOf } from '../../node/cli/program.ts';
 
 const root = new URL('../..', import.meta.url);
 
@@ -14,7 +14,9 @@ it('docs/cli.md has the commands of the program (scripts/cli-page.js writes them
 it('each command except "help" itself is under one heading of "conclave help"', () => {
   const { program } = createProgram({ out: process.stdout, err: process.stderr });
   const commands = program.commands.map((command) => command.name());
-  expect([...Object.values(commandGroups).flat(), 'help'].sort()).toEqual(commands.sort());
+  expect([...groupsOf(program).flatMap(([, some]) => some.map((command) => command.name())), 'help'].sort()).toEqual(
+    commands.sort(),
+  );
 });
 
 it('the help of every command fits into 80 columns, except for commands to copy', () => {

@@ -4,6 +4,7 @@ import type { Effect } from '../../node/core/interface/effect.ts';
 import type { Operation } from '../../node/core/interface/operation.ts';
 import { keys, writeEntry, writeJson } from '../../node/core/log/records.ts';
 import { Node } from '../../node/core/node.ts';
+import { modules } from '../../node/modules.ts';
 
 const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 
@@ -11,6 +12,7 @@ const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '
 function answerAlone(operation: Operation) {
   const at = { nowMs: 0, wallMs: 0 };
   const node = new Node({
+    modules,
     id: 'n1',
     start: 's1',
     profile,
@@ -51,7 +53,17 @@ test('a voter that stood still reads what its leader sent meanwhile before it ca
   /** Whether the voter campaigns if it runs at these times after the last heartbeat of its leader. */
   const campaigns = (timesMs: readonly number[]): boolean => {
     const at = { nowMs: 0, wallMs: 0 };
-    const node = new Node({ id: 'n1', start: 's1', profile, records, join: [], expect: 0, random: () => 0.5, at });
+    const node = new Node({
+      modules,
+      id: 'n1',
+      start: 's1',
+      profile,
+      records,
+      join: [],
+      expect: 0,
+      random: () => 0.5,
+      at,
+    });
     for (const peer of ['n2', 'n3']) node.handle({ type: 'connected', node: peer }, at);
     const body = { term: 1, previousIndex: 1, previousTerm: 1, entries: [], commitIndex: 1, leader: 'n3' };
     const message = { type: 'appendRequest' as const, body: { ...body, ageMs: 0, round: 1, sentMs: 0 } };

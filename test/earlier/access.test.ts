@@ -4,8 +4,8 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { signToken } from '../../node/api/earlier/account-token.ts';
 import { clusterRoutes } from '../../node/api/earlier/earlier-api.ts';
 import { MinuteLimit } from '../../node/api/earlier/minute-limit.ts';
-import { verifierOf } from '../../node/api/routes/access/password-key.ts';
 import { errors } from '../../node/core/model/errors.ts';
+import { verifierOf } from '../../node/features/accounts/http/password-key.ts';
 import { FakeNode, makeToken } from '../api/fake-node.ts';
 import { accountOf, EarlierNode, password, tokenOf } from './earlier-node.ts';
 

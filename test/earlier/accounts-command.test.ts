@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { keyOfPassword } from '../../node/api/routes/access/password-key.ts';
 import { readPassword } from '../../node/cli/options/password-file.ts';
+import { keyOfPassword } from '../../node/features/accounts/http/password-key.ts';
 import { atNode } from '../cli/run.ts';
 
 const here = atNode();

@@ -2,10 +2,10 @@ import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach } from 'vitest';
 import { signToken } from '../../node/api/earlier/account-token.ts';
 import { earlierApi } from '../../node/api/earlier/earlier-api.ts';
-import { keyOfPassword, randomSalt } from '../../node/api/routes/access/password-key.ts';
 import type { ServerInit } from '../../node/api/server.ts';
-import type { Account } from '../../node/core/model/access/account.ts';
-import type { Role } from '../../node/core/model/access/listed-token.ts';
+import type { Role } from '../../node/core/model/access/roles.ts';
+import { keyOfPassword, randomSalt } from '../../node/features/accounts/http/password-key.ts';
+import type { Account } from '../../node/features/accounts/module.ts';
 import { FakeNode } from '../api/fake-node.ts';
 
 export const password = 'correct horse';

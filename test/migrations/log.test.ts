@@ -10,6 +10,7 @@ import { encodeCommand } from '../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
 import { replayEntry } from '../../node/migrations/log.ts';
 import { migrateSnapshot } from '../../node/migrations/snapshots.ts';
+import { modules } from '../../node/modules.ts';
 import type { OldLogs } from './record-logs.ts';
 
 const logs: OldLogs = JSON.parse(
@@ -17,7 +18,7 @@ const logs: OldLogs = JSON.parse(
 );
 
 function loaded(snapshot: Uint8Array): ClusterState {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   loadState(state, migrateSnapshot(snapshot));
   return state;
 }
@@ -35,19 +36,19 @@ const oldState = (name: string): ClusterState => loaded(Buffer.from(logs[name]?.
 
 describe.each(Object.entries(logs))('a log of eefb72b7 with %s', (name, { commands }) => {
   test('replays to the state in the snapshot that eefb72b7 made of it', () => {
-    expect(textOf(replay(new ClusterState(), commands))).toBe(textOf(oldState(name)));
+    expect(textOf(replay(new ClusterState(modules), commands))).toBe(textOf(oldState(name)));
   });
 
   test('replays to that state also from a snapshot that this program took among the old entries', () => {
     for (let cut = Math.max(0, commands.length - 50); cut < commands.length; cut++) {
       if (commands.length > 100 && cut < commands.length - 3) continue;
-      const snapshot = encodeState(replay(new ClusterState(), commands.slice(0, cut)));
+      const snapshot = encodeState(replay(new ClusterState(modules), commands.slice(0, cut)));
       expect(textOf(replay(loaded(snapshot), commands.slice(cut)))).toBe(textOf(oldState(name)));
     }
   });
 
   test('would lead to another state by the present rules', () => {
-    const [state, old] = [new ClusterState(), oldState(name)];
+    const [state, old] = [new ClusterState(modules), oldState(name)];
     for (const command of commands) applyOnce(state, JSON.parse(command), ++state.index);
     state.logVersion = old.logVersion;
     expect(textOf(state) === textOf(old)).toBe(false);
@@ -56,23 +57,27 @@ describe.each(Object.entries(logs))('a log of eefb72b7 with %s', (name, { comman
 
 test('the first command of this program ends the old rules, and a key between old entries does not', () => {
   const state = oldState('deployments that return to kept code');
-  replay(state, [encodeCommand({ kind: 'kvPut', key: 'k', value: Uint8Array.of(1), atMs: 0 })]);
+  replay(state, [encodeCommand({ kind: 'kvPut', key: 'k', value: Uint8Array.of(1), atMs: 0 }, modules)]);
   expect(state.logVersion).toBe(6);
   const spec = { agentType: 't', source: 'v2', strategy: 'least_loaded', capabilities: [], holders: 1 };
   const { lastVersion } = state.types.get('t') ?? {};
-  replay(state, [encodeCommand({ kind: 'groupSet', group: 'h', replicas: 0, ...spec, atMs: 0 })]);
+  replay(state, [encodeCommand({ kind: 'groupSet', group: 'h', replicas: 0, ...spec, atMs: 0 }, modules)]);
   expect([state.logVersion, state.types.get('t')?.lastVersion]).toEqual([firstLogVersion, lastVersion]);
 });
 
 test('a snapshot of the first release has no audit trail, which has a gap up to its index', () => {
-  const head = toBytes(logs['the first limit of agents']?.snapshot.replace('"trail":', '"other":').slice(4) ?? '');
-  const length = Buffer.from(logs['the first limit of agents']?.snapshot.slice(0, 4) ?? '', 'latin1');
-  const state = loaded(Buffer.concat([length, head]));
+  const old = Buffer.from(logs['the first limit of agents']?.snapshot ?? '', 'latin1');
+  const headEnd = 4 + old.readUint32BE();
+  const { trail: _, ...fields } = JSON.parse(old.toString('utf8', 4, headEnd));
+  const head = toBytes(JSON.stringify(fields));
+  const length = Buffer.alloc(4);
+  length.writeUint32BE(head.byteLength);
+  const state = loaded(Buffer.concat([length, head, old.subarray(headEnd)]));
   expect([state.logVersion, loaded(encodeState(state)).trail.page({}, 1).gapThrough]).toEqual([1, state.index]);
 });
 
 test('a snapshot of the present format is left as it is, and one of a later format is refused', () => {
-  const snapshot = encodeState(new ClusterState());
+  const snapshot = encodeState(new ClusterState(modules));
   expect(migrateSnapshot(snapshot)).toBe(snapshot);
   const later = Buffer.from(
     Buffer.from(snapshot)

@@ -13,6 +13,7 @@ import { apply } from '../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import { decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
 import { encodeState } from '../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../node/modules.ts';
 import { type RecoveryOptions, recover } from '../../node/recover/disaster-recovery.ts';
 import { loadIdentity } from '../../node/runtime/network/identity.ts';
 import { openStore } from '../../node/runtime/store/store.ts';
@@ -147,7 +148,7 @@ export async function readBack(directory: string) {
     if (entry.kind !== entryKinds.command) continue;
     state.raftIndex = entry.index;
     const { index } = state;
-    const applied = apply(state, decodeCommand(entry.data), index);
+    const applied = apply(state, decodeCommand(entry.data, modules), index);
     if (applied.ok) reports.push(`${index} ${applied.kind}: ${applied.text}`);
   }
   return { restored, raft, state, reports };

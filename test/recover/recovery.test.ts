@@ -13,6 +13,7 @@ import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
 import { senderOf } from '../../node/core/tasks/mail.ts';
+import { modules } from '../../node/modules.ts';
 import { inspect } from '../../node/recover/inspection.ts';
 import { type Recovery } from '../../node/recover/recovery-plan.ts';
 import { salvage } from '../../node/recover/snapshots.ts';
@@ -147,7 +148,7 @@ describe('a recovery of the cluster', () => {
     const { restored, raft } = await readBack(best.directory);
     expect([restored.log.snapshot?.index, restored.log.entries.map(({ index }) => index)]).toEqual([12, [13, 14, 15]]);
     expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     loadState(state, restored.log.snapshot?.data ?? new Uint8Array());
     expect(all.map(({ node }) => state.members.has(node))).not.toContain(false);
     expect((await readBack(other.directory)).restored.log).toEqual(restored.log);
@@ -161,13 +162,13 @@ describe('a recovery of the cluster', () => {
       const holders = { whole: [a, b, c], part: [a, c, d], none: [c, d] };
       await recoverFrom(best, [other], { acceptOlderState: accepted });
       const { restored } = await readBack(best.directory);
-      const state = new ClusterState();
+      const state = new ClusterState(modules);
       for (const [id, of] of Object.entries(holders)) {
         const placement = { epoch: 7, host: of[0] ?? '', boot: 1, holders: of };
         state.agents.set(id, { ...agent, id, placement, active: placement });
       }
       const commands = restored.log.entries.filter(({ kind }) => kind === entryKinds.command);
-      const told = commands.map(({ data, index }) => apply(state, decodeCommand(data), index)).at(-1);
+      const told = commands.map(({ data, index }) => apply(state, decodeCommand(data, modules), index)).at(-1);
       expect(told).toMatchObject({ ok: true, details: { olderState: accepted ? ['part'] : [] } });
       const left = Object.keys(holders).map((id) => state.agents.get(id)?.active?.holders);
       expect(left).toEqual([[a, b, c], accepted ? [a] : [a, c, d], [c, d]]);
@@ -180,12 +181,12 @@ describe('a recovery of the cluster', () => {
     const { restored } = await readBack(best.directory);
     const commands = restored.log.entries.filter(({ kind }) => kind === entryKinds.command);
     const { data, index } = commands.at(-1) ?? { data: new Uint8Array(0), index: 0 };
-    const command = decodeCommand(data) as Extract<Command, { kind: 'clusterRecovered' }>;
+    const command = decodeCommand(data, modules) as Extract<Command, { kind: 'clusterRecovered' }>;
     const senderAfter = (told: Command, loss?: AgentLoss): string => {
-      const state = new ClusterState();
+      const state = new ClusterState(modules);
       state.agents.set('a', { ...agent, id: 'a', created: 3, loss, placement: undefined, active: undefined });
       expect(apply(state, told, index)).toMatchObject({ ok: true });
-      const copy = new ClusterState();
+      const copy = new ClusterState(modules);
       loadState(copy, encodeState(state));
       const record = copy.agents.get('a');
       if (record === undefined) throw new Error('the agent is gone');

@@ -9,6 +9,7 @@ import { keys } from '../../../node/core/log/records.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
 import { toBytes, toJson } from '../../../node/core/primitives/text.ts';
+import { modules } from '../../../node/modules.ts';
 import type { Store } from '../../../node/runtime/runner/ports.ts';
 import { idOf, profileOf } from './full-state.ts';
 import type { Turns } from './turns.ts';
@@ -29,7 +30,7 @@ const ignored = {
 export function startFollower(records: Map<string, Uint8Array>): Node {
   records.set(keys.cluster, toBytes(toJson(cluster)));
   const process = { id: followerId, start: 'start', profile: profileOf(followerId), at: { nowMs: 0, wallMs: 0 } };
-  return new Node({ ...process, records, join: [], expect: 0, random: () => 0.5 });
+  return new Node({ ...process, modules, records, join: [], expect: 0, random: () => 0.5 });
 }
 
 /**
@@ -56,7 +57,7 @@ export class Pair {
     const settings = { ...defaultSettings };
     const context = { self: leaderId, start: 's', settings, out: new Outbox(), random: () => 0.5, nowMs: 0, wallMs: 0 };
     this.#context = context as unknown as Context;
-    this.leader = new Decisions(this.#context, readLog(new Map()), ignored);
+    this.leader = new Decisions(this.#context, readLog(new Map()), ignored, modules);
     this.leader.foundCluster(cluster, [leaderId], () => {});
   }
 

@@ -1,6 +1,6 @@
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { decodeJwt, decodeProtectedHeader, errors as joseErrors, jwtVerify, SignJWT } from 'jose';
-import { type Account, accountNamePattern } from '../../core/model/access/account.ts';
+import { type Account, accountNamePattern } from '../../features/accounts/module.ts';
 import type { Caller } from '../routes/access.ts';
 import { type Api, perform } from '../routes/route.ts';
 

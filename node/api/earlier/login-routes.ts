@@ -1,5 +1,5 @@
-import type { Account } from '../../core/model/access/account.ts';
-import { keyOfPassword, randomSalt } from '../routes/access/password-key.ts';
+import { keyOfPassword, randomSalt } from '../../features/accounts/http/password-key.ts';
+import type { Account } from '../../features/accounts/module.ts';
 import { perform } from '../routes/route.ts';
 import { signToken } from './account-token.ts';
 import { type Call, type EarlierRoute, Refusal } from './earlier-route.ts';

@@ -1,6 +1,7 @@
 import { Type } from 'typebox';
-import { errorCodes, meaningOf, statusOf } from '../../core/model/errors.ts';
-import { eventCodes, eventLevels } from '../../core/model/event-codes.ts';
+import { eventLevels } from '../../core/model/event-codes.ts';
+import { inPublishedOrder } from '../../http/published-order.ts';
+import { modules } from '../../modules.ts';
 import { ConstraintsBody } from './constraints-json.ts';
 import { codeOf, flag, list, mapOf, number, orNull, text } from './fields.ts';
 import { HomeLineAnswer } from './home-line-json.ts';
@@ -402,7 +403,7 @@ export const EventAnswer = Type.Object(
       description: '`error`: an operator must act; `warn`: an operator should look; `info`: useful later',
     }),
     kind: codeOf(
-      Object.entries(eventCodes).map(([code, { level, scope, meaning }]) => [
+      inPublishedOrder(modules.events).map(([code, { level, scope, meaning }]) => [
         code,
         `${level}: ${meaning}${scope === 'node' ? nodeOnly : ''}`,
       ]),
@@ -414,13 +415,13 @@ export const EventAnswer = Type.Object(
   { title: 'Event' },
 );
 
-const inHttp = errorCodes.filter((code) => statusOf(code) > 0);
+const inHttp = inPublishedOrder(modules.errors).filter(([, { status }]) => status > 0);
 
 export const ErrorAnswer = Type.Object(
   {
     error: Type.Object({
       code: codeOf(
-        inHttp.map((code) => [code, `${statusOf(code)}: ${meaningOf(code)}`]),
+        inHttp.map(([code, { status, meaning }]) => [code, `${status}: ${meaning}`]),
         'stable',
       ),
       message: text('what was wrong, what is unchanged and what to do'),

@@ -1,19 +1,12 @@
 import { type Static, type TSchema, Type } from 'typebox';
 
-// Builders for the schemas of answers. A field has a description where its name does not say everything.
+import { about } from '../../kernel/schema.ts';
 
-const about = (description: string | undefined) => (description === undefined ? {} : { description });
-
-export const text = (description?: string) => Type.String(about(description));
-export const number = (description?: string) => Type.Number(about(description));
-export const flag = (description?: string) => Type.Boolean(about(description));
+export { flag, list, number, text } from '../../kernel/schema.ts';
 
 /** An object with any keys. */
 export const mapOf = <T extends TSchema>(value: T, description?: string) =>
   Type.Unsafe<Record<string, Static<T>>>({ type: 'object', additionalProperties: value, ...about(description) });
-
-export const list = <T extends TSchema>(item: T, description?: string) =>
-  Type.Immutable(Type.Array(item, about(description)));
 
 export const orNull = <T extends TSchema>(type: T, description?: string) =>
   Type.Union([type, Type.Null()], about(description));

@@ -1,6 +1,7 @@
 import { STATUS_CODES } from 'node:http';
 import type { Static } from 'typebox';
-import { ConclaveError, type ErrorBody, errors, statusOf, toErrorBody } from '../../core/model/errors.ts';
+import { ConclaveError, type ErrorBody, errors, toErrorBody } from '../../core/model/errors.ts';
+import { modules } from '../../modules.ts';
 import type { ProblemAnswer } from './answers.ts';
 import { snakeKeys } from './report-json.ts';
 import { patternWords } from './schemas.ts';
@@ -42,7 +43,7 @@ export const problemDetails = ({ status, body }: Problem): Static<typeof Problem
 });
 
 export function asProblem({ code, message, details }: ErrorBody): Problem {
-  const status = statusOf(code) || 500;
+  const status = modules.statusOf(code) || 500;
   const headers: Record<string, string> = {};
   if (status === 401) headers['www-authenticate'] = `Bearer realm="conclave"${invalidToken(code)}`;
   if (code === 'methodNotAllowed') headers['allow'] = (details['allowed'] as string[]).join(', ');

@@ -1,11 +1,18 @@
 import type { Static } from 'typebox';
 import type { Report } from '../../core/interface/effect.ts';
-import { levelOf } from '../../core/model/event-codes.ts';
+import { modules } from '../../modules.ts';
 import type { EventAnswer } from './answers.ts';
 
 /** Converts a report to JSON. `at_ms` is `null` in logs of earlier versions, which did not store the time. */
 export function reportJson({ index, atMs, kind, text, details }: Report): Static<typeof EventAnswer> {
-  return { index, at_ms: atMs > 0 ? atMs : null, level: levelOf(kind), kind, text, details: snakeKeys(details) };
+  return {
+    index,
+    at_ms: atMs > 0 ? atMs : null,
+    level: modules.levelOf(kind),
+    kind,
+    text,
+    details: snakeKeys(details),
+  };
 }
 
 /** Converts the top-level keys of an object to snake_case. Nested keys stay. */

@@ -2,7 +2,6 @@ import { type Static, Type } from 'typebox';
 import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../core/interface/operation.ts';
 import { taskPattern } from '../../core/interface/operation-check.ts';
-import { accountNamePattern } from '../../core/model/access/account.ts';
 import { publicKeyPattern } from '../../core/model/access/keys.ts';
 import { isolations, partitions } from '../../core/model/agent-spec.ts';
 import { eventLevels } from '../../core/model/event-codes.ts';
@@ -11,6 +10,7 @@ import { secretNamePattern } from '../../core/model/gateway/secret.ts';
 import { dayPattern } from '../../core/model/gateway/usage-ledger.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../core/model/settings.ts';
 import { interpreterPattern } from '../../core/model/type-capability.ts';
+import { patternWords } from '../../kernel/schema.ts';
 import { ConstraintsBody } from './constraints-json.ts';
 import { StrategyBody } from './strategy-text.ts';
 
@@ -21,21 +21,21 @@ export const numberPattern = '^[0-9]{1,15}$';
 export const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
 
 const idWords = '1 to 128 letters, digits and "._:-", beginning with a letter or digit';
-/** What each pattern of the schemas asks for, in the words of an error message. */
-export const patternWords: ReadonlyMap<string, string> = new Map([
+for (const [pattern, words] of [
   [publicKeyPattern.source, 'an Ed25519 public key: the line between the two markers of its PEM'],
-  [idPattern, idWords],
   [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
   [idsPattern, '1 to 100 names of agents, separated by commas'],
-  [accountNamePattern.source, '1 to 128 letters, digits and "._@+-", beginning with a letter or digit'],
   [messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"'],
   [secretNamePattern.source, '1 to 128 letters, digits and "_", not beginning with a digit'],
   [providerNamePattern.source, '1 to 63 small letters, digits and "._-", beginning with a letter or digit'],
   [dayPattern.source, 'a day, as 2026-01-31'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
-]);
+] as const)
+  patternWords.set(pattern, words);
+
+export { patternWords };
 
 export const Id = Type.String({ pattern: idPattern });
 const idOf = (description: string) => Type.String({ pattern: idPattern, description });
@@ -305,15 +305,6 @@ export type EventsQuery = Static<typeof EventsQuery>;
 export const numberText = (description: string) => Type.String({ pattern: numberPattern, description });
 const Consistency = Type.Enum([...consistencies], { description: 'how fresh the answer must be' });
 
-export const KvWriteQuery = Type.Object({
-  'if-index': Type.Optional(
-    numberText(
-      'writes only if the key was last changed at this log index; 0: only if there is no such key. The details of `keyChanged` have the present `index`',
-    ),
-  ),
-});
-export type KvWriteQuery = Static<typeof KvWriteQuery>;
-
 /** The one confirmation of every request that deletes agents. */
 export const ForceQuery = Type.Object({
   force: Type.Optional(
@@ -366,10 +357,3 @@ export const SummariesQuery = Type.Object({
   ),
 });
 export type SummariesQuery = Static<typeof SummariesQuery>;
-
-export const KvListQuery = Type.Object({
-  prefix: Type.Optional(Type.String({ description: 'only keys that begin with this' })),
-  after: Type.Optional(Type.String({ description: 'only keys after this one: the `next` of the previous answer' })),
-  consistency: Type.Optional(Consistency),
-});
-export type KvListQuery = Static<typeof KvListQuery>;

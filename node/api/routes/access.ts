@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { isInbox } from '../../core/hub/inbox-name.ts';
-import { type Grant, hasRole, type Right, type Role } from '../../core/model/access/listed-token.ts';
 import { ownerOf } from '../../core/model/access/owner.ts';
+import { type Grant, hasRole, type Right, type Role } from '../../core/model/access/roles.ts';
 import { errors } from '../../core/model/errors.ts';
 import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 

@@ -1,5 +1,7 @@
 import { Type } from 'typebox';
-import { accountRoutes } from './access/account-routes.ts';
+import { accountRoutes } from '../../features/accounts/http.ts';
+import { kvRoutes } from '../../features/kv/http.ts';
+import { tokenRoutes } from '../../features/tokens/http.ts';
 import { auditRoutes } from './access/audit-routes.ts';
 import { invitationRoutes } from './access/invitation-routes.ts';
 import { keyRoutes } from './access/key-routes.ts';
@@ -23,7 +25,6 @@ import { messageRoutes } from './hub/message-routes.ts';
 import { proxyRoutes } from './hub/proxy-routes.ts';
 import { statisticsRoutes } from './hub/statistics-routes.ts';
 import { inspectionRoutes } from './inspection-routes.ts';
-import { kvRoutes } from './kv-routes.ts';
 import { metricsRoutes } from './metrics-routes.ts';
 import { nodeRoutes } from './node-routes.ts';
 import { openapi } from './openapi.ts';
@@ -41,10 +42,9 @@ import { siteRoutes } from './sites/site-routes.ts';
 import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
 import { timeoutRoutes } from './timeout-routes.ts';
-import { tokenRoutes } from './token-routes.ts';
 import { typeRoutes } from './type-routes.ts';
 
-/** Every route but those for the values of keys (`kvRoutes`). */
+/** The HTTP part of the kernel and of each feature, in the order of the OpenAPI document. */
 export const allRoutes: readonly Route[] = [
   ...healthRoutes,
   ...settledRoutes,
@@ -95,7 +95,8 @@ export const allRoutes: readonly Route[] = [
     open: true,
     handle: () => describeApi(),
   },
+  ...kvRoutes,
 ];
 
 /** All routes as an OpenAPI document. */
-export const describeApi = () => openapi([...allRoutes, ...kvRoutes]);
+export const describeApi = () => openapi(allRoutes);

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import { isAtLeast } from '../../core/model/event-codes.ts';
+import { modules } from '../../modules.ts';
 import { EventAnswer } from '../json/answers.ts';
 import { list, number, text } from '../json/fields.ts';
 import { reportJson } from '../json/report-json.ts';
@@ -33,7 +33,7 @@ export const eventRoutes: readonly Route[] = [
       const since = typeof resumed === 'string' && /^\d{1,15}$/.test(resumed) ? resumed : (query.since ?? '0');
       const { level = 'info' } = query;
       if (query.follow === 'false') {
-        const wanted = api.reports.since(Number(since)).filter(({ kind }) => isAtLeast(kind, level));
+        const wanted = api.reports.since(Number(since)).filter(({ kind }) => modules.isAtLeast(kind, level));
         return wanted.map(reportJson);
       }
       const isHead = request.method === 'HEAD';

@@ -1,4 +1,4 @@
-import { meaningOf, statusOf } from '../../core/model/errors.ts';
+import { modules } from '../../modules.ts';
 import { ErrorAnswer, ProblemAnswer } from '../json/answers.ts';
 import { mayBeLeftOut } from '../json/json-body.ts';
 import { roleOf } from './access.ts';
@@ -12,12 +12,12 @@ interface Schema {
   [keyword: string]: unknown;
 }
 
-/** The groups of routes in the order of docs/api.md, each with the paths that belong to it. */
-const tags: readonly (readonly [name: string, path: RegExp])[] = [
+/** The groups of routes in the order of docs/api.md, each with the paths of its routes that name no tag. Others follow. */
+const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
   ['Cluster and nodes', /\/cluster\/(status|nodes|demand|invitations|rebalance|timeouts|plan)/],
-  ['Accounts', /\/cluster\/accounts/],
-  ['Tokens and keys', /\/cluster\/(token|keys)/],
+  ['Accounts'],
+  ['Tokens and keys', /\/cluster\/keys/],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Flows', /^\/api\/v1\/(flows|runs|approvals)/],
@@ -29,11 +29,11 @@ const tags: readonly (readonly [name: string, path: RegExp])[] = [
   ['Hub', /\/cluster\/(hub|proxy)\//],
   ['Events', /\/cluster\/(events|audit)/],
   ['Backups', /\/cluster\/(backups|restore)/],
-  ['Keys and values', /\/kv/],
+  ['Keys and values'],
   ['A2A and MCP', /^\/(a2a|mcp|\.well-known)/],
 ];
 
-const tagOf = (url: string): string => tags.find(([, path]) => path.test(url))?.[0] ?? '';
+const tagOf = ({ tag, url }: Described): string => tag ?? tags.find(([, path]) => path?.test(url))?.[0] ?? '';
 
 /** The path as OpenAPI writes it: `:agent` becomes `{agent}`, and the rest of a path with slashes is a parameter. */
 const pathOf = (url: string): string => url.replaceAll(/:(\w+)/g, '{$1}').replace('*', `{${restOf(url).name}}`);
@@ -107,8 +107,8 @@ function responsesOf(route: Described, schemas: Schemas) {
     'application/json': { schema: schemas.of(ErrorAnswer) },
     'application/problem+json': { schema: schemas.of(ProblemAnswer) },
   };
-  const refusals = [...Map.groupBy(errors, statusOf)].map(([refused, codes]) => {
-    const description = codes.map((code) => `\`${code}\`: ${meaningOf(code)}`).join('\n\n');
+  const refusals = [...Map.groupBy(errors, (code) => modules.statusOf(code))].map(([refused, codes]) => {
+    const description = codes.map((code) => `\`${code}\`: ${modules.errors.get(code)?.meaning}`).join('\n\n');
     return [refused, { description, content: refusal }] as const;
   });
   const content = answer
@@ -130,7 +130,7 @@ function operationOf(route: Described, schemas: Schemas) {
     : body && { 'application/json': { schema: schemas.of(body) } };
   return {
     operationId: operationId(route),
-    tags: [tagOf(url)],
+    tags: [tagOf(route)],
     summary,
     ...(description !== undefined && { description }),
     ...(open ? { security: [] } : { 'x-role': roleOf(route), ...(route.rights && { 'x-rights': route.rights }) }),
@@ -163,7 +163,7 @@ export function openapi(routes: readonly Described[]) {
       description: 'Unknown values are `null`. Fields that end in `_ms` are durations or times since 1970, ms.',
     },
     security: [{ token: [] }],
-    tags: tags.map(([name]) => ({ name })),
+    tags: [...new Set([...tags.map(([name]) => name), ...routes.map(tagOf)])].map((name) => ({ name })),
     paths,
     components: {
       securitySchemes: {

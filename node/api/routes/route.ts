@@ -4,11 +4,11 @@ import type { DiscoverySource } from '../../core/interface/discovery.ts';
 import type { Metric } from '../../core/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
 import type { SiteTransport } from '../../core/interface/site-transport.ts';
-import { tokenNameLengthMax } from '../../core/model/access/listed-token.ts';
 import type { RequesterLine } from '../../core/model/access/requester.ts';
+import { tokenNameLengthMax } from '../../core/model/access/roles.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../core/model/errors.ts';
 import type { SealedSecret, SecretName } from '../../core/model/gateway/secret.ts';
-import { validate } from '../../core/requests/operation-table.ts';
+import { type Operations } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type * as Schedules from '../../flows/model/schedule.ts';
 import type { BlobStore } from '../../flows/model/value.ts';
@@ -48,6 +48,8 @@ export interface Api {
     trace?: TraceContext,
     requester?: RequesterLine,
   ): Promise<Outcome>;
+  /** The node validates what it is asked. A route does so only if it has to refuse before that, as before a stream. */
+  operations: Pick<Operations, 'validate' | 'isAudited'>;
   /** Name of this node. */
   nodeName: string;
   reports: ReportSource;
@@ -99,6 +101,8 @@ export interface Route extends AccessRules {
   summary: string;
   /** Special cases, in whole sentences: for the OpenAPI document. */
   description?: string;
+  /** The heading in OpenAPI and docs/api.md; chosen by the path when omitted. */
+  tag?: string;
   /** Needs no token. */
   open?: boolean;
   /** Accepts a ticket in the query in place of a token. */
@@ -112,6 +116,8 @@ export interface Route extends AccessRules {
   querystring?: object;
   /** The body is stored as it comes, whatever its content type. */
   takesBytes?: boolean;
+  /** The route accepts any content type, and reads no body. */
+  ignoresBody?: boolean;
   /** Media type of such a body, if the handler expects one. */
   bodyType?: string;
   /** The size of the largest body, if it is not that of other requests. */
@@ -143,8 +149,6 @@ export const base = '/api/v1/cluster';
 
 /** Performs an operation on this node. Throws the node's error if it is refused. */
 export async function perform<T extends OperationType>(api: Api, operation: Extract<Operation, { type: T }>) {
-  const wrong = validate(operation);
-  if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
   const outcome = (await api.ask(operation)) as Outcome<T>;
   if (outcome.ok) return outcome.result as Results[T];
   throw thrown(outcome.error);
@@ -161,8 +165,6 @@ export async function read<T extends OperationType>(
   operation: Extract<Operation, { type: T }>,
   reply: FastifyReply,
 ) {
-  const wrong = validate(operation);
-  if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
   const outcome = (await api.ask(operation)) as Outcome<T>;
   if (!outcome.ok) throw thrown(outcome.error);
   const { index, ageMs } = outcome.asOf ?? {};

@@ -6,7 +6,6 @@ import type { Post } from '../../core/hub/message.ts';
 import type { AgentView, TaskOperation } from '../../core/interface/operation.ts';
 import { type ErrorCode, errors } from '../../core/model/errors.ts';
 import { limits } from '../../core/model/settings.ts';
-import { validate } from '../../core/requests/operation-table.ts';
 import { provisional, TaskAnswer, TasksAnswer } from '../json/answers.ts';
 import { canonicalNumbers } from '../json/canonical-numbers.ts';
 import { contentHash } from '../json/content-hash.ts';
@@ -153,7 +152,7 @@ export const taskRoutes: readonly Route[] = [
     async handle(api, request, reply) {
       const operation = toTask(request, agentOf(request));
       if (!wantsStream(request)) return taskText(await perform(api, operation));
-      const wrong = validate(operation);
+      const wrong = api.operations.validate(operation);
       if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
       api.taskStreams.admit();
       const headers = rawHeaders(api, reply);

@@ -1,7 +1,8 @@
 import type { ServerResponse } from 'node:http';
 import type { Report } from '../../core/interface/effect.ts';
 import { errors } from '../../core/model/errors.ts';
-import { type EventLevel, isAtLeast } from '../../core/model/event-codes.ts';
+import { type EventLevel } from '../../core/model/event-codes.ts';
+import { modules } from '../../modules.ts';
 import { reportJson } from '../json/report-json.ts';
 import { toSafeJson } from '../json/views.ts';
 import type { ReportSource } from './report-log.ts';
@@ -68,12 +69,12 @@ export class EventStream {
         this.#followers.delete(writer);
       },
     });
-    const stored = this.#reports.since(since).filter(({ kind }) => isAtLeast(kind, level));
+    const stored = this.#reports.since(since).filter(({ kind }) => modules.isAtLeast(kind, level));
     const follower = new Follower(writer, wanted, stored, queueMax);
     const unsubscribe = this.#reports.subscribe((report) => {
       // No event says why, since clients take every event for a report. They learn it when they reconnect.
       if (wanted.isWithdrawn()) writer.end();
-      else if (isAtLeast(report.kind, level)) follower.offer(report);
+      else if (modules.isAtLeast(report.kind, level)) follower.offer(report);
     });
     this.#followers.add(writer);
     response.on('drain', () => follower.pump());

@@ -1,5 +1,5 @@
 import type { Report } from '../../core/interface/effect.ts';
-import { kvChanged } from '../../core/state-machine/appliers/kv-apply.ts';
+import { modules } from '../../modules.ts';
 
 /** The source of the reports that `EventStream` sends. */
 export interface ReportSource {
@@ -16,10 +16,10 @@ export interface ReportSource {
 
 const reportsMaxDefault = 10_000;
 /**
- * Changes of keys have a limit of their own: thousands of them a second must not displace the reports about nodes and
+ * Frequent events, such as changes of keys, have a limit of their own: they must not displace the reports about nodes and
  * agents.
  */
-const kvReportsMaxDefault = 1_000;
+const frequentReportsMaxDefault = 1_000;
 
 /** A report with its position in the order of arrival. */
 interface Seen {
@@ -61,18 +61,18 @@ class Ring {
 /** The latest reports of this node, in order of arrival. */
 export class ReportLog implements ReportSource {
   readonly #reports: Ring;
-  readonly #kvReports: Ring;
+  readonly #frequentReports: Ring;
   readonly #listeners = new Set<(report: Report) => void>();
   readonly #counts = new Map<string, number>();
   #count = 0;
 
-  constructor(reportsMax = reportsMaxDefault, kvReportsMax = kvReportsMaxDefault) {
+  constructor(reportsMax = reportsMaxDefault, frequentReportsMax = frequentReportsMaxDefault) {
     this.#reports = new Ring(reportsMax);
-    this.#kvReports = new Ring(kvReportsMax);
+    this.#frequentReports = new Ring(frequentReportsMax);
   }
 
   append(report: Report): void {
-    const ring = report.kind === kvChanged ? this.#kvReports : this.#reports;
+    const ring = modules.isFrequentEvent(report.kind) ? this.#frequentReports : this.#reports;
     if (report.replaces !== undefined) ring.remove(new Set(report.replaces));
     ring.push({ at: this.#count, report });
     this.#count += 1;
@@ -83,7 +83,7 @@ export class ReportLog implements ReportSource {
   }
 
   since(index: number): Report[] {
-    const both = [...this.#reports.inOrder(), ...this.#kvReports.inOrder()];
+    const both = [...this.#reports.inOrder(), ...this.#frequentReports.inOrder()];
     const inOrder = both.sort((a, b) => a.at - b.at).map(({ report }) => report);
     if (index <= 0) return inOrder;
     return inOrder.slice(inOrder.findLastIndex((report) => report.index > 0 && report.index <= index) + 1);

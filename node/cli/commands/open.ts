@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
-import type { CallerAnswer } from '../../api/routes/token-routes.ts';
+import { addGrantOptions, type GrantOptions, issueToken } from '../../features/tokens/cli.ts';
+import type { CallerAnswer } from '../../features/tokens/http.ts';
 import { readToken } from '../client/access.ts';
 import { Client } from '../client/client.ts';
 import type { Globals, Session } from '../client/session.ts';
@@ -10,7 +11,6 @@ import { showInBrowser } from '../output/browser.ts';
 import { UsageError } from '../output/command-error.ts';
 import { onInterrupt } from '../output/interrupt.ts';
 import { print } from '../output/output.ts';
-import { addGrantOptions, type GrantOptions, issueToken } from './token.ts';
 
 const validMsDefault = 3_600_000;
 

@@ -1,6 +1,7 @@
 import type { AgentStep, BackupContents } from '../model/backup/contents.ts';
 import { isFork } from '../model/branch.ts';
 import { firstVersion } from '../model/mailbox.ts';
+import { countOf } from '../state-machine/backup/cluster-restore-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { sealingOf } from '../state-machine/sealing.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -21,7 +22,8 @@ export function stepOfHolders(agent: AgentRecord, replicas: readonly PinnedStep[
   return step !== undefined && step.epoch >= agent.created ? { ...step, created: agent.created } : undefined;
 }
 
-export function contentsOf({ agents, types, groups, kv, tokens, accounts }: ClusterState): BackupContents {
+export function contentsOf(state: ClusterState): BackupContents {
+  const { agents, types, groups, modules } = state;
   const counts = new Map<string, number>();
   const branched: string[] = [];
   for (const { id, type, branches } of agents.values()) {
@@ -32,9 +34,7 @@ export function contentsOf({ agents, types, groups, kv, tokens, accounts }: Clus
     types: [...types].map(([name, { version = firstVersion }]) => ({ name, version, agents: counts.get(name) ?? 0 })),
     agents: agents.size,
     groups: groups.size,
-    values: kv.size,
-    tokens: tokens.size,
-    accounts: accounts.size,
+    ...Object.fromEntries(modules.backedUp.map((module) => [`${module.record.kind}s`, countOf(state, module)])),
     branched,
-  };
+  } as BackupContents;
 }

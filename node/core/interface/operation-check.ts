@@ -2,7 +2,7 @@ import { isCapability } from '../../../strategies/capability.ts';
 import { inboxType, isInbox } from '../hub/inbox-name.ts';
 import { auditLimits } from '../model/access/audit.ts';
 import { invitationLimits } from '../model/access/invitation.ts';
-import { type Right, type Role, rights, roles, tokenNameLengthMax } from '../model/access/listed-token.ts';
+import { tokenNameLengthMax } from '../model/access/roles.ts';
 import { type Isolation, isolations, type Partition, partitions } from '../model/agent-spec.ts';
 import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whatIsWrongWithContainer } from '../model/container-spec.ts';
@@ -41,22 +41,8 @@ const isRequest = ({ request, contentHash }: Fields): boolean =>
 /** Whether a value is the time limit of a request, ms. */
 export const isTtl = (value: unknown): value is number => isCount(value, limits.taskTtlMsMax);
 
-const kvKeyPattern = /^[A-Za-z0-9_][A-Za-z0-9._:-]*(?:\/[A-Za-z0-9_][A-Za-z0-9._:-]*)*$/;
-/**
- * A key has parts divided by slashes. No part is empty or begins with a dot, since URL normalization would change such
- * a key on the way.
- */
-const isKvKey = (value: unknown): boolean => isText(value, limits.kvKeyLengthMax) && kvKeyPattern.test(String(value));
-const kvKeyRule =
-  `key: 1 to ${limits.kvKeyLengthMax} letters, digits and "._:-/", ` +
-  'of which each part between slashes begins with a letter, a digit or "_"';
 export const isIndex = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
 const isConsistency = (value: unknown): boolean => consistencies.includes(value as Consistency);
-
-export function checkKvWrite(f: Fields): string | undefined {
-  if (!isKvKey(f.key)) return kvKeyRule;
-  return f.ifIndex === undefined || isIndex(f.ifIndex) ? undefined : 'index';
-}
 
 export function checkConsistency(f: Fields): string | undefined {
   return f.consistency === undefined || isConsistency(f.consistency) ? undefined : 'consistency';
@@ -306,20 +292,6 @@ export function checkApplyPlan({ request, contentHash, version, drain, moves }: 
   return isListOf(moves, plannedMax, isMove) ? undefined : `moves: at most ${plannedMax}, each of an agent to a node`;
 }
 
-export const checkListToken: Check = ({ token }) => {
-  if (!isObject(token)) return 'token';
-  const { id, name, role = 'read', container = 'any', agent = 'any', agentType = 'any', expiresMs, listedBy } = token;
-  const hasRights = isListOf(token.rights ?? [], rights.length, (one) => rights.includes(one as Right));
-  const hasNames =
-    [id, agent, agentType].every(isId) && [name, container, listedBy].every((one) => isText(one, tokenNameLengthMax));
-  return hasNames && hasRights && roles.includes(role as Role) && isWhole(expiresMs, 0, Number.MAX_SAFE_INTEGER)
-    ? undefined
-    : 'token';
-};
-
-export const checkRevokeToken: Check = ({ token, revokedBy }) =>
-  isText(token, tokenNameLengthMax) && isText(revokedBy, tokenNameLengthMax) ? undefined : 'token';
-
 export const checkTimeoutProfile: Check = (f) => (isTimeoutProfile(f.profile) ? undefined : 'profile');
 
 export const checkRebalanceWish: Check = (f) =>
@@ -368,23 +340,6 @@ export function checkWaitingTasks(f: Fields): string | undefined {
   if (f.task !== '' && !isTask(f.task)) return 'task id';
   if (f.branch !== undefined && typeof f.branch !== 'string') return 'branch';
   return typeof f.cancelled === 'boolean' && !(f.cancelled && f.task === '') ? undefined : 'cancelled: of one task';
-}
-
-export function checkKvPut(f: Fields): string | undefined {
-  const { value } = f;
-  const fits = value instanceof Uint8Array && value.byteLength <= limits.kvValueBytesMax;
-  return checkKvWrite(f) ?? (fits ? undefined : `value: at most ${limits.kvValueBytesMax} bytes`);
-}
-
-export function checkKvGet(f: Fields): string | undefined {
-  if (!isKvKey(f.key)) return kvKeyRule;
-  return isConsistency(f.consistency) ? undefined : 'consistency';
-}
-
-export function checkKvList(f: Fields): string | undefined {
-  if (!isText(f.prefix, limits.kvKeyLengthMax)) return 'prefix';
-  if (f.after !== undefined && !isText(f.after, limits.kvKeyLengthMax)) return 'cursor';
-  return isConsistency(f.consistency) ? undefined : 'consistency';
 }
 
 /** Whether a task request from another node is valid. */

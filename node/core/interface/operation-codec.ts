@@ -1,21 +1,19 @@
-import { decodeKvCommand, encodeKvCommand, isKvCommand, type KvCommand } from '../model/kv-command.ts';
+import { noModules, type Registry } from '../../kernel/registry.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { Operation } from './operation.ts';
 
-/**
- * Encodes an operation for another node: a write to the key-value space in the binary form of its log command, all
- * other operations as JSON.
- */
-export function encodeOperation(operation: Operation): Uint8Array {
-  const { type } = operation;
-  if (type !== 'kvPut' && type !== 'kvDelete') return toBytes(toJson(operation));
-  const { type: _, ...change } = operation;
-  return encodeKvCommand({ ...change, kind: type, atMs: 0 } as KvCommand & { atMs: number });
+/** Encodes an operation for another node: as JSON, or in the binary form that a module has for its log command. */
+export function encodeOperation(operation: Operation, modules = noModules): Uint8Array {
+  const codec = modules.commands.get(operation.type)?.codec;
+  if (codec === undefined) return toBytes(toJson(operation));
+  const { type: kind, ...fields } = operation;
+  return codec.encode({ ...fields, kind, atMs: 0 });
 }
 
 /** Decodes an operation without validating it. Throws when the bytes have neither form. */
-export function decodeOperation(bytes: Uint8Array): Operation {
-  if (!isKvCommand(bytes)) return fromJson(fromBytes(bytes)) as Operation;
-  const { kind, atMs: _, ...change } = decodeKvCommand(bytes);
-  return { ...change, type: kind } as Operation;
+export function decodeOperation(bytes: Uint8Array, modules: Registry): Operation {
+  const codec = modules.codecOf(bytes);
+  if (codec === undefined) return fromJson(fromBytes(bytes)) as Operation;
+  const { kind, atMs: _, ...fields } = codec.decode(bytes);
+  return { ...fields, type: kind } as Operation;
 }

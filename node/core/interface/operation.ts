@@ -1,12 +1,11 @@
 import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
+import { type ModuleOperation, type ModuleResults } from '../../kernel/declared.ts';
 import type { HubOperation, HubResults } from '../hub/operations.ts';
-import type { Account, AccountOperation } from '../model/access/account.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
 import type { KeyKind, KeysView } from '../model/access/keys.ts';
-import type { ListedToken } from '../model/access/listed-token.ts';
 import type { RemovalOperation, RemovedNode } from '../model/access/removal.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { CodeSpec, Deployment, Partition } from '../model/agent-spec.ts';
@@ -147,17 +146,12 @@ export type Operation =
   | { type: 'orderRebalance'; wish: RebalanceWish }
   | { type: 'timeouts'; consistency: 'leader' }
   | { type: 'setTimeouts'; profile: TimeoutProfile }
-  | AccountOperation
   | GatewayOperation
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
   | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing' | 'join'; publicKey: string }))
   /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
   | { type: 'retireKeys'; kind: KeyKind; spares?: string }
-  | { type: 'tokens'; consistency: 'leader' }
-  | { type: 'listToken'; token: ListedToken }
-  /** `token`: an id, or the name of any number of tokens. */
-  | { type: 'revokeToken'; token: string; revokedBy: string }
   /** Between nodes: writes an event that one node saw into the log, so that all nodes report it. */
   | ({ type: 'reportEvent' } & Omit<EventCommand, 'kind'>)
   /** From the leader's own sender of the webhook: records its progress, and asks for the next events. */
@@ -197,12 +191,7 @@ export type Operation =
   /** Reads the state of a fork, from a node that keeps it. */
   | { type: 'fork'; agent: string; fork: string; number: number }
   | { type: 'forkDelete'; agent: string; fork: string; number: number }
-  /** `ifIndex`: write only if the key was last changed at this log index; 0: only if the key does not exist. */
-  | { type: 'kvPut'; key: string; value: Uint8Array; ifIndex?: number }
-  | { type: 'kvDelete'; key: string; ifIndex?: number }
-  | { type: 'kvGet'; key: string; consistency: Consistency }
-  /** Lists the keys that begin with `prefix`, starting behind the key `after`. */
-  | { type: 'kvList'; prefix: string; after?: string; consistency: Consistency };
+  | ModuleOperation;
 
 /** Operations on groups. A group keeps a number of agents of one type running for as long as it exists. */
 export type GroupOperation =
@@ -488,7 +477,8 @@ export interface FromHost {
 }
 
 export interface Results
-  extends SealedResults,
+  extends ModuleResults,
+    SealedResults,
     CutResults,
     ScheduleResults,
     HubResults,
@@ -539,16 +529,9 @@ export interface Results
   orderRebalance: RebalanceView;
   timeouts: TimeoutsView;
   setTimeouts: TimeoutsView;
-  accounts: Account[];
-  addAccount: Account[];
-  setAccountPassword: Account[];
-  removeAccount: Account[];
   keys: KeysView;
   rotateKey: KeysView;
   retireKeys: KeysView;
-  tokens: ListedToken[];
-  listToken: ListedToken[];
-  revokeToken: ListedToken[];
   reportEvent: { event: string };
   webhookNext: { cluster: string; events: Report[] };
   /** `from`: the previous leader; the same node when it was the leader already. */
@@ -585,13 +568,6 @@ export interface Results
     branch: BranchEntry;
   } & BranchOutputs;
   forkDelete: { agent: string; fork: string };
-  /** `index`: log index of the change. */
-  kvPut: { key: string; index: number };
-  /** `deleted`: false when the key did not exist; `index` is 0 then. */
-  kvDelete: { key: string; index: number; deleted: boolean };
-  kvGet: { key: string; value: Uint8Array; index: number };
-  /** `next`: the last key of this page, when more keys follow. */
-  kvList: { keys: { key: string; index: number; bytes: number }[]; next?: string };
 }
 
 export type Outcome<T extends OperationType = OperationType> =

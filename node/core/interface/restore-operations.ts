@@ -1,4 +1,5 @@
-import { checkAddAccount } from '../model/access/account.ts';
+import { type ModuleRecord } from '../../kernel/declared.ts';
+import { type Registry } from '../../kernel/registry.ts';
 import { auditLimits } from '../model/access/audit.ts';
 import { publicKeyPattern, retiredKeysMax } from '../model/access/keys.ts';
 import {
@@ -16,17 +17,7 @@ import { isTimeoutProfile, limits } from '../model/settings.ts';
 import { siteLimits } from '../model/sites/limits.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
 import { checkProvider, checkSecretName, isUsageRow } from './gateway-operations.ts';
-import {
-  type Check,
-  checkConsent,
-  checkConsistency,
-  checkKvPut,
-  checkListToken,
-  checkSetGroup,
-  isId,
-  isIndex,
-  isText,
-} from './operation-check.ts';
+import { type Check, checkConsent, checkConsistency, checkSetGroup, isId, isIndex, isText } from './operation-check.ts';
 import { checkCode, checkRestoredAgent } from './restored-checks.ts';
 import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
@@ -80,13 +71,10 @@ const firstProblem = (list: unknown, what: string, check: Check): string | undef
   return (list as Fields[]).map(check).find((problem) => problem !== undefined);
 };
 
-const recordChecks: Record<RestoredRecord['kind'], Check> = {
+const recordChecks: Record<Exclude<RestoredRecord, ModuleRecord>['kind'], Check> = {
   code: ({ code, numbers = {} }) =>
     isObject(numbers) && Object.values(numbers).every((one) => isIndex(one ?? 0)) ? checkCode(code) : 'version',
   group: ({ group }) => (isObject(group) && isIndex(group.since) ? checkSetGroup(group) : 'group'),
-  value: (f) => (isIndex(f.index) ? checkKvPut(f) : 'index'),
-  token: checkListToken,
-  account: checkAddAccount,
   request: ({ request, agents, contentHash = 0 }) =>
     isText(request, 256) && isListOf(agents, limits.deployCountMax, isId) && isIndex(contentHash)
       ? undefined
@@ -139,7 +127,7 @@ const arePublicKeys = (keys: unknown): boolean =>
 const checkTarget: Check = ({ id, name, created }) =>
   isId(id) && (name === undefined || (isId(name) && isIndex(created))) ? undefined : 'id or agent';
 
-export const restoreChecks: Record<RestoreOperation['type'], Check> = {
+export const restoreChecks = {
   restoreAgents(f) {
     if (!isId(f.id)) return 'id';
     if (!isIndex(f.above)) return 'epoch';
@@ -159,16 +147,21 @@ export const restoreChecks: Record<RestoreOperation['type'], Check> = {
       ? undefined
       : 'source';
   },
-  restoreRecords: (f) =>
-    isId(f.id) && isIndex(f.batch) ? firstProblem(f.records, 'records', byKind(recordChecks)) : 'id',
+  restoreRecords({ id, batch, records }, modules) {
+    const check: Check = (f) => (modules.ofRecord(f.kind)?.record.check ?? byKind(recordChecks))(f);
+    return isId(id) && isIndex(batch) ? firstProblem(records, 'records', check) : 'id';
+  },
   restoreEnd: ({ id }) => (isId(id) ? undefined : 'id'),
-  restoreAccess({ id, records, keys = { verifying: [], retired: [] } }) {
+  restoreAccess({ id, records, keys = { verifying: [], retired: [] } }, modules) {
     if (!isId(id)) return 'id';
     if (!isObject(keys) || !arePublicKeys(keys.verifying) || !arePublicKeys(keys.retired)) return 'keys';
-    return firstProblem(records, 'records', byKind({ token: recordChecks.token, account: recordChecks.account }));
+    return firstProblem(records, 'records', (f) => {
+      const module = modules.ofRecord(f.kind);
+      return module?.backup.merge === undefined ? 'kind of record' : module.record.check(f);
+    });
   },
   restoreResume: checkTarget,
   restoreAbandon: checkTarget,
   restoreTies: (f) => (isId(f.id) ? firstProblem(f.ties, 'ties', byKind(tieChecks)) : 'id'),
   restoreStatus: (f) => (f.name === undefined || isId(f.name) ? checkConsistency(f) : 'name'),
-};
+} satisfies Record<RestoreOperation['type'], (fields: Fields, modules: Registry) => string | undefined>;

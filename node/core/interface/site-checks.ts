@@ -1,5 +1,5 @@
 import { invitationLimits } from '../model/access/invitation.ts';
-import { tokenNameLengthMax } from '../model/access/listed-token.ts';
+import { tokenNameLengthMax } from '../model/access/roles.ts';
 import { namePattern } from '../model/constraints.ts';
 import { limits } from '../model/settings.ts';
 import { siteAgentStatuses } from '../model/sites/account.ts';

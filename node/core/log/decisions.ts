@@ -2,6 +2,7 @@ import type { Configuration } from '../../../consensus/configuration.ts';
 import { type Entry, entryKinds, type RaftMessage } from '../../../consensus/message.ts';
 import { defaultOptions } from '../../../consensus/options.ts';
 import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../../consensus/raft.ts';
+import { noModules } from '../../kernel/registry.ts';
 import { applyStored } from '../../migrations/log.ts';
 import { migrateSnapshot } from '../../migrations/snapshots.ts';
 import { type Context } from '../interface/context.ts';
@@ -56,7 +57,7 @@ const awaited: ReadonlySet<string> = new Set([
   'siteMoveAborted',
 ]);
 /** Commands on which no decision depends. */
-const undeciding: ReadonlySet<string> = new Set(['kvPut', 'kvDelete', 'webhookProgress', 'usageReport', 'shareLend']);
+const undeciding: ReadonlySet<string> = new Set(['webhookProgress', 'usageReport', 'shareLend']);
 
 /** A deployment of this many agents starts processes on many nodes at once (ADR 47). */
 const burstAgentsMin = 64;
@@ -113,10 +114,10 @@ export class Decisions {
   readonly #startIndex: number;
   readonly #startedMs: number;
 
-  constructor(context: Context, stored: StoredLog, events: DecisionEvents) {
+  constructor(context: Context, stored: StoredLog, events: DecisionEvents, modules = noModules) {
     this.#context = context;
     this.#events = events;
-    this.state = new ClusterState(context.settings.quotas);
+    this.state = new ClusterState(modules, context.settings.quotas);
     this.freshness = new LogFreshness(context);
     this.timeouts = new Timeouts(context);
     this.#records = new LogRecords(stored);
@@ -216,7 +217,7 @@ export class Decisions {
     // The requester is stored beside the command, in the entry's `reason` (ADR 58).
     if (command.by?.requester !== undefined) command.by = { ...command.by, requester: undefined };
     if (draft.kind === 'agentsCreate' && draft.count >= burstAgentsMin) this.raft.expectLoad(this.#context.nowMs);
-    const outcome = this.raft.propose(encodeCommand(command), this.#context.nowMs, requester);
+    const outcome = this.raft.propose(encodeCommand(command, this.state.modules), this.#context.nowMs, requester);
     if (outcome.ok) this.#proposals.add(outcome, waiter, draft.by, subjectOf(draft));
     else done?.(refusal(this.#whyRefused(outcome.reason)));
   }
@@ -414,14 +415,15 @@ export class Decisions {
 
   #applyEntry(entry: Entry): Result {
     let result: Result | undefined;
-    for (const command of commandsOf(this.state, decodeCommand(entry.data)))
+    for (const command of commandsOf(this.state, decodeCommand(entry.data, this.state.modules)))
       result = this.#applyCommand(entry, command);
     return result ?? refusal(errors.commandInvalid({ reason: 'no node of the batch is admitted' }));
   }
 
   #applyCommand(entry: Entry, command: Command): Result {
     const { index } = this.state;
-    if (!undeciding.has(command.kind)) this.decidedIndex = entry.index;
+    const { modules } = this.state;
+    if (!undeciding.has(command.kind) && !modules.isFrequentCommand(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyStored(this.state, command, index, entry.reason);
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
@@ -438,8 +440,7 @@ export class Decisions {
         this.counter.onPlaced(command, from);
       this.#events.applied(news);
       if (awaited.has(news.kind)) this.raft.hurryCommitIndex();
-      // A node that restarts without a majority applies its log only up to the stored commit index.
-      if (news.kind === 'tokenRevoked') this.raft.persistCommitIndex();
+      if (modules.events.get(news.kind)?.survivesRestart) this.raft.persistCommitIndex();
     }
     return result;
   }

@@ -159,7 +159,10 @@ export class Membership {
    * know the leader.
    */
   learnOf(entries: readonly Entry[]): void {
-    for (const { node, boot, profile } of [...this.#decisions.state.members.values(), ...joinsIn(entries)]) {
+    for (const { node, boot, profile } of [
+      ...this.#decisions.state.members.values(),
+      ...joinsIn(entries, this.#decisions.state.modules),
+    ]) {
       this.#peers.learn(node, profile.addresses, boot);
     }
   }

@@ -1,15 +1,19 @@
 import { rejectedText } from '../../../strategies/rejections.ts';
+import { type ModuleErrorCode } from '../../kernel/declared.ts';
 import { timeText } from '../primitives/time-text.ts';
 
 /**
- * Definition of an error that a user, an operator or another node can get. All errors are in the table below.
+ * Definition of an error that a user, an operator or another node can get. Each module has a table like the one below.
  * `docs/errors.md` lists the same codes; a test compares the two.
  */
-export interface ErrorDefinition<D> {
+export interface ErrorDescription {
   /** HTTP status of the answer; 0 for errors that never reach HTTP. */
   status: number;
   /** When the error occurs, in a few words: for the OpenAPI document and `conclave api`. */
   meaning: string;
+}
+
+interface ErrorDefinition<D> extends ErrorDescription {
   /** Message that says what was wrong, what remains unchanged, and what to do next. */
   text: (details: D) => string;
 }
@@ -27,6 +31,8 @@ const define = <D>(status: number, meaning: string, text: (details: D) => string
   meaning,
   text,
 });
+
+export { define as defineError };
 
 /** `command`: given for the invitation of a site. */
 const inviteAnew = ({ command = 'invite' }: { command?: string }): string => `"conclave ${command}" makes a new one.`;
@@ -79,22 +85,6 @@ const definitions = {
     404,
     'there is no such provider',
     (d) => `There is no provider "${d.name}". Nothing was changed. "conclave provider list" lists the providers.`,
-  ),
-  accountUnknown: define<{ name: string }>(
-    404,
-    'there is no such account',
-    (d) => `There is no account "${d.name}". Nothing was changed. "conclave accounts" lists the accounts.`,
-  ),
-  accountExists: define<{ name: string }>(
-    409,
-    'an account has this name',
-    (d) =>
-      `There is an account "${d.name}" already. Nothing was changed. "conclave accounts password" sets its password.`,
-  ),
-  tokenUnknown: define<{ token: string }>(
-    404,
-    'no listed token has this name or id',
-    (d) => `No listed token has the name or id "${d.token}". Nothing was changed. "conclave tokens" shows the list.`,
   ),
   // Requests.
   routeUnknown: define<{ method: string; path: string }>(
@@ -517,23 +507,6 @@ const definitions = {
       `The plan was made at log index ${d.version}, and the cluster has changed since then, at index ${d.index}. ` +
       'Nothing was changed. Make a new plan with "conclave plan", review it, and apply that one.',
   ),
-  keyUnknown: define<{ key: string }>(
-    404,
-    'there is no such key',
-    (d) => `There is no key "${d.key}". Nothing was changed. "conclave kv list" lists the keys.`,
-  ),
-  keyChanged: define<{ key: string; ifIndex: number; index: number }>(
-    412,
-    'the key was last changed at another index than the request says',
-    (d) =>
-      `Key "${d.key}" ${d.index === 0 ? 'does not exist' : `was last changed at index ${d.index}`}, ` +
-      `${d.ifIndex === 0 ? 'and it should not exist' : `not at ${d.ifIndex}`}. Nothing was changed. Read it again and decide again.`,
-  ),
-  kvFull: define<{ what: string; max: number }>(
-    409,
-    'the key-value space has its maximum number of keys or bytes',
-    (d) => `The key-value space is full: at most ${d.max} ${d.what}. Nothing was changed. Delete some keys first.`,
-  ),
   blobUnknown: define<{ blob: string }>(
     404,
     'the cluster has no such blob',
@@ -849,9 +822,7 @@ const definitions = {
   ),
 };
 
-type Definitions = typeof definitions;
-export type ErrorCode = keyof Definitions;
-export type ErrorDetails<C extends ErrorCode> = Parameters<Definitions[C]['text']>[0];
+export type ErrorCode = keyof typeof definitions | ModuleErrorCode;
 
 /** Statuses whose errors have no stack: Too Many Requests, Service Unavailable and Gateway Timeout. */
 const temporaryStatuses: ReadonlySet<number> = new Set([429, 503, 504]);
@@ -875,26 +846,24 @@ export class ConclaveError extends Error {
   }
 }
 
-type Factories = { [C in ErrorCode]: (details: ErrorDetails<C>) => ConclaveError };
+type Factories<Table> = {
+  [Code in keyof Table]: ErrorDescription &
+    ((details: Table[Code] extends ErrorDefinition<infer D> ? D : never) => ConclaveError);
+};
 
-/** One factory per code: `errors.agentUnknown({ agent })`. */
-export const errors = Object.fromEntries(
-  Object.entries(definitions).map(([code, { status, text }]) => [
-    code,
-    (details: Record<string, unknown>) =>
-      new ConclaveError(code as ErrorCode, status, (text as (d: unknown) => string)(details), details),
-  ]),
-) as unknown as Factories;
+/** Makes one factory per code, as in `errors.agentUnknown({ agent })`. */
+export const defineErrors = <Table extends Record<string, ErrorDefinition<never>>>(table: Table): Factories<Table> =>
+  Object.fromEntries(
+    Object.entries(table).map(([code, { status, meaning, text }]) => {
+      const make = (details: never) => new ConclaveError(code as ErrorCode, status, text(details), details);
+      return [code, Object.assign(make, { status, meaning })];
+    }),
+  ) as Factories<Table>;
 
-export const errorCodes = Object.keys(definitions) as ErrorCode[];
+export const errors = defineErrors(definitions);
 
-/** HTTP status of a code. */
-export function statusOf(code: ErrorCode): number {
-  return definitions[code].status;
-}
-
-/** Says in a few words when an error occurs. */
-export const meaningOf = (code: ErrorCode): string => definitions[code].meaning;
+/** The HTTP status of one of the errors above; 0 for others. `Registry.statusOf` knows those of modules, too. */
+export const statusOf = (code: ErrorCode): number => errors[code as keyof typeof errors]?.status ?? 0;
 
 /** Serialized form of an error, for streams and HTTP. */
 export interface ErrorBody {

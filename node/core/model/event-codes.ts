@@ -1,3 +1,5 @@
+import { type ModuleEventCode } from '../../kernel/declared.ts';
+
 /** Severity of an event. `error`: an operator must act. `warn`: an operator should look. `info`: useful later. */
 export type EventLevel = 'info' | 'warn' | 'error';
 
@@ -10,18 +12,31 @@ export const eventLevels: readonly EventLevel[] = ['info', 'warn', 'error'];
  */
 export type EventScope = 'cluster' | 'node' | 'reported';
 
-interface EventRow {
+export interface EventRow {
   level: EventLevel;
   scope: EventScope;
   /** What happened and, where an operator can do something, what: for the OpenAPI document and `conclave api`. */
   meaning: string;
+  /** The event is part of the cluster's history, which nodes keep when they compact their logs. */
+  outlivesLog?: true;
+  /**
+   * A node that has applied the event applies it again after a restart without a majority. Otherwise such a node may stop
+   * at an older commit index.
+   */
+  survivesRestart?: true;
 }
 
-const cluster = (level: EventLevel, meaning: string): EventRow => ({ level, scope: 'cluster', meaning });
+const cluster = (
+  level: EventLevel,
+  meaning: string,
+  traits?: Pick<EventRow, 'outlivesLog' | 'survivesRestart'>,
+): EventRow => ({ level, scope: 'cluster', meaning, ...traits });
 const node = (level: EventLevel, meaning: string): EventRow => ({ level, scope: 'node', meaning });
 const reported = (level: EventLevel, meaning: string): EventRow => ({ level, scope: 'reported', meaning });
 
-/** All events. docs/events.md lists them, too. */
+export { cluster as clusterEvent, node as nodeEvent };
+
+/** The events that belong to no module. docs/events.md lists all. */
 export const eventCodes = {
   // The cluster and its nodes.
   clusterFounded: node('info', 'a new cluster began'),
@@ -159,15 +174,10 @@ export const eventCodes = {
   rebalanceAsked: cluster('info', 'an operator started a rebalance'),
   rebalanceSuspended: cluster('info', 'rebalancing is suspended'),
   logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more'),
-  accountAdded: cluster('info', 'an account was added'),
-  accountPasswordSet: cluster('info', 'an account has a new password'),
-  accountRemoved: cluster('info', 'an account was removed'),
   secretPut: cluster('info', 'a secret has a new value'),
   secretDeleted: cluster('info', 'a secret was deleted'),
   providerSet: cluster('info', 'a provider of models was added or changed'),
   providerDeleted: cluster('info', 'a provider of models was deleted'),
-  tokenListed: cluster('info', 'a token was made'),
-  tokenRevoked: cluster('info', 'a token was revoked'),
   networkKeyOrdered: cluster('info', 'an operator asked for a new network key'),
   keyRotated: cluster('info', 'the network, signing or join key has a new generation'),
   keysConfirmed: cluster('info', 'more members have the newest keys on their disks'),
@@ -294,19 +304,14 @@ export const eventCodes = {
     'error',
     "events will never reach the webhook's receiver: repair it, and read them with `conclave events`",
   ),
-  // Keys and values.
-  kvChanged: cluster('info', "a key was written or deleted; not in the nodes' logs"),
 } as const satisfies Record<string, EventRow>;
 
-export type EventCode = keyof typeof eventCodes;
+export type EventCode = keyof typeof eventCodes | ModuleEventCode;
 
 const rowOf = (code: string): EventRow | undefined =>
-  Object.hasOwn(eventCodes, code) ? eventCodes[code as EventCode] : undefined;
+  Object.hasOwn(eventCodes, code) ? eventCodes[code as keyof typeof eventCodes] : undefined;
 
 export const isEventCode = (code: string): code is EventCode => rowOf(code) !== undefined;
-
-/** Returns the severity of an event; `warn` for an event of a later version, which this version does not know. */
-export const levelOf = (code: string): EventLevel => rowOf(code)?.level ?? 'warn';
 
 /** Log command that only tells all nodes of an event that one node saw, `count` times since its last report. */
 export interface EventCommand {
@@ -328,7 +333,3 @@ export interface EventCommand {
 
 /** Whether the node that sees the event reports it to all others. */
 export const isReported = (code: string): boolean => rowOf(code)?.scope === 'reported';
-
-/** Whether an event is at least as severe as a level. */
-export const isAtLeast = (code: string, level: EventLevel): boolean =>
-  eventLevels.indexOf(levelOf(code)) >= eventLevels.indexOf(level);

@@ -1,4 +1,5 @@
 import type { RaftOptions } from '../../../consensus/options.ts';
+import { type ModuleQuota } from '../../kernel/declared.ts';
 import { auditLimits } from './access/audit.ts';
 import type { EventLevel } from './event-codes.ts';
 import { type TaskLimits, taskLimits } from './task-limits.ts';
@@ -263,8 +264,6 @@ export type ConsensusLimits = Partial<
 /** The `limits` on queues and tables that the simulator lowers, as its runs are too small to reach them. */
 export type Quotas = Readonly<
   Record<
-    | 'kvKeysMax'
-    | 'kvBytesMax'
     | 'branchesMax'
     | 'tasksPendingMax'
     | 'tasksPendingBytesMax'
@@ -284,7 +283,8 @@ export type Quotas = Readonly<
         | 'branchesKeptMax'
         | 'heldBytesMax'
         | 'typesMax'
-        | 'viaMax',
+        | 'viaMax'
+        | ModuleQuota,
         number
       >
     >
@@ -445,7 +445,6 @@ export const limits = {
   /** Number of audit events kept in the cluster state: members that joined or left, changes of voters, recoveries. */
   auditMax: 500,
   auditDetailsMax: 2_000,
-  tokensMax: 1_000,
   typesMax: 256,
   groupsMax: 1_000,
   /** Number of versions of a type's code that agents run or may be rolled back to. */
@@ -553,13 +552,6 @@ export const limits = {
   /** Number of command outcomes kept for each member, in case the member asks again. */
   resultsOfSessionMax: 4_096,
   contactsMax: 5_120,
-  kvKeysMax: 10_000,
-  kvKeyLengthMax: 256,
-  kvValueBytesMax: 64 * 1024,
-  /** Total size of keys and values. */
-  kvBytesMax: 16 * 1024 * 1024,
-  /** Number of keys in one answer. */
-  kvListMax: 1_000,
 } as const;
 
 /**

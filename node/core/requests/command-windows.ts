@@ -1,3 +1,4 @@
+import { noModules, type Registry } from '../../kernel/registry.ts';
 import type { Context } from '../interface/context.ts';
 import type { Operation } from '../interface/operation.ts';
 import { encodeOperation } from '../interface/operation-codec.ts';
@@ -14,14 +15,16 @@ interface Command {
  */
 export class CommandWindows<Pending extends Command> {
   readonly #context: Context;
+  readonly #modules: Registry;
   readonly #windows: SendWindows;
   readonly #dispatch: (command: Pending) => void;
   /** The window of each command. `served`: it has had its turn, but was not sent yet, as when its time is up. */
   readonly #places = new Map<Pending, { node: NodeId; status: 'waiting' | 'served' | 'sent' }>();
 
   /** `dispatch` is called for a command that has waited, when there is room. */
-  constructor(context: Context, dispatch: (command: Pending) => void) {
+  constructor(context: Context, dispatch: (command: Pending) => void, modules = noModules) {
     this.#context = context;
+    this.#modules = modules;
     this.#dispatch = dispatch;
     this.#windows = new SendWindows(context, () => context.settings.operationTimeoutMs / 3);
   }
@@ -32,10 +35,15 @@ export class CommandWindows<Pending extends Command> {
     if (place?.node === node && place.status !== 'served') return place.status === 'sent';
     this.leave(command);
     if (node === this.#context.self) return true;
-    const hasRoom = this.#windows.take(node, command, encodeOperation(command.operation).byteLength, () => {
-      this.#places.set(command, { node, status: 'served' });
-      this.#dispatch(command);
-    });
+    const hasRoom = this.#windows.take(
+      node,
+      command,
+      encodeOperation(command.operation, this.#modules).byteLength,
+      () => {
+        this.#places.set(command, { node, status: 'served' });
+        this.#dispatch(command);
+      },
+    );
     this.#places.set(command, { node, status: hasRoom ? 'sent' : 'waiting' });
     return hasRoom;
   }

@@ -1,4 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
+import { type ModuleOperation } from '../../kernel/declared.ts';
+import { type RunningModules } from '../../kernel/module.ts';
+import { noModules, type OperationKind, type Registry } from '../../kernel/registry.ts';
 import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';
 import { askFork, keeperOf } from '../branches/forks.ts';
@@ -26,22 +29,18 @@ import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';
 import type { Peers } from '../membership/peers.ts';
-import { checkAccountName, checkAccountPassword, checkAccounts, checkAddAccount } from '../model/access/account.ts';
 import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { kindOf as kindOfTask } from '../model/task-id.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import type { Sites } from '../sites/sites.ts';
 import { isCreatedOnUse, isPending } from '../state-machine/agent-silence.ts';
-import { accountsIn } from '../state-machine/appliers/account-apply.ts';
 import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
-import { tokensIn } from '../state-machine/appliers/token-apply.ts';
 import { whyClusterPaused } from '../state-machine/pauses.ts';
 import { atSite } from '../state-machine/sites/site-names.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
 import { invitationKey, invitationViews, invite, redeemInvitation, withdrawInvitation } from './access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from './access/keys.ts';
-import { changeAccounts } from './accounts.ts';
 import { backupChecks } from './backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from './backup/backup-schedule.ts';
 import type { Restores } from './backup/restores.ts';
@@ -57,14 +56,12 @@ import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
 import type { HubParts } from './hub/parts.ts';
-import { deleteKv, getKv, listKv, putKv } from './kv.ts';
 import type { Operator } from './operator.ts';
 import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
 import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
 import * as site from './sites/site-requests.ts';
 import { callWithEntryNodes } from './sites/waiting-at-home.ts';
 import { setTimeouts } from './timeouts.ts';
-import { listToken, revokeToken } from './tokens.ts';
 import { reportWork } from './unfinished-work.ts';
 import type { Views } from './views.ts';
 import { nextWebhookEvents } from './webhook-feed.ts';
@@ -95,6 +92,7 @@ export interface Parts {
   restores: Restores;
   lender: Lender;
   sites: Sites;
+  features: RunningModules;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
   /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
@@ -121,13 +119,15 @@ export interface RequestInfo {
  * serial number. `readsAgent`, `changesAgent`: concerns one agent, and is carried out at its host or at a keeper of its
  * forks.
  */
-type Does = 'readsState' | 'changesLog' | 'readsAgent' | 'changesAgent' | 'other';
+export type Does = 'readsState' | 'changesLog' | 'readsAgent' | 'changesAgent' | 'other';
 
 /** Finds the node that can carry out an operation, as far as this node knows; undefined if there is none now. */
 type Target<T extends OperationType> = (operation: OperationOf<T>, at: Parts, tries: number) => NodeId | undefined;
 
+type Check = (fields: Fields, modules: Registry) => string | undefined;
+
 interface Kind<T extends OperationType> {
-  check: check.Check;
+  check: Check;
   /** `leader`: only a leader that has applied its whole log can carry out the operation. */
   target: 'leader' | 'self' | Target<T>;
   does: Does;
@@ -150,7 +150,7 @@ const found = <T extends OperationType>(result: Results[T] | undefined, error: (
  * A query that is answered from the replicated state. `target` has the answer if the request asks for no consistency.
  */
 function query<T extends QueryType>(
-  fields: check.Check,
+  fields: Check,
   target: Kind<T>['target'],
   read: (operation: OperationOf<T>, at: Parts) => Outcome<T>,
 ): Kind<T> {
@@ -158,7 +158,8 @@ function query<T extends QueryType>(
     check: fields,
     target,
     does: 'readsState',
-    handle: (operation, at, _info, done) => done(withAge(read(operation, at), consistencyOf(operation), at)),
+    handle: (operation, at, _info, done) =>
+      done(withAge(read(operation, at), (operation as OperationOf<QueryType>).consistency, at)),
   };
 }
 
@@ -178,7 +179,7 @@ function withAge<T extends QueryType>(
 
 /** A command, which the leader writes into the log. */
 function command<T extends OperationType>(
-  fields: check.Check,
+  fields: Check,
   perform: (at: Parts, operation: OperationOf<T>, by: Serial, done: Done<T>) => void,
 ): Kind<T> {
   return {
@@ -242,8 +243,8 @@ const agentQuery = query<'agent'>(check.checkAgentQuery, 'self', ({ agent }, { v
   found(siteAgentView(decisions.state, agent) ?? views.agent(agent), () => errors.agentUnknown({ agent })),
 );
 
-/** Everything that users can ask: who carries it out, and how. A new operation is a new entry. */
-const table: { readonly [T in OperationType]: Kind<T> } = {
+/** The operations that belong to no module: who carries them out, and how. */
+const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {
   status: query(check.checkConsistency, 'self', (_, { context, views }) => ({
     ok: true,
     result: views.status(context.out.cluster),
@@ -303,17 +304,6 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
     ({ node }, { views }) => ({ ok: true, result: { waitsFor: views.whyUnsettled(node) ?? '' } }),
   ),
   plan: query(check.checkPlan, 'leader', ({ asked }, { views }) => views.plan(asked)),
-  kvGet: {
-    ...query<'kvGet'>(check.checkKvGet, 'leader', ({ key }, { decisions }) => getKv(decisions.state, key)),
-    isUrgent: true,
-  },
-  kvList: {
-    ...query<'kvList'>(check.checkKvList, 'leader', (operation, { decisions }) => ({
-      ok: true,
-      result: listKv(decisions.state, operation),
-    })),
-    isUrgent: true,
-  },
 
   deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
   delete: command(check.checkDelete, ({ operator }, ...info) => operator.delete(...info)),
@@ -338,22 +328,9 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
   removeNode: command(check.checkRemoveNode, ({ operator }, ...info) => operator.removals.remove(...info)),
   applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
-  accounts: query(checkAccounts, 'leader', ({ name }, { decisions }) => ({
-    ok: true,
-    result: accountsIn(decisions.state, name),
-  })),
-  addAccount: command<'addAccount'>(checkAddAccount, changeAccounts),
-  setAccountPassword: command<'setAccountPassword'>(checkAccountPassword, changeAccounts),
-  removeAccount: command<'removeAccount'>(checkAccountName, changeAccounts),
   keys: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: keysView(at) })),
   rotateKey: command(checkRotateKey, rotateKey),
   retireKeys: command(checkRetireKeys, retireKeys),
-  tokens: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
-    ok: true,
-    result: tokensIn(decisions.state),
-  })),
-  listToken: command(check.checkListToken, listToken),
-  revokeToken: command(check.checkRevokeToken, ({ decisions }, ...info) => revokeToken(decisions, ...info)),
   timeouts: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
     ok: true,
     result: decisions.timeouts.view(decisions.raft),
@@ -362,14 +339,6 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   orderRebalance: command(check.checkRebalanceWish, ({ operator }, ...info) => operator.orderRebalance(...info)),
   reportEvent: command(check.checkReportEvent, ({ operator }, ...info) => operator.reportEvent(...info)),
   forkDelete: command(check.checkFork, ({ operator }, ...info) => operator.deleteFork(...info)),
-  kvPut: {
-    ...command<'kvPut'>(check.checkKvPut, ({ decisions }, ...info) => putKv(decisions, ...info)),
-    isUrgent: true,
-  },
-  kvDelete: {
-    ...command<'kvDelete'>(check.checkKvWrite, ({ decisions }, ...info) => deleteKv(decisions, ...info)),
-    isUrgent: true,
-  },
 
   register: command(registrantChecks.register, ({ operator }, ...info) => operator.registry.register(...info)),
   deregister: command(registrantChecks.deregister, ({ operator }, ...info) => operator.registry.deregister(...info)),
@@ -625,69 +594,101 @@ const table: { readonly [T in OperationType]: Kind<T> } = {
   },
 };
 
-/** The entry of an operation. TypeScript cannot relate the type of an operation to that of its entry by itself. */
-const kindOf = (operation: Pick<Operation, 'type'>): Kind<OperationType> =>
-  table[operation.type] as unknown as Kind<OperationType>;
+type AnyKind = Kind<OperationType>;
 
-/** The consistency that a query asks for. */
-const consistencyOf = (operation: Operation): Consistency | undefined =>
-  whatDoes(operation) === 'readsState' ? (operation as OperationOf<QueryType>).consistency : undefined;
-
-/** What an operation does; see `Does`. */
-export const whatDoes = (operation: Pick<Operation, 'type'>): Does => kindOf(operation).does;
-
-/**
- * Whether an operation changes the log, and therefore has to take effect once per serial number. The other operations
- * may safely run twice; tasks have ids of their own.
- */
-export const changesLog = (operation: Pick<Operation, 'type'>): boolean => whatDoes(operation) === 'changesLog';
-
-/** Whether an operation changes the cluster, so that the audit trail wants to know who asked. */
-export const isAudited = (operation: Pick<Operation, 'type'>): boolean =>
-  changesLog(operation) || operation.type === 'lead';
-
-/** Whether the answer to an operation need not wait for this node's disk. */
-export const isUrgent = (operation: Pick<Operation, 'type'>): boolean => kindOf(operation).isUrgent === true;
-
-/** The node that can carry out the operation, as far as this one knows; undefined if there is none at the moment. */
-export function targetOf(operation: Operation, at: Parts, tries: number): NodeId | undefined {
-  const consistency = consistencyOf(operation);
-  if (consistency !== undefined) return consistency === 'stale' ? at.context.self : leaderOf(at);
-  const { target } = kindOf(operation);
-  if (target === 'leader') return leaderOf(at);
-  return target === 'self' ? at.context.self : target(operation, at, tries);
+/** The entry for an operation of a module. */
+function entryFor({ kind, check: fields, runsOn = 'leader', isUrgent }: OperationKind): AnyKind {
+  const entries = {
+    query: () =>
+      query(fields, runsOn, (operation, at) => at.features.query(operation) as Outcome<QueryType>) as AnyKind,
+    command: () => command(fields, (at, operation, by, done) => at.features.command(operation, by, done)),
+    call: (): AnyKind => ({
+      check: fields,
+      target: runsOn,
+      does: 'other',
+      handle: (operation, at, { request }, done) => at.features.call(operation, request, done),
+    }),
+  };
+  return { ...entries[kind](), ...(isUrgent && { isUrgent }) };
 }
 
-/** Whether only a leader that has applied its whole log may carry out the operation. */
-export function needsLeader(operation: Operation): boolean {
-  const { does, target } = kindOf(operation);
-  if (does !== 'readsState') return target === 'leader';
-  const consistency = consistencyOf(operation);
-  return consistency === 'leader' || consistency === 'linearizable';
-}
+/** All operations of a program: those of the table above, and those of its modules. */
+export class Operations {
+  readonly #modules: Registry;
+  readonly #entries = new Map(Object.entries(table) as [string, AnyKind][]);
 
-/** Carries out an operation on this node, or answers why that is not possible. */
-export const handle = (operation: Operation, at: Parts, info: RequestInfo, done: (outcome: Outcome) => void): void =>
-  kindOf(operation).handle(operation, at, info, done);
-
-/**
- * Validates an operation from a user or another node. Returns the problem, or undefined when the operation is valid.
- */
-export function validate(operation: Operation): string | undefined {
-  if (!Object.hasOwn(table, operation.type)) return `unknown operation "${String(operation.type)}"`;
-  const field = kindOf(operation).check(operation as unknown as Fields);
-  return field === undefined ? undefined : `${operation.type} has a wrong ${field}`;
-}
-
-/** Decodes and validates an operation that another node forwarded. */
-export function checkOperation(bytes: Uint8Array): { ok: true; operation: Operation } | { ok: false; reason: string } {
-  let operation: Operation;
-  try {
-    operation = decodeOperation(bytes);
-  } catch (error) {
-    return { ok: false, reason: String(error) };
+  constructor(modules = noModules) {
+    this.#modules = modules;
+    for (const [type, declared] of modules.operations) {
+      if (this.#entries.has(type)) throw new Error(`The kernel has an operation "${type}". Choose another name.`);
+      this.#entries.set(type, entryFor(declared));
+    }
   }
-  if (typeof operation !== 'object' || operation === null) return { ok: false, reason: 'it is not an operation' };
-  const reason = validate(operation);
-  return reason === undefined ? { ok: true, operation } : { ok: false, reason };
+
+  #entryOf({ type }: Operation): AnyKind {
+    return this.#entries.get(type) as AnyKind;
+  }
+
+  /** The consistency that a query asks for. */
+  #consistencyOf(operation: Operation): Consistency | undefined {
+    return this.whatDoes(operation) === 'readsState' ? (operation as OperationOf<QueryType>).consistency : undefined;
+  }
+
+  /** What an operation does; undefined for an unknown one. */
+  whatDoes({ type }: Operation): Does | undefined {
+    return this.#entries.get(type)?.does;
+  }
+
+  /** Whether an operation changes the cluster, so that the audit trail wants to know who asked. */
+  isAudited(operation: Operation): boolean {
+    return this.whatDoes(operation) === 'changesLog' || operation.type === 'lead';
+  }
+
+  /** Whether the answer to an operation need not wait for this node's disk. */
+  isUrgent(operation: Operation): boolean {
+    return this.#entryOf(operation).isUrgent === true;
+  }
+
+  /** The node that can carry out the operation, as far as this one knows; undefined if there is none at the moment. */
+  targetOf(operation: Operation, at: Parts, tries: number): NodeId | undefined {
+    const consistency = this.#consistencyOf(operation);
+    if (consistency !== undefined) return consistency === 'stale' ? at.context.self : leaderOf(at);
+    const { target } = this.#entryOf(operation);
+    if (target === 'leader') return leaderOf(at);
+    return target === 'self' ? at.context.self : target(operation, at, tries);
+  }
+
+  /** Whether only a leader that has applied its whole log may carry out the operation. */
+  needsLeader(operation: Operation): boolean {
+    const { does, target } = this.#entryOf(operation);
+    if (does !== 'readsState') return target === 'leader';
+    const consistency = this.#consistencyOf(operation);
+    return consistency === 'leader' || consistency === 'linearizable';
+  }
+
+  /** Carries out an operation on this node, or answers why that is not possible. */
+  handle(operation: Operation, at: Parts, info: RequestInfo, done: Done): void {
+    this.#entryOf(operation).handle(operation, at, info, done);
+  }
+
+  /** Returns what is wrong with an operation, or undefined. A node calls this once for each operation that reaches it. */
+  validate(operation: Operation): string | undefined {
+    const entry = this.#entries.get(operation.type);
+    if (entry === undefined) return `unknown operation "${String(operation.type)}"`;
+    const field = entry.check(operation as unknown as Fields, this.#modules);
+    return field === undefined ? undefined : `${operation.type} has a wrong ${field}`;
+  }
+
+  /** Decodes and validates an operation that another node forwarded. */
+  decode(bytes: Uint8Array): { ok: true; operation: Operation } | { ok: false; reason: string } {
+    let operation: Operation;
+    try {
+      operation = decodeOperation(bytes, this.#modules);
+    } catch (error) {
+      return { ok: false, reason: String(error) };
+    }
+    if (typeof operation !== 'object' || operation === null) return { ok: false, reason: 'it is not an operation' };
+    const reason = this.validate(operation);
+    return reason === undefined ? { ok: true, operation } : { ok: false, reason };
+  }
 }

@@ -5,7 +5,7 @@ import { limits } from '../model/settings.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson, whyIn } from '../primitives/text.ts';
 import type { MessageOf } from '../wire/message.ts';
-import { whatDoes } from './operation-table.ts';
+import { type Does } from './operation-table.ts';
 
 /** Marks a result that is only bytes, which travel as they are. No JSON begins with it. */
 const bytesMark = 0;
@@ -36,9 +36,9 @@ export function decodeOutcome(bytes: Uint8Array): Outcome | undefined {
  * The answer in place of an outcome that does not fit a frame. A command may have taken effect, so it is not reported
  * as failed.
  */
-export function tooLargeToTell(operation: Operation): Outcome {
+export function tooLargeToTell(operation: Operation, does: Does | undefined): Outcome {
   const error =
-    whatDoes(operation) === 'readsState'
+    does === 'readsState'
       ? errors.answerTooLarge({ bytesMax: limits.answerBytesMax })
       : errors.outcomeUnknown({ what: `${operation.type} command` });
   return refusal(error);

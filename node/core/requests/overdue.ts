@@ -2,10 +2,11 @@ import type { Operation } from '../interface/operation.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
 import { whySilent } from '../state-machine/agent-silence.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
-import { changesLog, whatDoes } from './operation-table.ts';
+import { type Does } from './operation-table.ts';
 
 interface Overdue {
   operation: Operation;
+  does: Does;
   ttlMs: number;
   /** How often the operation was sent to a node. */
   tries: number;
@@ -33,7 +34,7 @@ export function whyOverdue(
   state: ClusterState,
   { cluster, leader, isMember }: Knowing,
 ): ConclaveError {
-  const { operation, ttlMs, tries, isToHost, isBehind, isUnsentTask } = overdue;
+  const { operation, does, ttlMs, tries, isToHost, isBehind, isUnsentTask } = overdue;
   if (operation.type === 'task') {
     const why = whySilent(state, operation.agent);
     const what = `Task "${operation.task}" of agent "${operation.agent}"`;
@@ -44,8 +45,7 @@ export function whyOverdue(
   }
   // A node that knows no cluster has never sent anything to a leader.
   if (tries === 0 && cluster === '') return errors.notMember({});
-  if (tries === 0 && changesLog(operation) && leader !== '' && !isMember) return errors.notMember({});
-  const does = whatDoes(operation);
+  if (tries === 0 && does === 'changesLog' && leader !== '' && !isMember) return errors.notMember({});
   const isForAgent = does === 'readsAgent' || does === 'changesAgent';
   if (isForAgent && (tries === 0 ? leader !== '' : does === 'readsAgent')) {
     const { agent } = operation as Operation & { agent: string };
@@ -61,9 +61,13 @@ export function whyOverdue(
  * The error for an unknown outcome. A request with an id that its user chose can be sent again; for all others, the
  * user has to look at the cluster.
  */
-export function outcomeUnknown({ operation, ttlMs }: Pick<Overdue, 'operation' | 'ttlMs'>): ConclaveError {
+export function outcomeUnknown({
+  operation,
+  does,
+  ttlMs,
+}: Pick<Overdue, 'operation' | 'does' | 'ttlMs'>): ConclaveError {
   const { type } = operation;
-  const hasId = 'request' in operation ? operation.request !== undefined : !changesLog(operation);
+  const hasId = 'request' in operation ? operation.request !== undefined : does !== 'changesLog';
   if (!hasId) return errors.outcomeUnknown({ what: `${type} command` });
   return errors.deadlineExceeded({ what: `The request to ${type}`, ttlMs });
 }

@@ -21,7 +21,6 @@ import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
 import { whyPaused } from '../state-machine/pauses.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
-import { whyRevoked } from './access/revoked-tokens.ts';
 import { CommandWindows } from './command-windows.ts';
 import { refuseInLog } from './conclusion.ts';
 import { EntryNodes, waitingTasksOf } from './entry-nodes.ts';
@@ -29,18 +28,13 @@ import { HostAsks } from './host-asks.ts';
 import { LineQueues } from './line-queues.ts';
 import {
   branchHostOf,
-  changesLog,
-  checkOperation,
-  handle,
+  type Does,
   isKnown,
   isThere,
-  isUrgent,
-  needsLeader,
+  Operations,
   type Parts,
   type RequestInfo,
-  targetOf,
   taskHostOf,
-  whatDoes,
 } from './operation-table.ts';
 import { decodeOutcome, encodeOutcome, markedBy, outcomeOf, tooLargeToTell, unknownTask } from './outcome-codec.ts';
 import { outcomeUnknown, whyOverdue } from './overdue.ts';
@@ -83,6 +77,7 @@ interface PendingOperation {
   /** Tells this operation from earlier ones of this node for a task of the same id. */
   number: number;
   operation: Operation;
+  does: Does;
   /** Context of the first request, if that is traced. It travels beside the operation, and is no part of its content. */
   trace: TraceContext | undefined;
   /** Who asked for a change; it travels beside the operation as well. */
@@ -151,11 +146,11 @@ const wasSentBefore = ({ tries, triesUnsent }: PendingOperation): boolean => tri
  * have taken effect, or may arrive when the agent or task exists.
  */
 const hidesAttempt = (
-  { operation, site, tries, triesUnsent, triesRefused }: PendingOperation,
+  { operation, does, site, tries, triesUnsent, triesRefused }: PendingOperation,
   code: ErrorCode,
 ): boolean =>
   (code === 'agentUnknown' || (code === 'taskUnknown' && operation.type === 'taskCancel' && site === undefined)) &&
-  whatDoes(operation) === 'changesAgent' &&
+  does === 'changesAgent' &&
   tries - triesUnsent - triesRefused > 1;
 
 /** Errors worth a retry: another node, or this one a moment later, may have a better answer. */
@@ -185,6 +180,7 @@ const attemptRefused = (error: ErrorBody, mayHaveHappened: boolean): Outcome => 
  */
 export class Requests {
   readonly routes: Routes;
+  readonly operations: Operations;
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #peers: Peers;
@@ -221,12 +217,17 @@ export class Requests {
     this.#context = init.context;
     this.#decisions = init.decisions;
     this.#peers = init.peers;
+    this.operations = new Operations(init.decisions.state.modules);
     this.#events = init.events;
     this.#receiverOf = init.receiverOf;
     this.#lastNumber = textHash(init.context.start);
     this.#room = new RequestRoom(init.context.settings.agentEntryMax, init.context.settings.quotas);
     this.routes = new Routes(init.context, init.decisions, init.peers);
-    this.#commandWindows = new CommandWindows(init.context, (pending) => this.#dispatch(pending));
+    this.#commandWindows = new CommandWindows(
+      init.context,
+      (pending) => this.#dispatch(pending),
+      init.decisions.state.modules,
+    );
     const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
     const peers = {
@@ -341,6 +342,7 @@ export class Requests {
       id: asker.isRelayed ? this.#newId() : request,
       number: ++this.#lastNumber,
       operation,
+      does: this.operations.whatDoes(operation) as Does,
       trace: asker.trace,
       requester: asker.requester,
       askers: new Map([[request, asker]]),
@@ -380,17 +382,18 @@ export class Requests {
     if (away !== undefined) return this.#sendToSite(pending, away);
     // An earlier attempt may have taken effect, so this node refuses only what it has never sent.
     if (pending.tries === 0) {
-      const error = whyRevoked(state, operation, pending.requester) ?? whyNotAtSite(state, operation);
+      const error = this.#whyUnauthorized(operation, pending.requester) ?? whyNotAtSite(state, operation);
       if (error !== undefined) return this.#end(pending, refusal(error));
     }
-    const target = targetOf(operation, this.#parts, pending.tries);
+    const target = this.operations.targetOf(operation, this.#parts, pending.tries);
     pending.isToHost = operation.type === 'task' && this.#findsHost(pending, operation, target);
     if (pending.isToHost) return this.#sendToHost(pending, operation as TaskOperation);
     if (target === undefined || this.routes.hopTo(target) === undefined) return;
-    if (changesLog(operation) && !this.#commandWindows.admits(pending, target)) return;
-    const by = changesLog(operation) ? this.#numberOf(pending) : undefined;
+    const changesLog = pending.does === 'changesLog';
+    if (changesLog && !this.#commandWindows.admits(pending, target)) return;
+    const by = changesLog ? this.#numberOf(pending) : undefined;
     // Until this node is a member, a second attempt could not be told from the first.
-    if (by === undefined && changesLog(operation)) return;
+    if (by === undefined && changesLog) return;
     this.#send(pending, target, this.#forThisTry(pending), by);
   }
 
@@ -399,7 +402,7 @@ export class Requests {
     const { name: site, link, sinceMs } = away.site;
     pending.isToHost = false;
     if (link === undefined) {
-      const mayHaveHappened = whatDoes(pending.operation) === 'changesAgent' && pending.firstSentMs !== undefined;
+      const mayHaveHappened = pending.does === 'changesAgent' && pending.firstSentMs !== undefined;
       return this.#end(pending, refusal(errors.siteUnreachable({ site, sinceMs, mayHaveHappened })));
     }
     if (this.routes.hopTo(link.node) === undefined) return;
@@ -433,7 +436,7 @@ export class Requests {
     const { session, serial, lowest } = by ?? { session: '', serial: 0, lowest: 0 };
     const body = {
       request,
-      operation: encodeOperation(now),
+      operation: encodeOperation(now, this.#decisions.state.modules),
       session,
       serial,
       lowest,
@@ -585,8 +588,8 @@ export class Requests {
   }
 
   #carryOut(operation: Operation, info: RequestInfo, done: Done): void {
-    if (needsLeader(operation)) this.#lead(operation, info, done);
-    else handle(operation, this.#parts, info, done);
+    if (this.operations.needsLeader(operation)) this.#lead(operation, info, done);
+    else this.operations.handle(operation, this.#parts, info, done);
   }
 
   /**
@@ -605,13 +608,20 @@ export class Requests {
     } else done(refusal(errors.notLeader({ leader })));
   }
 
-  /** Refuses a change with a revoked token. A command that was decided before keeps its result. */
+  #whyUnauthorized(operation: Operation, requester: RequesterLine | undefined): ConclaveError | undefined {
+    // The note of a run records a change that has happened, which the audit trail must not miss.
+    return requester === undefined || operation.type === 'noteRun'
+      ? undefined
+      : this.#parts.features.authorize(requester);
+  }
+
+  /** Refuses a change that a module does not authorize. A command that was decided before keeps its result. */
   #handleAsLeader(operation: Operation, info: RequestInfo, done: Done): void {
     const { state } = this.#decisions;
     const { by, requester } = info;
-    const error = whyRevoked(state, operation, requester);
+    const error = this.#whyUnauthorized(operation, requester);
     if (error === undefined || (by !== undefined && state.isDecided({ ...by, requester })))
-      handle(operation, this.#parts, info, done);
+      this.operations.handle(operation, this.#parts, info, done);
     else if (by === undefined) done(refusal(error));
     else refuseInLog(this.#decisions, error, by, done);
   }
@@ -651,7 +661,7 @@ export class Requests {
   #inViewOfSite(pending: PendingOperation, answer: Outcome): Outcome {
     const { operation, site, wasAtSite } = pending;
     const isRepeated = wasSentBefore(pending) || 'sentBeforeMs' in operation;
-    const mayHaveHappened = whatDoes(operation) === 'changesAgent' && isRepeated;
+    const mayHaveHappened = pending.does === 'changesAgent' && isRepeated;
     if (site !== undefined)
       return outcomeFromSite(operation as CrossingOperation, site, answer as Outcome<'siteCall'>, mayHaveHappened);
     const isGone = wasAtSite && !answer.ok && answer.error.code === 'agentUnknown';
@@ -671,10 +681,7 @@ export class Requests {
     else if (!outcome.ok && hidesAttempt(pending, outcome.error.code))
       this.#end(pending, refusal(errors.outcomeUnknown({ what: 'request' })));
     else if (!outcome.ok && outcome.error.code === 'outcomeUnknown' && pending.operation.type !== 'task')
-      this.#end(
-        pending,
-        refusal(outcomeUnknown({ operation: pending.operation, ttlMs: this.#ttlOf(pending.operation) })),
-      );
+      this.#end(pending, refusal(outcomeUnknown({ ...pending, ttlMs: this.#ttlOf(pending.operation) })));
     else this.#end(pending, outcome);
   }
 
@@ -692,7 +699,7 @@ export class Requests {
 
   #wentToFormerLeader({ operation, sentTo, site }: PendingOperation): boolean {
     const { leader } = this.#decisions;
-    return leader !== '' && sentTo !== leader && site === undefined && needsLeader(operation);
+    return leader !== '' && sentTo !== leader && site === undefined && this.operations.needsLeader(operation);
   }
 
   /**
@@ -700,9 +707,9 @@ export class Requests {
    * on its way, may still take effect.
    */
   #isWorthRetry(pending: PendingOperation, code: ErrorCode): boolean {
-    const { by, sentTo, operation } = pending;
+    const { by, sentTo } = pending;
     if (retried.includes(code)) return true;
-    if (code !== 'backlogFull' || (by === undefined && whatDoes(operation) !== 'changesAgent')) return false;
+    if (code !== 'backlogFull' || (by === undefined && pending.does !== 'changesAgent')) return false;
     return wasSentBefore(pending) || (by !== undefined && sentTo !== this.#context.self);
   }
 
@@ -714,13 +721,14 @@ export class Requests {
     { request, operation, session, serial, lowest, trace, requester }: MessageOf<'forward'>,
     hop = from,
   ): void {
-    const checked = checkOperation(operation);
+    const checked = this.operations.decode(operation);
     const reply = (outcome: Outcome): void => {
       const body = encodeOutcome(outcome);
-      if (checked.ok && body.byteLength > limits.answerBytesMax) return reply(tooLargeToTell(checked.operation));
+      if (checked.ok && body.byteLength > limits.answerBytesMax)
+        return reply(tooLargeToTell(checked.operation, this.operations.whatDoes(checked.operation)));
       const { out } = this.#context;
       const answer = routedMessage({ type: 'answer', body: { request, ok: outcome.ok, body } }, from, hop);
-      if (checked.ok && isUrgent(checked.operation)) out.sendUrgent(hop, answer);
+      if (checked.ok && this.operations.isUrgent(checked.operation)) out.sendUrgent(hop, answer);
       else out.send(hop, answer);
     };
     const by = serial > 0 ? { session, serial, lowest } : undefined;
@@ -866,7 +874,7 @@ export class Requests {
     // host behind a broken link is gone.
     for (const pending of this.#pendingOperations.values()) {
       const { operation, sentTo, via, isToHost } = pending;
-      const isFor = 'agent' in operation && operation.agent === agent && !changesLog(operation);
+      const isFor = 'agent' in operation && operation.agent === agent && pending.does !== 'changesLog';
       if (!isFor) continue;
       pending.retriesAtOnce = 0;
       if ((sentTo === undefined || via !== undefined) && !isToHost) this.#dispatch(pending);
@@ -906,7 +914,7 @@ export class Requests {
         if (nowMs < asker.deadlineMs) continue;
         pending.others.delete(request);
         this.#room.leave(operation);
-        asker.done(refusal(outcomeUnknown({ operation, ttlMs: asker.ttlMs })));
+        asker.done(refusal(outcomeUnknown({ operation, does: pending.does, ttlMs: asker.ttlMs })));
       }
       if (pending.via !== undefined && !this.#decisions.state.isAlive(pending.sentTo ?? '')) pending.sentTo = undefined;
       const lasting = this.#whyNoWait(pending);

@@ -1,6 +1,6 @@
 import { frameBytesMax } from '../interface/codec.ts';
 import { isAccount, isReceipt, isSiteCall } from '../interface/site-checks.ts';
-import { type ErrorBody, type ErrorCode, errorCodes } from '../model/errors.ts';
+import { type ErrorBody, errors } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { Account, Receipt, SiteCall } from '../model/sites/account.ts';
 import { type Fields, isObject } from '../primitives/plain-json.ts';
@@ -54,7 +54,7 @@ function isOutcome(outcome: unknown): boolean {
   const { ok, value, error } = outcome;
   if (ok === true) return isObject(value);
   if (ok !== false || !isObject(error) || JSON.stringify(error).length > errorLengthMax) return false;
-  return errorCodes.includes(error.code as ErrorCode) && typeof error.message === 'string' && isObject(error.details);
+  return Object.hasOwn(errors, String(error.code)) && typeof error.message === 'string' && isObject(error.details);
 }
 
 export const siteFrames: Checks<SiteFrame> = {

@@ -22,7 +22,9 @@ export const accepted = (
 /** The result of a command that has no event. */
 export const unreported: Applied = { ok: true, kind: '', text: '', details: {}, agents: [] };
 
-export const refuse = (reason: string): Applied => ({ ok: false, error: errors.commandInvalid({ reason }) });
+export const rejected = (error: ConclaveError): Applied => ({ ok: false, error });
+
+export const refuse = (reason: string): Applied => rejected(errors.commandInvalid({ reason }));
 
 /**
  * The result of a command as its session keeps it, to answer the same command again. `index`: log index at which the

@@ -2,6 +2,8 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import { offers } from '../../../strategies/capability.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
+import { type ModuleCommand } from '../../kernel/declared.ts';
+import { type SliceOwner } from '../../kernel/registry.ts';
 import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { epochHistoryAfter } from '../model/branch.ts';
@@ -28,7 +30,6 @@ import { keyAppliers } from './access/key-apply.ts';
 import { removalAppliers } from './access/removal-apply.ts';
 import { type Applied, accepted, refuse, unreported } from './applied.ts';
 import { applyAcceptLoss, whyOvertaken } from './appliers/accept-loss-apply.ts';
-import { accountAppliers } from './appliers/account-apply.ts';
 import { backupAppliers } from './appliers/backup-apply.ts';
 import { branchAppliers } from './appliers/branch-apply.ts';
 import { crashLoopAppliers } from './appliers/crash-loop-apply.ts';
@@ -38,14 +39,12 @@ import { gatewayAppliers } from './appliers/gateway-apply.ts';
 import { goneMembersAppliers } from './appliers/gone-members-apply.ts';
 import { forgetGroup, groupAppliers, setGroup, whyNotGroup, whyNotGrow, whyNotShrink } from './appliers/group-apply.ts';
 import { applyJoin } from './appliers/join-apply.ts';
-import { kvAppliers } from './appliers/kv-apply.ts';
 import { migrationAfterPlacement, migrationAppliers, needsAfterPlacement } from './appliers/migration-apply.ts';
 import { notePlans, planAppliers, whyOutdated } from './appliers/plan-apply.ts';
 import { rebalanceAppliers } from './appliers/rebalance-apply.ts';
 import { registrantAppliers } from './appliers/registrant-apply.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './appliers/rollout-apply.ts';
 import { applyTimeoutsSet } from './appliers/timeouts-apply.ts';
-import { tokenAppliers } from './appliers/token-apply.ts';
 import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
 import { pauseAppliers } from './backup/pause-apply.ts';
@@ -66,7 +65,13 @@ import { topicsAppliers } from './topics.ts';
 import { oldestUnused, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
 import { asTarget } from './version-order.ts';
 
-type Appliers = { [K in CommandKind]: (state: ClusterState, command: CommandOf<K>, index: number) => Applied };
+type Appliers = {
+  [K in Exclude<CommandKind, ModuleCommand['kind']>]: (
+    state: ClusterState,
+    command: CommandOf<K>,
+    index: number,
+  ) => Applied;
+};
 
 /** Whether the event of an applied command says that the members of the cluster changed. */
 export const changesMembers = (kind: string): boolean => kind.startsWith('member') || kind === 'clusterRecovered';
@@ -76,15 +81,20 @@ export const changesMembers = (kind: string): boolean => kind.startsWith('member
  * every node. A command that no longer fits the state is refused here, whatever its proposer assumed.
  */
 export function apply(state: ClusterState, command: Command, index: number): Applied {
-  const applier = appliers[command.kind] as ((s: ClusterState, c: Command, i: number) => Applied) | undefined;
-  const run = () => applier?.(state, command, index) ?? refuse(`unknown kind of decision "${String(command.kind)}"`);
+  const run = () => applyKind(state, command, index) ?? refuse(`unknown kind of decision "${String(command.kind)}"`);
   const applied = Object.hasOwn(registrantAppliers, command.kind) ? evicting(state, run) : run();
   notePlans(state, command, index, applied);
   return applied;
 }
 
+function applyKind(state: ClusterState, command: Command, index: number): Applied | undefined {
+  const module = state.modules.commands.get(command.kind);
+  if (module === undefined) return appliers[command.kind as keyof Appliers]?.(state, command as never, index);
+  const slice = module.state && state.of(module as SliceOwner);
+  return module.apply?.[command.kind]?.(slice as never, command as never, index, state as never);
+}
+
 const appliers: Appliers = {
-  ...kvAppliers,
   ...drainAppliers,
   ...migrationAppliers,
   ...branchAppliers,
@@ -96,10 +106,8 @@ const appliers: Appliers = {
   ...closureAppliers,
   ...rebalanceAppliers,
   ...registrantAppliers,
-  ...accountAppliers,
   ...gatewayAppliers,
   ...backupAppliers,
-  ...tokenAppliers,
   ...goneMembersAppliers,
   ...invitationAppliers,
   ...removalAppliers,

@@ -1,3 +1,4 @@
+import { type Registry } from '../../kernel/registry.ts';
 import type { Report } from '../interface/effect.ts';
 import { limits } from '../model/settings.ts';
 
@@ -28,11 +29,6 @@ const rare: ReadonlySet<string> = new Set([
   'timeoutsChanged',
   'keyRotated',
   'keysRetired',
-  'accountAdded',
-  'accountPasswordSet',
-  'accountRemoved',
-  'tokenListed',
-  'tokenRevoked',
   'siteInvited',
   'siteJoined',
   'siteLeft',
@@ -48,6 +44,11 @@ const rare: ReadonlySet<string> = new Set([
  */
 export class Audit {
   #reports: Report[] = [];
+  readonly #modules: Registry;
+
+  constructor(modules: Registry) {
+    this.#modules = modules;
+  }
 
   get reports(): readonly Report[] {
     return this.#reports;
@@ -55,7 +56,7 @@ export class Audit {
 
   /** Adds a report if the audit keeps its kind. */
   add(report: Report): void {
-    if (!rare.has(report.kind)) return;
+    if (!rare.has(report.kind) && !this.#modules.events.get(report.kind)?.outlivesLog) return;
     const isLong = JSON.stringify(report.details).length > limits.auditDetailsMax;
     this.#reports.push(isLong ? { ...report, details: {} } : report);
     if (this.#reports.length <= limits.auditMax) return;

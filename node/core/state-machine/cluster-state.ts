@@ -1,7 +1,6 @@
 import { Sessions } from '../../../consensus/sessions.ts';
-import type { Account } from '../model/access/account.ts';
+import { noModules, type Registry, type Slice, type SliceOwner } from '../../kernel/registry.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
-import type { ListedToken } from '../model/access/listed-token.ts';
 import { type Attributed, retryIdOf } from '../model/access/requester.ts';
 import { isOvertaken } from '../model/agent-loss.ts';
 import type { NamedRequest, RememberedRequest } from '../model/asked-before.ts';
@@ -66,13 +65,6 @@ export interface DeletedAgent {
   awaitsFormerHost?: true;
 }
 
-/** The value of a key in the key-value space. */
-export interface KvRecord {
-  value: Uint8Array;
-  /** Log index of the key's last change. */
-  index: number;
-}
-
 /** A voter of the Raft configuration that was applied last. */
 export interface Voter {
   /** Log index of the configuration that made the member a voter. */
@@ -134,15 +126,11 @@ export class ClusterState {
    */
   readonly requests = new Map<string, RememberedRequest>();
   readonly retried = new RetriedCommands();
-  /** The accounts for the earlier system's login, by name. */
-  readonly accounts = new Map<string, Account>();
-  /** The tokens that can be revoked, by id. */
-  readonly tokens = new Map<string, ListedToken>();
   /** Undefined without a schedule. */
   backups: ScheduledBackups | undefined;
-  readonly audit = new Audit();
+  readonly audit: Audit;
   readonly trail = new AuditTrail();
-  readonly webhook = new WebhookBacklog();
+  readonly webhook: WebhookBacklog;
   readonly registrants = new RegistrantTable();
   /** The remote sites of this cluster, and the home of which it is a site. */
   readonly sites = new SiteTable();
@@ -154,15 +142,23 @@ export class ClusterState {
   rebalance: RebalanceOrders | undefined;
   /** Undefined until a timeout profile is chosen. */
   timeouts: ClusterTimeouts | undefined;
-  /** Keys and values that users store in the cluster. */
-  readonly kv = new Map<string, KvRecord>();
-  /** Size of the key-value space: characters of its keys plus bytes of its values. */
-  kvBytes = 0;
-  /** The limits of the program; not part of a snapshot. */
+  /** The modules' parts of the state, by the names of the modules. */
+  readonly slices: Record<string, Slice> = {};
+  /** The modules and the limits of the program; not part of a snapshot. */
+  readonly modules: Registry;
   quotas: Quotas;
 
-  constructor(quotas: Quotas = limits) {
+  constructor(modules = noModules, quotas: Quotas = limits) {
+    this.modules = modules;
     this.quotas = quotas;
+    this.audit = new Audit(modules);
+    this.webhook = new WebhookBacklog(modules);
+    for (const [name, module] of modules.slices) this.slices[name] = module.state(quotas);
+  }
+
+  /** The slice of a module that this state was made with. */
+  of<State extends Slice>({ name }: SliceOwner<State>): State {
+    return this.slices[name] as State;
   }
 
   /** Raft's index of the last entry that was applied. */

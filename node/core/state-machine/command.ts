@@ -1,10 +1,10 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { AccountCommand } from '../model/access/account.ts';
+import { type ModuleCommand } from '../../kernel/declared.ts';
+import { noModules, type Registry } from '../../kernel/registry.ts';
 import type { Change } from '../model/access/audit.ts';
 import type { InvitationCommand } from '../model/access/invitation.ts';
 import type { KeyCommand } from '../model/access/keys.ts';
-import type { TokenCommand } from '../model/access/listed-token.ts';
 import type { RemovalCommand } from '../model/access/removal.ts';
 import type { Attributed } from '../model/access/requester.ts';
 import type { AgentRecoverCommand } from '../model/agent-loss.ts';
@@ -21,7 +21,6 @@ import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReasonCommand } from '../model/exit-reason.ts';
 import type { RunNoteCommand } from '../model/flows/run-note.ts';
 import type { GroupCommand, GroupMark } from '../model/group.ts';
-import { decodeKvCommand, encodeKvCommand, isKvCommand, type KvCommand } from '../model/kv-command.ts';
 import type { MigrationCommand } from '../model/migration.ts';
 import type { PlanCommand } from '../model/plan.ts';
 import type { RebalanceCommand } from '../model/rebalance.ts';
@@ -133,19 +132,17 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | BranchCommand
   | RolloutCommand
   | CrashLoopCommand
-  | AccountCommand
   | GatewayCommand
   | RebalanceCommand
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand
   | RestoreCommand
-  | TokenCommand
   | SiteCommand
   | HomeCommand
   | MoveCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
-  | KvCommand
+  | ModuleCommand
   | EventCommand
   | RunNoteCommand
   | WebhookCommand
@@ -182,28 +179,26 @@ export type Draft = Command extends infer C ? (C extends Command ? Omit<C, 'atMs
 /** Stands in every command that is stored as JSON. A command without it was written by an earlier release. */
 export const commandFormat = 2;
 
-export function encodeCommand(command: Command): Uint8Array {
-  if (command.kind === 'kvPut' || command.kind === 'kvDelete') return encodeKvCommand(command);
-  return toBytes(toJson({ format: commandFormat, ...command }));
-}
+export const encodeCommand = (command: Command, modules = noModules): Uint8Array =>
+  modules.commands.get(command.kind)?.codec?.encode(command) ?? toBytes(toJson({ format: commandFormat, ...command }));
 
 /**
  * Decodes what `encodeCommand` made. Throws `commandInvalid` if the log holds something that this program did not
  * write.
  */
-export function decodeCommand(bytes: Uint8Array): Command {
+export function decodeCommand(bytes: Uint8Array, modules: Registry): Command {
   try {
-    return isKvCommand(bytes) ? decodeKvCommand(bytes) : (fromJson(fromBytes(bytes)) as Command);
+    return (modules.codecOf(bytes)?.decode(bytes) ?? fromJson(fromBytes(bytes))) as Command;
   } catch (error) {
     throw errors.commandInvalid({ reason: `unreadable log entry: ${String(error)}` });
   }
 }
 
 /** The nodes that log entries admit. A node that restarts takes their addresses as hints, not as decisions. */
-export function joinsIn(entries: readonly Entry[]): Joiner[] {
+export function joinsIn(entries: readonly Entry[], modules: Registry): Joiner[] {
   return entries.flatMap(({ kind, data }) => {
-    if (kind !== entryKinds.command || isKvCommand(data)) return [];
-    const command = decodeCommand(data);
+    if (kind !== entryKinds.command || modules.codecOf(data) !== undefined) return [];
+    const command = decodeCommand(data, modules);
     return command.kind === 'membersJoin' ? command.joiners : command.kind === 'memberJoin' ? [command] : [];
   });
 }

@@ -6,8 +6,8 @@ export const retryLimits = {
   keptMs: 10 * 60_000,
   /** The newest results are kept however old they are. */
   countMin: 1_000,
-  /** Beyond these counts a command is refused. Writes of keys leave room for an operator's commands. */
-  kvCountMax: 100_000,
+  /** Beyond these counts a command is refused. Frequent commands, such as writes of keys, leave room for an operator's commands. */
+  frequentCountMax: 100_000,
   countMax: 110_000,
 };
 
@@ -28,12 +28,12 @@ export class RetriedCommands {
   }
 
   /** Forgets old results. Returns a refusal if there is still no room, since a result that a retry needs is never dropped. */
-  makeRoom({ kind, atMs }: { kind: string; atMs: number }): Result | undefined {
+  makeRoom(atMs: number, isFrequent: boolean): Result | undefined {
     for (const [retryId, decidedMs] of this.#results.values()) {
       if (this.#results.size < retryLimits.countMin || atMs - decidedMs < retryLimits.keptMs) break;
       this.#results.delete(retryId);
     }
-    const max = kind === 'kvPut' || kind === 'kvDelete' ? retryLimits.kvCountMax : retryLimits.countMax;
+    const max = isFrequent ? retryLimits.frequentCountMax : retryLimits.countMax;
     if (this.#results.size < max) return undefined;
     return refusal(errors.backlogFull({ what: 'commands with an Idempotency-Key in ten minutes', max }));
   }

@@ -1,7 +1,5 @@
 import type { Report } from '../interface/effect.ts';
-import type { Account } from '../model/access/account.ts';
 import { type ClusterKeys, noKeys } from '../model/access/keys.ts';
-import type { ListedToken } from '../model/access/listed-token.ts';
 import type { RememberedRequest } from '../model/asked-before.ts';
 import type { ScheduledBackups } from '../model/backup/schedule.ts';
 import type { Drain } from '../model/drain.ts';
@@ -16,7 +14,8 @@ import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './access/admissions.ts';
 import type { StoredTrail } from './access/audit-trail.ts';
 import { AgentTable } from './agent-table.ts';
-import type { AgentRecord, ClusterState, DeletedAgent, KvRecord, Member, TypeRecord, Voter } from './cluster-state.ts';
+import type { AgentRecord, DeletedAgent, Member, TypeRecord, Voter } from './cluster-state.ts';
+import { ClusterState } from './cluster-state.ts';
 import type { StoredGateway } from './gateway-table.ts';
 import type { StoredRegistrants } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
@@ -28,7 +27,7 @@ import type { StoredBacklog } from './webhook-backlog.ts';
 /** The first field of the head. Raise it with a step in `node/migrations/snapshots.ts` when the layout changes. */
 export const snapshotFormat = 2;
 
-/** The first part of a snapshot. The agents and the values of the key-value space follow, in the order given here. */
+/** The first part of a snapshot. A field for each slice comes last. The agents and the slices' blocks follow. */
 interface Head {
   format: typeof snapshotFormat;
   index: number;
@@ -50,10 +49,6 @@ interface Head {
   timeouts?: ClusterState['timeouts'];
   audit: readonly Report[];
   trail: StoredTrail;
-  /** Left out when there are none. */
-  accounts?: [string, Account][] | undefined;
-  /** Left out when there are none. */
-  tokens?: [string, ListedToken][] | undefined;
   backups?: ScheduledBackups | undefined;
   logVersion: number;
   /** Left out without a webhook. */
@@ -73,12 +68,9 @@ interface Head {
   closed?: [string, number][] | undefined;
 }
 
-/** The last fields of the head, which say how the rest of the snapshot is divided. */
+/** Bytes of each agent's record. */
 interface Lengths {
-  /** Bytes of each agent's record. */
   agents: number[];
-  /** Key, log index of the last change, bytes of the value. */
-  kv: [string, number, number][];
 }
 
 const lengthBytes = 4;
@@ -185,9 +177,7 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     rebalance,
     timeouts: state.timeouts,
     audit: audit.reports,
-    accounts: state.accounts.size > 0 ? [...state.accounts] : undefined,
     trail: state.trail.encode(),
-    tokens: state.tokens.size > 0 ? [...state.tokens] : undefined,
     backups: state.backups,
     logVersion: state.logVersion,
     webhook: state.webhook.encode(),
@@ -204,6 +194,13 @@ function headAfterRequests(state: ClusterState): AfterRequests {
   };
 }
 
+const empty = new ClusterState();
+const headFields = new Set([
+  'requests',
+  'agents',
+  ...Object.keys({ ...headBeforeRequests(empty), ...headAfterRequests(empty) }),
+]);
+
 /** The text of a long JSON list without its brackets, in pieces. */
 class ListText {
   readonly pieces: Uint8Array[] = [];
@@ -217,16 +214,17 @@ class ListText {
 }
 
 /**
- * Encodes a state for a snapshot, in steps: length of the head, head as JSON, agents, values of the keys. The result is
- * the state as it was when the encoder was made, since records of agents, requests and keys are replaced and never
- * changed.
+ * Encodes a state for a snapshot, in steps: length of the head, head as JSON, agents, blocks of slices. The result is
+ * the state as it was when the encoder was made, since records of agents and requests are replaced and never changed.
  */
 export class StateEncoder {
   readonly #beforeRequests: string;
   readonly #afterRequests: string;
   readonly #requests: readonly [string, RememberedRequest][];
   readonly #agents: readonly AgentRecord[];
-  readonly #kv: readonly [string, KvRecord][];
+  /** The last fields of the head, each with a comma before it. */
+  readonly #slicesText: string;
+  readonly #sliceBlocks: Uint8Array[] = [];
   /** The two lists of the head that have an item for each agent. */
   readonly #requestsText = new ListText();
   readonly #lengthsText = new ListText();
@@ -237,7 +235,11 @@ export class StateEncoder {
     this.#afterRequests = toJson(edit(headAfterRequests(state)));
     this.#requests = [...state.requests];
     this.#agents = Array.from(state.agents.values());
-    this.#kv = [...state.kv];
+    const fields = state.modules.slices.values().map((module) => {
+      const stored = state.of(module).encode(this.#sliceBlocks);
+      return stored === undefined ? '' : `,"${module.name}":${toJson(stored)}`;
+    });
+    this.#slicesText = [...fields].join('');
   }
 
   /** Encodes the next agents, and requests that name about as many. Returns whether more are left. */
@@ -268,18 +270,17 @@ export class StateEncoder {
   /** Encodes the rest, and returns the snapshot's data in pieces. Works once, because the encoder keeps no copy. */
   takePieces(): Uint8Array[] {
     this.encodeAgents(Number.POSITIVE_INFINITY);
-    const kv: Lengths['kv'] = this.#kv.map(([key, { index, value }]) => [key, index, value.byteLength]);
     const head = [
       toBytes(`${this.#beforeRequests.slice(0, -1)},"requests":[`),
       ...this.#requestsText.pieces.splice(0),
       toBytes(`],${this.#afterRequests.slice(1, -1)},"agents":[`),
       ...this.#lengthsText.pieces.splice(0),
-      toBytes(`],"kv":${JSON.stringify(kv)}}`),
+      toBytes(`]${this.#slicesText}}`),
     ];
     const headBytes = head.reduce((sum, { byteLength }) => sum + byteLength, 0);
     const length = new Uint8Array(lengthBytes);
     new DataView(length.buffer).setUint32(0, headBytes);
-    return [length, ...head, ...this.#blocks.splice(0), ...this.#kv.map(([, { value }]) => value)];
+    return [length, ...head, ...this.#blocks.splice(0), ...this.#sliceBlocks.splice(0)];
   }
 }
 
@@ -292,7 +293,8 @@ export interface DecodedState {
   readonly head: Head;
   readonly agents: AgentTable;
   readonly reservations: Reservations;
-  readonly kv: readonly [string, KvRecord][];
+  /** The blocks of the slices. */
+  readonly blocks: Uint8Array;
 }
 
 /**
@@ -320,8 +322,7 @@ export function* decodeState(
     agents.set(agent.id, agent);
     reservations.change(undefined, agent);
   }
-  const kv = head.kv.map(([key, index, length]): [string, KvRecord] => [key, { value: next(length).slice(), index }]);
-  return { head, agents, reservations, kv };
+  return { head, agents, reservations, blocks: bytes.subarray(at) };
 }
 
 /** Both tables share a record that has not changed: two whole states of the largest size do not fit into the heap. */
@@ -342,7 +343,8 @@ export function loadState(state: ClusterState, bytes: Uint8Array): void {
 
 /** Replaces the content of a state, in a time that does not grow with its agents. `decoded` is used up. */
 export function adoptState(state: ClusterState, decoded: DecodedState): void {
-  const { head, agents, kv } = decoded;
+  const { head, agents } = decoded;
+  loadSlices(state, decoded);
   state.index = head.index;
   state.skipped = head.skipped ?? 0;
   state.restore = head.restore;
@@ -377,12 +379,23 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.gateway.load(head.gateway);
   state.keys = head.keys ?? noKeys;
   state.names.forget();
-  fill(state.accounts, head.accounts ?? []);
-  fill(state.tokens, head.tokens ?? []);
   state.agents = agents;
   state.reservations = decoded.reservations;
-  fill(state.kv, kv);
-  state.kvBytes = kv.reduce((sum, [key, { value }]) => sum + key.length + value.byteLength, 0);
+}
+
+/** Throws, with the state unchanged, if the head has a field that nothing would load: the next snapshot would lose it. */
+function loadSlices(state: ClusterState, { head, blocks }: DecodedState): void {
+  const { slices } = state.modules;
+  const stored: Record<string, unknown> = { ...head };
+  const unknown = Object.keys(stored).find((field) => !headFields.has(field) && !slices.has(field));
+  if (unknown !== undefined) throw new Error(`the snapshot has the state of "${unknown}", which this program lacks`);
+  let at = 0;
+  const nextBlock = (length: number): Uint8Array => blocks.subarray(at, (at += length));
+  // The blocks are in the order of the head's fields, whatever order the modules have by now.
+  for (const name of new Set([...Object.keys(stored), ...slices.keys()])) {
+    const module = slices.get(name);
+    if (module !== undefined) state.of(module).load(stored[name] as undefined, nextBlock);
+  }
 }
 
 function fill<V>(map: Map<string, V>, entries: readonly [string, V][]): void {

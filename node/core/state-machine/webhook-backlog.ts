@@ -1,5 +1,6 @@
+import { type Registry } from '../../kernel/registry.ts';
 import type { Report } from '../interface/effect.ts';
-import { type EventLevel, isAtLeast } from '../model/event-codes.ts';
+import { type EventLevel } from '../model/event-codes.ts';
 import { type WebhookProgress, webhookLimits } from '../model/webhook.ts';
 
 /** An event that waits. As text it has a size, and shares nothing with records that change later. */
@@ -26,8 +27,6 @@ export interface StoredBacklog {
   loss: WebhookLoss | undefined;
 }
 
-/** Keys may change thousands of times a second, and a receiver that fails cannot be told so. */
-const neverSent: ReadonlySet<string> = new Set(['kvChanged', 'webhookFailing']);
 /** This event displaces no other, and its own loss does not count: either would cause the next one, for ever. */
 const lossReport = 'webhookEventsLost';
 
@@ -42,6 +41,11 @@ export class WebhookBacklog {
   /** Time of the latest event that had one. Leaders of the first release give their elections no time. */
   #latestMs = 0;
   #loss: WebhookLoss | undefined;
+  readonly #modules: Registry;
+
+  constructor(modules: Registry) {
+    this.#modules = modules;
+  }
 
   /** The lowest level of the events that are kept; undefined while the cluster has no webhook. */
   get level(): EventLevel | undefined {
@@ -68,10 +72,11 @@ export class WebhookBacklog {
   /** Adds an event of the log, if the webhook wants it. When the backlog is full, its oldest events are lost. */
   add(report: Report): void {
     const { index, kind, text, details } = report;
-    if (this.#level === undefined || neverSent.has(kind)) return;
+    // A receiver that fails cannot be told so.
+    if (this.#level === undefined || kind === 'webhookFailing' || this.#modules.isFrequentEvent(kind)) return;
     const atMs = report.atMs || this.#latestMs;
     this.#latestMs = atMs;
-    if (!isAtLeast(kind, this.#level)) return;
+    if (!this.#modules.isAtLeast(kind, this.#level)) return;
     const json = JSON.stringify({ index, atMs, kind, text, details });
     this.#waiting.push({ index, atMs, kind, json });
     this.#characters += json.length;

@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Report } from '../../core/interface/effect.ts';
-import { levelOf } from '../../core/model/event-codes.ts';
+import { modules } from '../../modules.ts';
 import type { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 
 export interface Receiver {
@@ -22,7 +22,7 @@ export function cloudEventOf(cluster: string, { index, atMs, kind, details }: Re
     type: `conclave.${kind}`,
     time: new Date(atMs).toISOString(),
     ...(typeof subject === 'string' && subject !== '' && { subject }),
-    level: levelOf(kind),
+    level: modules.levelOf(kind),
     datacontenttype: 'application/json',
     data,
   };

@@ -4,6 +4,7 @@ import { counter, histogram, labelled, type Metric } from '../../core/interface/
 import type { OperationOf, Outcome, Results } from '../../core/interface/operation.ts';
 import { type WebhookProgress, webhookLimits } from '../../core/model/webhook.ts';
 import { delayAfter } from '../../core/primitives/backoff.ts';
+import { modules } from '../../modules.ts';
 
 export interface WebhookSenderInit {
   isLeader(): boolean;
@@ -44,7 +45,7 @@ export class WebhookSender {
 
   /** To be called with every event of this node. One of them, `leaderElected`, starts the sender of a new leader. */
   onReport({ index, kind }: Report): void {
-    if (index === 0 || kind === 'kvChanged' || !this.#init.isLeader()) return;
+    if (index === 0 || modules.isFrequentEvent(kind) || !this.#init.isLeader()) return;
     this.#hasNews = true;
     if (!this.#isRunning) void this.#run();
   }

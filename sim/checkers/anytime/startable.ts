@@ -1,6 +1,7 @@
 import type { NodeInit } from '../../../node/core/node.ts';
 import { noBytes } from '../../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { World } from '../../world/world.ts';
 
@@ -43,6 +44,6 @@ export class Startable implements Checker {
     const records = new Map(disk.keys('').map((key) => [key, disk.read(key) ?? noBytes]));
     const at = { nowMs: this.#world.clockMs(id), wallMs: 0 };
     const drawn = { join: [], expect: 0, random: () => 0.5 };
-    this.#createNode({ id, start: `${id}/again`, profile, records, batch: disk.batch, ...drawn, at });
+    this.#createNode({ modules, id, start: `${id}/again`, profile, records, batch: disk.batch, ...drawn, at });
   }
 }

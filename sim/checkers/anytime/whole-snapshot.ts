@@ -5,6 +5,7 @@ import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts'
 import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { replayEntry } from '../../../node/migrations/log.ts';
+import { modules } from '../../../node/modules.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { logWritesIn } from '../../oracle/written.ts';
 
@@ -27,7 +28,7 @@ export class WholeSnapshot implements Checker {
 
   constructor(committedTermAt: (index: number) => number | undefined, quotas?: ClusterState['quotas']) {
     this.#committedTermAt = committedTermAt;
-    this.#replayed = new ClusterState(quotas);
+    this.#replayed = new ClusterState(modules, quotas);
   }
 
   durable(node: NodeId, writes: readonly Write[], read: (key: string) => Uint8Array | undefined): void {
@@ -35,7 +36,7 @@ export class WholeSnapshot implements Checker {
     for (const write of logWrites) if (write.type === 'entry') this.#keep(write.entry);
     const record = logWrites.findLast((write) => write.type === 'snapshot')?.record;
     if (record === undefined || !this.#replayTo(record.index)) return;
-    const loaded = new ClusterState(this.#replayed.quotas);
+    const loaded = new ClusterState(modules, this.#replayed.quotas);
     loadState(loaded, snapshotDataOf(record, read));
     const snapshot = `the snapshot of ${node} of index ${record.index}`;
     for (const [part, expected] of Object.entries(this.#replayed)) {
@@ -89,7 +90,7 @@ function differenceOf(found: unknown, expected: unknown): string | undefined {
 }
 
 interface Table {
-  encode?(): unknown;
+  encode?(blocks: Uint8Array[]): unknown;
   entries?(): Iterable<unknown>;
   values?(): Iterable<unknown>;
 }
@@ -98,7 +99,7 @@ interface Table {
 function contentOf(value: Table): Record<string, unknown> {
   if (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype)
     return value as Record<string, unknown>;
-  return { ...value, ...[...(value.entries?.() ?? value.values?.() ?? [])], encoded: value.encode?.() };
+  return { ...value, ...[...(value.entries?.() ?? value.values?.() ?? [])], encoded: value.encode?.([]) };
 }
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;

@@ -7,6 +7,7 @@ import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts'
 import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
@@ -47,7 +48,7 @@ const lateCopy = 'copy-late';
 export function backupOf({ cut, checkpoints }: TakenBackup): Backup {
   const { cluster, index } = cut;
   const takenMs = Math.max(0, Math.floor(cut.takenMs));
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   loadState(state, joined(cut.state));
   const source = { id: `backup-${index}-${takenMs}`, cluster, index, takenMs };
   const steps = new Map([...checkpoints].map(([agent, checkpoint]) => [agent, savedStepOf(checkpoint)]));

@@ -1,6 +1,7 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { limits, type Quotas } from '../../../node/core/model/settings.ts';
+import { type Quotas } from '../../../node/core/model/settings.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { type KvQuotas, kvLimits } from '../../../node/features/kv/module.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 import type { Participant } from '../participant.ts';
@@ -19,7 +20,7 @@ const sweepEveryMs = 500;
  */
 export class KeyFiller implements Participant {
   readonly #world: World;
-  readonly #quotas: Quotas;
+  readonly #quotas: KvQuotas;
   readonly #random: Random;
   readonly #client: PatientClient;
   readonly #underWay = new Map<NodeId, number>();
@@ -34,7 +35,7 @@ export class KeyFiller implements Participant {
 
   constructor(world: World, quotas: Quotas) {
     this.#world = world;
-    this.#quotas = quotas;
+    this.#quotas = { ...kvLimits, ...quotas };
     this.#random = world.random.fork('key filler');
     const entryNodes = () => this.entryNodes;
     this.#client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes });
@@ -43,7 +44,7 @@ export class KeyFiller implements Participant {
   begin(untilMs: number): void {
     const { kvKeysMax } = this.#quotas;
     // The log stands still during most of the faults, so nearly all keys are written before the first one strikes.
-    if (kvKeysMax < limits.kvKeysMax)
+    if (kvKeysMax < kvLimits.kvKeysMax)
       for (let i = underWayMax; i < kvKeysMax; i++) this.#change(this.#random.pick(this.#world.nodes));
     this.#fill(untilMs);
   }
@@ -70,7 +71,7 @@ export class KeyFiller implements Participant {
       (left, { key, bytes }) => left - key.length - bytes,
       this.#quotas.kvBytesMax - prefix.length,
     );
-    if (room < 0 || room >= limits.kvValueBytesMax) return;
+    if (room < 0 || room >= kvLimits.valueBytesMax) return;
     for (const bytes of [room, room + 1]) ask({ type: 'kvPut', key: prefix, value: new Uint8Array(bytes) });
     ask({ type: 'kvDelete', key: prefix });
   }
@@ -81,7 +82,9 @@ export class KeyFiller implements Participant {
     const isOld = keys.length > 0 && random.chance(this.#isFull ? 0.6 : 0.1);
     const key = (isOld && keys.splice(random.below(keys.length), 1)[0]) || `${prefix}${++this.#count}`;
     const { kvBytesMax } = this.#quotas;
-    const value = new Uint8Array(random.below(kvBytesMax < limits.kvBytesMax ? kvBytesMax / random.pick([4, 32]) : 4));
+    const value = new Uint8Array(
+      random.below(kvBytesMax < kvLimits.kvBytesMax ? kvBytesMax / random.pick([4, 32]) : 4),
+    );
     const operation: Operation =
       isOld && random.chance(0.5) ? { type: 'kvDelete', key } : { type: 'kvPut', key, value };
     this.#underWay.set(node, (this.#underWay.get(node) ?? 0) + 1);

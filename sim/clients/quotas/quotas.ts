@@ -1,4 +1,5 @@
 import { limits, type Quotas } from '../../../node/core/model/settings.ts';
+import { kvLimits } from '../../../node/features/kv/module.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
@@ -41,7 +42,7 @@ const low = {
   clientsMailboxBytesMax: 16_384,
 } satisfies Quotas;
 const names = Object.keys(low) as (keyof typeof low)[];
-const real = Object.fromEntries(names.map((name) => [name, limits[name]])) as Quotas;
+const real = Object.fromEntries(names.map((name) => [name, { ...limits, ...kvLimits }[name]])) as Quotas;
 
 /** The limits that the rest of a plan allows to lower. */
 export interface Allowed

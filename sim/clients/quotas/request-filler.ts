@@ -2,6 +2,7 @@ import type { Operation, Outcome, Results } from '../../../node/core/interface/o
 import { limits, type Quotas } from '../../../node/core/model/settings.ts';
 import { noBytes } from '../../../node/core/primitives/bytes.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { kvLimits } from '../../../node/features/kv/module.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
@@ -97,7 +98,7 @@ export class RequestFiller implements Participant {
     if (!list.ok) this.#fail(`the keys cannot be listed: ${list.error.message}`);
     const { keys } = list.result as Results['kvList'];
     // A long run writes more keys than one page has.
-    const told = [...this.#told].filter(([key]) => keys.length < limits.kvListMax || key < (keys.at(-1)?.key ?? ''));
+    const told = [...this.#told].filter(([key]) => keys.length < kvLimits.pageMax || key < (keys.at(-1)?.key ?? ''));
     for (const [key, isDone] of told)
       if (keys.some((listed) => listed.key === key) !== isDone)
         this.#fail(`the write of ${key} was ${isDone ? 'confirmed and is not there' : 'refused and took effect'}`);

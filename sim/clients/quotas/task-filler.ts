@@ -4,6 +4,7 @@ import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import { limits, type Quotas } from '../../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 import { type AlarmTask, alarmName as agent, alarm, readAlarm } from '../../agents/alarm.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
@@ -175,7 +176,7 @@ export class TaskFiller implements Participant {
 
   /** Attempts differ in the time that they have left. */
   #noteAttempt(way: string, { type, body }: Message): void {
-    const passedOn = type === 'forward' ? decodeOperation(body.operation) : undefined;
+    const passedOn = type === 'forward' ? decodeOperation(body.operation, modules) : undefined;
     const ask = type === 'taskAsk' ? body : passedOn?.type === 'task' ? passedOn : undefined;
     if (ask?.agent !== agent) return;
     const attempt = `${way} ${ask.task} ${ask.ttlMs}`;

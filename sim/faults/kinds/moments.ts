@@ -4,6 +4,7 @@ import { keys } from '../../../node/core/log/records.ts';
 import { kindOf, readMessageId } from '../../../node/core/model/task-id.ts';
 import { type Command, decodeCommand } from '../../../node/core/state-machine/command.ts';
 import type { Message, MessageOf, NodeId } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 import type { Observer } from '../../engine/checker.ts';
 
 /** Critical moments of the protocols: a fault right behind one of them is more likely to find a defect than any other. */
@@ -56,7 +57,7 @@ function momentsOfEntry(entry: Entry): readonly Moment[] {
 }
 
 const commandIn = ({ kind, data }: Entry): Command | undefined =>
-  kind === entryKinds.command ? decodeCommand(data) : undefined;
+  kind === entryKinds.command ? decodeCommand(data, modules) : undefined;
 
 /** The command of a log entry, if it places an agent. */
 export function placementIn(entry: Entry): Extract<Command, { kind: 'agentPlace' }> | undefined {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { runCommandLine } from '../../../node/cli/program.ts';
-import { errors } from '../../../node/core/model/errors.ts';
+import { kvErrors } from '../../../node/features/kv/module.ts';
 import { makeToken } from '../../api/fake-node.ts';
 import { Printed, run, type Served, serve } from '../run.ts';
 
@@ -68,10 +68,10 @@ it('kv delete reports whether the key existed', async () => {
 });
 
 it('kv exits with 1 for a refusal, and with 2 for wrong usage', async () => {
-  served.node.answers.kvPut = ({ key, ifIndex = 0 }) => errors.keyChanged({ key, ifIndex, index: 9 });
+  served.node.answers.kvPut = ({ key, ifIndex = 0 }) => kvErrors.keyChanged({ key, ifIndex, index: 9 });
   const refused = await kv('put', 'a', 'x', '--if-index', '0');
   expect([refused.code, refused.err]).toEqual([1, expect.stringMatching(/^keyChanged: .*should not exist/)]);
-  served.node.answers.kvGet = ({ key }) => errors.keyUnknown({ key });
+  served.node.answers.kvGet = ({ key }) => kvErrors.keyUnknown({ key });
   expect((await kv('get', 'a')).code).toBe(1);
   expect((await kv('put', 'a')).code).toBe(2);
   expect((await kv('put', 'a', 'b', '--file', 'c')).code).toBe(2);

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { Event } from '../../../node/core/interface/event.ts';
 import { Node } from '../../../node/core/node.ts';
+import { modules } from '../../../node/modules.ts';
 
 const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 
@@ -15,6 +16,7 @@ class Alone {
   constructor() {
     const at = { nowMs: 0, wallMs: 0 };
     this.node = new Node({
+      modules,
       id: 'n1',
       start: 's1',
       profile,

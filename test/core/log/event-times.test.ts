@@ -6,6 +6,7 @@ import type { Report } from '../../../node/core/interface/effect.ts';
 import { keys, writeEntry, writeJson } from '../../../node/core/log/records.ts';
 import type { Settings } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
+import { modules } from '../../../node/modules.ts';
 
 const profile = { name: 'one', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1 };
 const hourMs = 3_600_000;
@@ -19,6 +20,7 @@ class Machine {
     const at = (nowMs: number) => ({ nowMs, wallMs: wallMs + nowMs });
     const records = new Map(this.records);
     const node = new Node({
+      modules,
       id: 'n1',
       start,
       profile,

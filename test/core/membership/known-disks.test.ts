@@ -8,6 +8,7 @@ import { limits } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
 import { encodeCommand } from '../../../node/core/state-machine/command.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 
 const cluster = 'c.1';
 const profileOf = (name: string) => ({
@@ -36,6 +37,7 @@ function meeting(log: Write[] = []) {
   const stored = [writeJson(keys.cluster, cluster), ...log];
   const records = new Map(stored.flatMap(({ key, value }) => (value === undefined ? [] : [[key, value] as const])));
   const node = new Node({
+    modules,
     id: 'n1',
     start: 'first',
     profile: profileOf('n1'),

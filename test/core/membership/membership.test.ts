@@ -5,6 +5,7 @@ import { keys, writeEntry, writeJson } from '../../../node/core/log/records.ts';
 import { Node } from '../../../node/core/node.ts';
 import { type Command, encodeCommand } from '../../../node/core/state-machine/command.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 
 const addressOf = (node: NodeId): string => `/dns4/${node}/tcp/7000`;
 const profileOf = (name: NodeId) => ({
@@ -46,6 +47,7 @@ function diskOf(members: NodeId[], left: NodeId[]): Map<string, Uint8Array> {
 
 const restarted = (records: Map<string, Uint8Array>, join: string[] = []): Node =>
   new Node({
+    modules,
     id: 'n1',
     start: 'again',
     profile: profileOf('n1'),

@@ -7,6 +7,7 @@ import { keys, writeJson } from '../../../node/core/log/records.ts';
 import { Peers } from '../../../node/core/membership/peers.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { Node } from '../../../node/core/node.ts';
+import { modules } from '../../../node/modules.ts';
 import { nodeContext } from '../node-context.ts';
 
 const join = ['/dns4/node-1/tcp/7000', '/dns4/node-2/tcp/7000'];
@@ -19,6 +20,7 @@ function joining(cluster = '') {
   const kept = writeJson(keys.cluster, cluster);
   const records = new Map(cluster === '' || kept.value === undefined ? [] : [[kept.key, kept.value]]);
   const node = new Node({
+    modules,
     id: 'n1',
     start: 's1',
     profile,

@@ -10,6 +10,7 @@ import { apply } from '../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 import { createAgent } from '../create-agent.ts';
 
 const loads = { of: () => undefined, ageMs: () => Number.POSITIVE_INFINITY } as unknown as LoadBoard;
@@ -18,7 +19,7 @@ const idle = { agentType: 't', strategy: 'least_loaded', capabilities: [], holde
 
 /** A log of nodes that alternate between the sites `a` and `b`, each for `agentsMax` agents. */
 class Log {
-  readonly state = new ClusterState();
+  readonly state = new ClusterState(modules);
 
   constructor(nodes: number, agentsMax = 10) {
     for (let n = 1; n <= nodes; n++) {
@@ -291,7 +292,7 @@ describe('the log applies a plan', () => {
     const log = new Log(4).run('a', 'n1', 'n2').run('b', 'n1', 'n2').run('c', 'n1', 'n2');
     const moves = [...move, { agent: 'b', to: 'n3' }, { agent: 'c', to: 'n4' }];
     expect(log.drain('n1', { version: log.state.index, moves })).toMatchObject({ ok: true });
-    const copy = new ClusterState();
+    const copy = new ClusterState(modules);
     loadState(copy, encodeState(log.state));
     expect([copy.plannedMoves, copy.placedIndex]).toEqual([log.state.plannedMoves, log.state.index]);
     const after = log.state.agents.get('a')?.placement?.epoch ?? 0;

@@ -10,6 +10,7 @@ import { Admissions } from '../../../node/core/state-machine/access/admissions.t
 import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 
 type Parts = ConstructorParameters<typeof Requests>[0];
 
@@ -224,7 +225,7 @@ describe('a task that waits for its key at its entry node', () => {
     const second = [cluster.task('n2', 't1'), cluster.task('n2', 't2')][1];
     cluster.isLost = (message) =>
       message.type === 'forward' &&
-      (decodeOperation(message.body.operation) as { cancelled?: boolean }).cancelled === true;
+      (decodeOperation(message.body.operation, modules) as { cancelled?: boolean }).cancelled === true;
     const outcomes = cluster.cancel('n1', 't2');
     expect(cluster.recorded).toEqual(['t2']);
     for (let i = 0; i < 20; i++) cluster.pass(100);

@@ -10,6 +10,7 @@ import { type LinkNotice, withNotice } from '../../../node/core/sites/link-notic
 import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
+import { modules } from '../../../node/modules.ts';
 
 /** An entry node that is connected to the host of agent "a" and to the leader; the test plays both. */
 class EntryNode {
@@ -257,7 +258,7 @@ test('a task that goes to the leader carries the time of its first try', () => {
   entry.requests.onDisconnected('host');
   entry.pass(defaultSettings.operationTimeoutMs / 3);
   const last = entry.sent.at(-1)?.message;
-  const operation = last?.type === 'forward' && decodeOperation(last.body.operation);
+  const operation = last?.type === 'forward' && decodeOperation(last.body.operation, modules);
   expect(operation).toMatchObject({ type: 'task', sentBeforeMs: defaultSettings.operationTimeoutMs / 3 });
 });
 
@@ -277,7 +278,7 @@ test.each([
     entry.pass(4 * defaultSettings.retryIntervalMs);
     for (const notice of [...notices, { is: 'invited' } as const]) entry.answerAtLink(withNotice(notice));
     const last = entry.sent[2]?.message.body as MessageOf<'forward'>;
-    const { attempt, call } = decodeOperation(last.operation) as OperationOf<'siteCall'>;
+    const { attempt, call } = decodeOperation(last.operation, modules) as OperationOf<'siteCall'>;
     expect([attempt, call.sentBeforeMs !== undefined]).toEqual([3, hasAge]);
   },
 );

@@ -14,6 +14,7 @@ import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts'
 import { type Draft, decodeCommand, encodeCommand } from '../../../node/core/state-machine/command.ts';
 import { intentsOf } from '../../../node/core/state-machine/sites/site-apply.ts';
 import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 import { nodeContext } from '../node-context.ts';
 import { proposals } from '../proposals.ts';
 
@@ -34,7 +35,7 @@ let starts = 0;
 
 /** A cluster of one leader with the real parts for sites. Its log commits what is proposed at the next step. */
 export class Side {
-  readonly state = new ClusterState();
+  readonly state = new ClusterState(modules);
   readonly events: NonNullable<Decided['news']>[] = [];
   context = nodeContext();
   sites!: Sites;
@@ -94,7 +95,7 @@ export class Side {
 
   apply(draft: Draft): Result {
     this.state.index += 1;
-    const command = decodeCommand(encodeCommand({ ...draft, atMs: this.context.wallMs }));
+    const command = decodeCommand(encodeCommand({ ...draft, atMs: this.context.wallMs }), modules);
     const { result, news } = applyOnce(this.state, command, this.state.index);
     if (news !== undefined) this.events.push(news);
     return result;

@@ -7,6 +7,7 @@ import { noteSiteLeft, type SiteParts, siteKey } from '../../../node/core/reques
 import type { Result } from '../../../node/core/state-machine/applied.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 import { deploy, invitation, needs, Pair, Side, secretHash } from './pair.ts';
 
 const codeOf = (result: Result): string => (result.ok ? 'ok' : result.error.code);
@@ -82,7 +83,7 @@ describe("home's log", () => {
       side.apply({ kind: 'siteLink', siteId: 's1', link: 'l', node: 'n1', cluster: 'site', eventsFrom: 1 });
     expect(encodeState(copy.state)).toEqual(encodeState(pair.home.state));
     pair.run().fill('web');
-    const site = new ClusterState();
+    const site = new ClusterState(modules);
     loadState(site, encodeState(pair.site.state));
     expect(site.home.encode()).toEqual(pair.site.state.home.encode());
     expect([[...site.home.agents], site.home.lastEvent]).toEqual([['web-1'], 1]);

@@ -8,9 +8,10 @@ import {
   whatIsWrongWithContainer,
 } from '../../../node/core/model/container-spec.ts';
 import { Node } from '../../../node/core/node.ts';
-import { validate } from '../../../node/core/requests/operation-table.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
+import { operations } from '../operations.ts';
 import { commit, createTalk } from './talk-type.ts';
 
 const spec: ContainerSpec = { image: 'talk:1', memoryMb: 256, cpus: 1, pids: 64 };
@@ -134,6 +135,7 @@ describe('the container in a manifest', () => {
 function deployAlone(): Effect[] {
   const profile = { name: 'n', addresses: [], site: '', capabilities: ['container:talk:1'], admin: '', agentsMax: 1 };
   const node = new Node({
+    modules,
     id: 'n1',
     start: 's1',
     profile,
@@ -174,7 +176,7 @@ describe('a type that runs as containers', () => {
   });
 
   test('agents need nodes that may run the image, even if they are created without the container', () => {
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     expect(commit(state, createTalk({ container: spec })).ok).toBe(true);
     expect(commit(state, createTalk({ capabilities: [] })).ok).toBe(true);
     expect(state.agents.get('a-1')?.capabilities).toEqual(['gpu', 'container:talk:1']);
@@ -183,7 +185,7 @@ describe('a type that runs as containers', () => {
   });
 
   test('a type keeps its image and accepts other limits', () => {
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     commit(state, createTalk({ container: spec }));
     for (const other of [
       { source: 'x()' },
@@ -202,7 +204,7 @@ describe('a type that runs as containers', () => {
   });
 
   test('a type with another runtime cannot become a container type', () => {
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     commit(state, createTalk({ source: 'x()' }));
     expect(commit(state, createTalk({ container: spec }))).toMatchObject({
       ok: false,
@@ -211,9 +213,9 @@ describe('a type that runs as containers', () => {
   });
 
   test('a snapshot restores a container type', () => {
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     commit(state, createTalk({ container: spec }));
-    const copy = new ClusterState();
+    const copy = new ClusterState(modules);
     loadState(copy, encodeState(state));
     expect(copy.types.get('talk')?.container).toEqual(spec);
   });
@@ -228,11 +230,17 @@ describe('a type that runs as containers', () => {
       holders: 1,
       container: spec,
     } as Operation;
-    expect(validate(operation)).toBeUndefined();
+    expect(operations.validate(operation)).toBeUndefined();
     const hostile = { ...spec, privileged: true };
-    expect(validate({ ...operation, container: hostile } as Operation)).toMatch(/container: privileged: no such field/);
-    expect(validate({ ...operation, source: 'x()' } as Operation)).toMatch(/container: give a container or a source/);
-    expect(validate({ ...operation, interpreter: 'sh' } as Operation)).toMatch(/interpreter|container/);
-    expect(validate({ ...operation, container: { image: 'talk:1' } } as unknown as Operation)).toMatch(/memory_mb/);
+    expect(operations.validate({ ...operation, container: hostile } as Operation)).toMatch(
+      /container: privileged: no such field/,
+    );
+    expect(operations.validate({ ...operation, source: 'x()' } as Operation)).toMatch(
+      /container: give a container or a source/,
+    );
+    expect(operations.validate({ ...operation, interpreter: 'sh' } as Operation)).toMatch(/interpreter|container/);
+    expect(operations.validate({ ...operation, container: { image: 'talk:1' } } as unknown as Operation)).toMatch(
+      /memory_mb/,
+    );
   });
 });

@@ -7,6 +7,7 @@ import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts'
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { retryLimits } from '../../../node/core/state-machine/retried-commands.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../node/modules.ts';
 
 const line = encodeRequester({ name: 'ann', tokenId: '', address: '', node: '', requestId: '' });
 const put: Draft = { kind: 'kvPut', key: 'k', value: Uint8Array.of(1) };
@@ -20,7 +21,7 @@ function attempt(state: ClusterState, draft: Draft, retryId: string, atMs = 0): 
 }
 
 test('a retry of any command gets the first result, also from a snapshot', () => {
-  const [state, copy] = [new ClusterState(), new ClusterState()];
+  const [state, copy] = [new ClusterState(modules), new ClusterState(modules)];
   const first = attempt(state, { kind: 'timeoutsSet', profile: 'wan' }, 'mine');
   attempt(state, { kind: 'timeoutsSet', profile: 'busy' }, 'theirs');
   loadState(copy, encodeState(state));
@@ -29,17 +30,17 @@ test('a retry of any command gets the first result, also from a snapshot', () =>
 });
 
 test('a refusal that asks for a retry does not bind the retry', () => {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   const error = toErrorBody(errors.backlogFull({ what: 'decisions', max: 1 }));
   expect(attempt(state, { kind: 'outcome', error }, 'one').ok).toBe(false);
   expect(attempt(state, put, 'one').ok).toBe(true);
 });
 
 test("a full table refuses new writes but no operator's command, and forgets only results that are old", () => {
-  const state = new ClusterState();
-  const { kvCountMax, keptMs } = retryLimits;
+  const state = new ClusterState(modules);
+  const { frequentCountMax, keptMs } = retryLimits;
   const first = attempt(state, put, '0');
-  for (let count = 1; count < kvCountMax; count++) attempt(state, put, String(count));
+  for (let count = 1; count < frequentCountMax; count++) attempt(state, put, String(count));
   expect(attempt(state, put, 'late', keptMs - 1)).toMatchObject({ error: { code: 'backlogFull' } });
   expect(attempt(state, { kind: 'timeoutsSet', profile: 'wan' }, 'operator', keptMs - 1).ok).toBe(true);
   expect(attempt(state, put, '0', keptMs - 1)).toEqual(first);

@@ -6,11 +6,13 @@ import { Audit } from '../../../node/core/state-machine/audit.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
+import { kv } from '../../../node/features/kv/module.ts';
+import { modules } from '../../../node/modules.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 
 const profile = { name: 'n', addresses: [], site: 'a', capabilities: [], admin: '', agentsMax: 10 };
 
-function stateAfter(commands: readonly Draft[], state = new ClusterState()): ClusterState {
+function stateAfter(commands: readonly Draft[], state = new ClusterState(modules)): ClusterState {
   for (const command of commands) {
     state.index += 1;
     const applied = apply(state, { ...command, atMs: 0 }, state.index);
@@ -50,7 +52,7 @@ const placed: Draft[] = [
 ];
 
 function copyOf(state: ClusterState): ClusterState {
-  const copy = new ClusterState();
+  const copy = new ClusterState(modules);
   loadState(copy, encodeState(state));
   return copy;
 }
@@ -62,7 +64,7 @@ describe('a snapshot of the cluster state', () => {
     const copy = copyOf(state);
     expect(copy.audit.reports).toEqual(state.audit.reports);
     expect([...copy.agents.keys()]).toEqual(['a-1', 'a-2', 'a-3']);
-    expect(copy.kv.get('k')).toEqual(state.kv.get('k'));
+    expect(copy.of(kv).byKey.get('k')).toEqual(state.of(kv).byKey.get('k'));
     expect(encodeState(copy)).toEqual(encodeState(state));
   });
 
@@ -113,7 +115,7 @@ describe('limits of the cluster state', () => {
   });
 
   test('old reports make room for newer ones, except those of recoveries', () => {
-    const audit = new Audit();
+    const audit = new Audit(modules);
     const add = (index: number, kind: string, details = {}) => audit.add({ index, atMs: 0, kind, text: '', details });
     add(1, 'clusterRecovered');
     add(2, 'kvChanged');

@@ -6,11 +6,11 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Operation } from '../../../node/core/interface/operation.ts';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
-import { validate } from '../../../node/core/requests/operation-table.ts';
 import { partBytes } from '../../../node/flows/blobs/parts.ts';
 import { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
 import { type BlobStore, blobRefPattern } from '../../../node/flows/model/value.ts';
 import { createBlobs } from '../../../node/runtime/blobs/blobs.ts';
+import { operations } from '../../core/operations.ts';
 import { ShardStage } from './shard-stage.ts';
 
 const first = 'conclave.blobs:0';
@@ -41,7 +41,7 @@ describe('the store of blobs', () => {
     stage.restart(first);
     for (const [at, bytes] of all.entries()) expect(await isStored(refs[at] ?? '', bytes)).toBe(true);
     for (const ref of refs) expect(ref).toMatch(blobRefPattern);
-    expect(stage.asked.map(validate).filter(Boolean)).toEqual([]);
+    expect(stage.asked.map((operation) => operations.validate(operation)).filter(Boolean)).toEqual([]);
   });
 
   it('sends one part of a blob that is there already', async () => {
@@ -140,8 +140,10 @@ describe('the store of blobs', () => {
 
   it('takes no task, topic or upgrade from users', () => {
     expect(stage.restart(first).run('mine', toBytes('{}'))).toMatchObject({ refusal: /only from the nodes/ });
-    expect(validate({ type: 'setTopics', agent: first, topics: ['a'] })).toMatch(/the nodes manage them/);
-    expect(validate({ type: 'upgrade', agentType: 'conclave.blobs', source: '' })).toMatch(/the nodes manage them/);
+    expect(operations.validate({ type: 'setTopics', agent: first, topics: ['a'] })).toMatch(/the nodes manage them/);
+    expect(operations.validate({ type: 'upgrade', agentType: 'conclave.blobs', source: '' })).toMatch(
+      /the nodes manage them/,
+    );
   });
 });
 

@@ -3,11 +3,12 @@ import { expect, test } from 'vitest';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { webhookLimits } from '../../../node/core/model/webhook.ts';
 import { WebhookBacklog } from '../../../node/core/state-machine/webhook-backlog.ts';
+import { modules } from '../../../node/modules.ts';
 import { WebhookSender } from '../../../node/runtime/webhook/webhook-sender.ts';
 
 /** A sender with the real backlog, in a time that only its pauses advance. */
 class Stage {
-  readonly backlog = new WebhookBacklog();
+  readonly backlog = new WebhookBacklog(modules);
   readonly attempts: { index: number; atMs: number }[] = [];
   readonly failing: string[] = [];
   nowMs = 1;

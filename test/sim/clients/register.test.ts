@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import type { Effect } from '../../../node/core/interface/effect.ts';
 import type { OperationOf, Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
+import { refusal } from '../../../node/core/model/errors.ts';
+import { kvErrors } from '../../../node/features/kv/module.ts';
 import { Register } from '../../../sim/clients/register.ts';
 import { scriptedWorld } from '../scripted-node.ts';
 
@@ -14,14 +15,14 @@ function runWith(flaw?: Flaw): number {
   const read = (): Outcome => {
     const index = flaw === 'stale reads' ? Math.min(1, versions.length) : versions.length;
     const value = versions[index - 1];
-    if (value === undefined) return refusal(errors.keyUnknown({ key }));
+    if (value === undefined) return refusal(kvErrors.keyUnknown({ key }));
     return { ok: true, result: { key, value, index: flaw === 'renumbers' ? index + 1 : index } };
   };
   const write = ({ value, ifIndex = 0 }: OperationOf<'kvPut'>): Outcome => {
     const isMet = (ifIndex === versions.length && flaw !== 'refuses all') || flaw === 'no condition';
     if (isMet) versions.push(value);
     const index = versions.length;
-    if (!isMet || flaw === 'refuses what it wrote') return refusal(errors.keyChanged({ key, ifIndex, index }));
+    if (!isMet || flaw === 'refuses what it wrote') return refusal(kvErrors.keyChanged({ key, ifIndex, index }));
     return { ok: true, result: { key, index } };
   };
   const { world } = scriptedWorld(
@@ -48,7 +49,9 @@ test('a stale read is found right after an election, without any other request',
     if (operation.type === 'status')
       return [{ type: 'report', report: { index: 1, kind: 'leaderElected', text: '', details } as never }];
     const isWritten = operation.type === 'kvPut' && id === 'n2';
-    const outcome: Outcome = isWritten ? { ok: true, result: { key, index: 1 } } : refusal(errors.keyUnknown({ key }));
+    const outcome: Outcome = isWritten
+      ? { ok: true, result: { key, index: 1 } }
+      : refusal(kvErrors.keyUnknown({ key }));
     return [{ type: 'reply', request, outcome }];
   });
   world.runFor(1_000);

@@ -1,4 +1,5 @@
-import { type EventCode, levelOf } from '../../../node/core/model/event-codes.ts';
+import { type EventCode } from '../../../node/core/model/event-codes.ts';
+import { modules } from '../../../node/modules.ts';
 import type { ClusterEvent, ClusterNode } from '../../../web/client/answers.ts';
 
 export const idOf = (number: number): string => `peer-id-${number}`;
@@ -31,7 +32,7 @@ export class ScriptedCluster {
 
   add(kind: EventCode, text: string, details: Record<string, unknown>, index = this.events.length + 1): void {
     this.atMs += 10;
-    this.events.push({ index, at_ms: this.atMs, level: levelOf(kind), kind, text, details });
+    this.events.push({ index, at_ms: this.atMs, level: modules.levelOf(kind), kind, text, details });
   }
 
   about(kind: EventCode, number: number, details: Record<string, unknown> = {}): void {

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { hasRole } from '../../../core/model/access/listed-token.ts';
 import { nameOfOwner, ownerOf } from '../../../core/model/access/owner.ts';
+import { hasRole } from '../../../core/model/access/roles.ts';
 import { errors } from '../../../core/model/errors.ts';
 import {
   registrantLimits as most,

@@ -13,7 +13,6 @@ import {
   siteAddressesMax,
   toSiteAddress,
 } from '../../../core/primitives/site-invitation-text.ts';
-import { validate } from '../../../core/requests/operation-table.ts';
 import { list, number, text } from '../../json/fields.ts';
 import { type Api, base, nameOfCaller, perform, type Route } from '../route.ts';
 import { AllowBody, allowanceOf, HomeAnswer, homeJson } from './site-json.ts';
@@ -81,7 +80,7 @@ function readInvitation(pasted: string): SiteInvitation {
 
 /** Throws what this cluster's own log would refuse later, when the invitation is spent already. */
 async function checkMayJoin(api: Api, { cluster, site, id }: SiteInvitation, allow: Partial<Allowance>): Promise<void> {
-  const wrong = validate({ type: 'homeAllow', allow });
+  const wrong = api.operations.validate({ type: 'homeAllow', allow });
   if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
   if (cluster === (await perform(api, { type: 'counts' })).cluster) throw errors.homeIsSelf({ site });
   const home = await perform(api, { type: 'home', consistency: 'leader' }).catch((error: ConclaveError) => {

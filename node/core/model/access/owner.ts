@@ -1,4 +1,4 @@
-import { tokenNameLengthMax } from './listed-token.ts';
+import { tokenNameLengthMax } from './roles.ts';
 
 /**
  * The token to which a container or a message belongs: its name, a tab, and its id, which is empty for an account and for

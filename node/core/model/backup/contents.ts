@@ -1,13 +1,11 @@
-/** What the replicated state in a backup has, in numbers for people. */
-export interface BackupContents {
+import { type ModuleRecord } from '../../../kernel/declared.ts';
+
+/** What the replicated state in a backup has, in numbers for people. Modules' records are counted by their kind. */
+export interface BackupContents extends Record<`${ModuleRecord['kind']}s`, number> {
   /** Name, present version of the code and number of agents of each type. */
   types: { name: string; version: number; agents: number }[];
   agents: number;
   groups: number;
-  /** Keys of the key-value space. */
-  values: number;
-  tokens: number;
-  accounts: number;
   /** Agents with a fork, or a branch that is not reconciled. A backup has only their main history. */
   branched: string[];
 }

@@ -1,6 +1,5 @@
-import type { Account } from '../access/account.ts';
+import { type ModuleRecord } from '../../../kernel/declared.ts';
 import type { AuditEntry } from '../access/audit.ts';
-import type { ListedToken } from '../access/listed-token.ts';
 import type { RequesterLine } from '../access/requester.ts';
 import type { StepName } from '../branch.ts';
 import type { Provider } from '../gateway/provider.ts';
@@ -77,8 +76,8 @@ export interface RestoreSource {
   takenMs: number;
 }
 
-/** The names that a restore has added to those of the cluster itself; `keys` verify tokens. */
-export type Brought = Record<'types' | 'providers' | 'accounts' | 'tokens' | 'keys', string[]>;
+/** The names that a restore has added to those of the cluster itself; `keys` verify tokens. Modules add theirs by name. */
+export type Brought = Record<'types' | 'providers' | 'keys' | (string & {}), string[]>;
 
 /** The restore of a whole cluster or, with `name`, that of the agent which was created at that log index. */
 export interface RestoreTarget {
@@ -104,9 +103,7 @@ export type RestoredRecord =
   /** The present version of a type comes first, with the numbers of the type. */
   | { kind: 'code'; code: RestoredCode; numbers?: { lastVersion?: number | undefined; previous?: number | undefined } }
   | { kind: 'group'; group: GroupRecord }
-  | { kind: 'value'; key: string; value: Uint8Array; index: number }
-  | { kind: 'token'; token: ListedToken }
-  | { kind: 'account'; account: Account }
+  | ModuleRecord
   | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
   | { kind: 'change'; change: Omit<AuditEntry, 'requester'> & { requester: RequesterLine } }
   | { kind: 'rebalance'; suspended: boolean }

@@ -1,4 +1,5 @@
-import { accountsMax } from '../../model/access/account.ts';
+import { type ModuleRecord } from '../../../kernel/declared.ts';
+import { type BackedUpModule } from '../../../kernel/registry.ts';
 import { auditLimits } from '../../model/access/audit.ts';
 import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
 import type { Brought, RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
@@ -7,7 +8,6 @@ import { limits } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
 import { type Applied, accepted, unreported } from '../applied.ts';
 import { isSameSecret, markForProvider, storeProvider, storeSecret } from '../appliers/gateway-apply.ts';
-import { kvAppliers } from '../appliers/kv-apply.ts';
 import { applyTimeoutsSet } from '../appliers/timeouts-apply.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
@@ -18,12 +18,19 @@ import { applyRestoreTies } from './restored-ties.ts';
 const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
 const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
 
+/** The number of records that a backup has of a module. */
+export const countOf = (state: ClusterState, module: BackedUpModule): number =>
+  [...module.backup.save(state.of(module))].length;
+
 /**
- * What a restore would mix with the backup, in words; undefined if the cluster is empty. Types, tokens and accounts do
- * not count: an operator may need the latter to restore at all.
+ * What a restore would mix with the backup, in words; undefined if the cluster is empty. Types and the slices that are
+ * merged do not count: an operator may need a token to restore at all.
  */
-export function contentsOf({ agents, deletedAgents, groups, kv, restore }: ClusterState): string | undefined {
-  const counts = { agent: agents.size + deletedAgents.size, group: groups.size, key: kv.size };
+export function contentsOf(state: ClusterState): string | undefined {
+  const { agents, deletedAgents, groups, restore, modules } = state;
+  const counts: Record<string, number> = { agent: agents.size + deletedAgents.size, group: groups.size };
+  for (const module of modules.backedUp)
+    if (module.backup.merge === undefined) counts[module.backup.noun ?? module.record.kind] = countOf(state, module);
   const some = Object.entries(counts).filter(([, count]) => count > 0);
   const text = some.map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`).join(', ');
   return text || (restore?.isPaused ? 'a paused restore' : undefined);
@@ -38,7 +45,7 @@ type Restorer<K> = (
 const full = (what: string): ConclaveError => errors.restoreRefused({ reason: `there is no room for more ${what}` });
 
 /** Each may be repeated. What this cluster has under the same name stays. */
-const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
+const restorers: { [K in Exclude<RestoredRecord, ModuleRecord>['kind']]: Restorer<K> } = {
   code(state, { code, numbers }, index) {
     const found = typeWithCode(state, code, index);
     if (found instanceof Error) return found;
@@ -49,16 +56,6 @@ const restorers: { [K in RestoredRecord['kind']]: Restorer<K> } = {
   group({ groups }, { group }) {
     if (groups.has(group.group)) return undefined;
     return groups.size < limits.groupsMax ? void groups.set(group.group, group) : full('groups');
-  },
-  value(state, { key, value, index }) {
-    const applied = state.kv.has(key) ? undefined : kvAppliers.kvPut(state, { kind: 'kvPut', key, value }, index);
-    return applied?.ok === false ? applied.error : undefined;
-  },
-  // The limit of tokens does not apply: a revoked token that is not listed would be valid again.
-  token: ({ tokens }, { token }) => void tokens.set(token.id, tokens.get(token.id) ?? token),
-  account({ accounts }, { account }) {
-    if (accounts.has(account.name)) return undefined;
-    return accounts.size < accountsMax ? void accounts.set(account.name, account) : full('accounts');
   },
   request: (state, { request, contentHash, agents }) => state.rememberRequest({ request, contentHash }, agents),
   change: ({ trail }, { change }) => trail.add(change, auditLimits.entriesOfKindMax),
@@ -96,16 +93,20 @@ export function restoreKeys(
   state.keys = { ...keys, revision, signing, retired: [...keys.retired, ...gone].slice(0, retiredKeysMax) };
 }
 
-const nothingBrought: Brought = { types: [], providers: [], accounts: [], tokens: [], keys: [] };
-
-const namesIn = ({ types, gateway, accounts, tokens, keys }: ClusterState): Brought => ({
-  types: [...types.keys()],
-  providers: gateway.providers.map(({ name }) => name),
-  accounts: [...accounts.keys()],
-  // A revocation stays, since the cluster may have been given the old one's key for tokens.
-  tokens: [...tokens.values()].flatMap(({ id, revokedMs }) => (revokedMs === undefined ? id : [])),
-  keys: keys.signing.map(({ key }) => key),
+const namesIn = (state: ClusterState): Brought => ({
+  types: [...state.types.keys()],
+  providers: state.gateway.providers.map(({ name }) => name),
+  keys: state.keys.signing.map(({ key }) => key),
+  ...Object.fromEntries(
+    state.modules.backedUp.flatMap((module) => {
+      const names = module.backup.merge?.names(state.of(module));
+      return names === undefined ? [] : [[module.name, names]];
+    }),
+  ),
 });
+
+const nothingBrought = (state: ClusterState): Brought =>
+  Object.fromEntries(Object.keys(namesIn(state)).map((kind) => [kind, []])) as never;
 
 /** Adds records to the cluster. While the restore can be abandoned, it notes the names that are new. */
 function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKeys: readonly string[] = []) {
@@ -113,10 +114,10 @@ function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKey
   const error = add();
   const { restore } = state;
   if (!restore?.isPaused) return error;
-  const [after, brought] = [namesIn(state), { ...nothingBrought, ...restore.brought }];
-  for (const kind of Object.keys(brought) as (keyof Brought)[]) {
-    const known = new Set([...before[kind], ...(kind === 'keys' ? ownKeys : [])]);
-    brought[kind] = [...brought[kind], ...after[kind].filter((name) => !known.has(name))];
+  const brought = { ...nothingBrought(state), ...restore.brought };
+  for (const [kind, names] of Object.entries(namesIn(state))) {
+    const known = new Set([...(before[kind] ?? []), ...(kind === 'keys' ? ownKeys : [])]);
+    brought[kind] = [...(brought[kind] ?? []), ...names.filter((name) => !known.has(name))];
   }
   state.restore = { ...restore, brought };
   return error;
@@ -124,7 +125,10 @@ function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKey
 
 function restoreAll(state: ClusterState, records: readonly RestoredRecord[], index: number): ConclaveError | undefined {
   for (const record of records) {
-    const error = (restorers[record.kind] as Restorer<RestoredRecord['kind']>)(state, record, index);
+    const module = state.modules.ofRecord(record.kind);
+    const error = module
+      ? module.backup.restore(state.of(module), record)
+      : restorers[record.kind as keyof typeof restorers](state, record as never, index);
     if (error) return error;
   }
   return undefined;
@@ -142,7 +146,7 @@ export const clusterRestoreAppliers = {
     if (problem !== undefined) return { ok: false, error: problem };
     if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
     const batches = isResumed ? (restore?.batches ?? 0) : 0;
-    const brought = (isResumed && restore?.brought) || nothingBrought;
+    const brought = (isResumed && restore?.brought) || nothingBrought(state);
     state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, isPaused: true, brought };
     const text = `the restore of ${id} ${isResumed ? 'is resumed' : 'begins'}; its agents wait for the end`;
     return accepted('restoreBegun', text, { id, from: cluster, takenMs });

@@ -1,6 +1,7 @@
 import type { ClusterRestore, RestoreTarget } from '../../model/backup/restore.ts';
 import { errors } from '../../model/errors.ts';
 import { isOfBlobs } from '../../model/flows/blob-shards.ts';
+import { noBytes } from '../../primitives/bytes.ts';
 import { type Applied, accepted, unreported } from '../applied.ts';
 import { forgetGroup } from '../appliers/group-apply.ts';
 import type { AgentRecord, ClusterState } from '../cluster-state.ts';
@@ -42,12 +43,15 @@ function abandonAgent(state: ClusterState, target: RestoreTarget, index: number)
   return accepted('agentDeleted', `${id} deleted: its restore is abandoned`, { agent: id }, [id]);
 }
 
-/** Removes what the backup has added to the cluster's own types, providers and credentials. */
+/** Removes what the backup has added to the cluster's own types, providers, keys and slices. */
 function removeBrought(state: ClusterState, { brought }: ClusterRestore): void {
   const { gateway, keys } = state;
   for (const type of brought?.types ?? []) state.types.delete(type);
-  for (const account of brought?.accounts ?? []) state.accounts.delete(account);
-  for (const token of brought?.tokens ?? []) state.tokens.delete(token);
+  for (const module of state.modules.backedUp) {
+    const [slice, { merge }] = [state.of(module), module.backup];
+    if (merge === undefined) slice.load(undefined, () => noBytes);
+    else for (const name of brought?.[module.name] ?? []) merge.remove(slice, name);
+  }
   gateway.providers = gateway.providers.filter(({ name }) => !brought?.providers.includes(name));
   gateway.secrets = gateway.secrets.filter(({ key }) => key !== '');
   const signing = keys.signing.filter(({ key }) => !brought?.keys.includes(key));
@@ -85,8 +89,6 @@ export const pauseAppliers = {
     if (restore?.id !== id || !restore.isAbandoned || !abandonedAgents(state).next().done) return unreported;
     removeBrought(state, restore);
     state.groups.clear();
-    state.kv.clear();
-    state.kvBytes = 0;
     // A deployment that is repeated under the name of its request would find its agents "created".
     state.requests.clear();
     state.restore = undefined;

@@ -48,17 +48,16 @@ export type Declaration = Extract<RestoreOperation, { type: 'restoreAgents' }>;
 export const lacksCheckpoint = ({ steps, missing }: BackupIndex, { id, active, arrival }: AgentRecord): boolean =>
   !steps.has(id) && (missing.has(id) || active !== undefined || arrival?.step !== undefined);
 
-/** Revocations are always restored, since the new cluster may have been given the old one's key for tokens. */
-const grantsAccess = (record: RestoredRecord): boolean =>
-  record.kind === 'account' || (record.kind === 'token' && record.token.revokedMs === undefined);
+const grantsAccess = ({ state }: BackupIndex, record: RestoredRecord): boolean =>
+  state.modules.ofRecord(record.kind)?.backup.merge?.grantsAccess(record) === true;
 
 /** The same backup always gives the same batches, so an interrupted restore can skip some by their number. */
 export const recordBatches = (backup: BackupIndex): RestoredRecord[][] =>
-  inBatches(recordsOf(backup)).map((batch) => batch.filter((record) => !grantsAccess(record)));
+  inBatches(recordsOf(backup)).map((batch) => batch.filter((record) => !grantsAccess(backup, record)));
 
 /** The accounts and valid tokens, which are restored only on request. */
 export const accessBatches = (backup: BackupIndex): RestoredRecord[][] =>
-  inBatches(recordsOf(backup).filter(grantsAccess));
+  inBatches(recordsOf(backup).filter((record) => grantsAccess(backup, record)));
 
 /** Whatever is about the machines of the old cluster stays behind: members, invitations, registrants, rollouts. */
 function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
@@ -75,9 +74,7 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
     const lost = state.agents.ofGroup(group.group).filter((agent) => lacksCheckpoint(backup, agent)).length;
     if (!group.isLeaving) yield { kind: 'group', group: { ...group, replicas: Math.max(0, group.replicas - lost) } };
   }
-  for (const [key, { value, index }] of state.kv) yield { kind: 'value', key, value, index };
-  for (const token of state.tokens.values()) yield { kind: 'token', token };
-  for (const account of state.accounts.values()) yield { kind: 'account', account };
+  for (const module of state.modules.backedUp) yield* module.backup.save(state.of(module)) as Iterable<RestoredRecord>;
   for (const [request, remembered] of state.requests) yield { kind: 'request', request, ...remembered };
   for (const [kind, rows] of state.trail.encode().kinds) {
     for (const [index, atMs, text, requester] of rows)

@@ -1,11 +1,9 @@
 import type { Effect } from '../../../../node/core/interface/effect.ts';
 import type { Operation, OperationOf, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { retryIdOf } from '../../../../node/core/model/access/requester.ts';
-import type { Quotas } from '../../../../node/core/model/settings.ts';
 import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { type KvQuotas, kvLimits } from '../../../../node/features/kv/module.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
-
-type KvQuotas = Pick<Quotas, 'kvKeysMax' | 'kvBytesMax'>;
 
 interface Write {
   put: OperationOf<'kvPut'>;
@@ -31,8 +29,8 @@ export class KvQuota implements Checker {
   /** The unanswered linearizable lists since which nothing has changed. */
   readonly #lists = new Set<string>();
 
-  constructor(quotas: KvQuotas) {
-    this.#quotas = quotas;
+  constructor(quotas: Partial<KvQuotas>) {
+    this.#quotas = { ...kvLimits, ...quotas };
   }
 
   /** Reports are read before they wait for the disk, where a crash would lose them. */

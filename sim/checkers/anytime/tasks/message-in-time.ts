@@ -4,6 +4,7 @@ import { decodeOperation } from '../../../../node/core/interface/operation-codec
 import { fromBytes } from '../../../../node/core/primitives/text.ts';
 import { readOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
 import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** The monotonic clock and the wall clock of each node, ms. */
@@ -86,7 +87,7 @@ export class MessageInTime implements Checker {
 
 /** The message between agents that a node sends to its receiver or to a relay. An operator's retry has its own time. */
 function messageIn(message: Message): Ask | undefined {
-  const operation = message.type === 'forward' ? decodeOperation(message.body.operation) : undefined;
+  const operation = message.type === 'forward' ? decodeOperation(message.body.operation, modules) : undefined;
   const forwarded = operation?.type === 'task' ? operation : undefined;
   const ask = message.type === 'taskAsk' ? message.body : forwarded;
   return ask?.task.startsWith('~m:') && !ask.retry ? ask : undefined;

@@ -2,6 +2,7 @@ import type { Event } from '../../../../node/core/interface/event.ts';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
 import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /**
@@ -38,5 +39,5 @@ export class RetryHasAge implements Checker {
 export function operationIn(event: Event): Operation | undefined {
   if (event.type === 'request') return event.operation;
   if (event.type !== 'message' || event.message.type !== 'forward') return undefined;
-  return decodeOperation(event.message.body.operation);
+  return decodeOperation(event.message.body.operation, modules);
 }

@@ -5,6 +5,7 @@ import { decodeOperation } from '../../../../node/core/interface/operation-codec
 import { readInstanceName } from '../../../../node/core/model/branch.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
 import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** Tolerance for times that are sent as whole ms. */
@@ -52,7 +53,7 @@ export class TaskInTime implements Checker {
     if (event.type !== 'message') return;
     const { message } = event;
     if (message.type === 'taskAsk') this.#note(this.#deadlineMs, node, message.body);
-    if (message.type === 'forward') this.#requested(node, decodeOperation(message.body.operation));
+    if (message.type === 'forward') this.#requested(node, decodeOperation(message.body.operation, modules));
   }
 
   #requested(node: NodeId, operation: Operation): void {

@@ -7,13 +7,14 @@ import { applyOnce } from '../../../../node/core/state-machine/apply-once.ts';
 import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
 import { type Command, encodeCommand } from '../../../../node/core/state-machine/command.ts';
 import { encodeState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../../node/modules.ts';
 import { WholeSnapshot } from '../../../../sim/checkers/anytime/whole-snapshot.ts';
 import { profileOf } from '../../../../sim/engine/addresses.ts';
 import { bytes, putVoters } from '../planted.ts';
 
 const put = (value: string): Command => ({ kind: 'kvPut', key: 'k', value: bytes(value), atMs: 0 });
 const putCommand = (term: number, command: Command, index = 2): Write =>
-  writeEntry({ index, term, kind: entryKinds.command, data: encodeCommand(command) });
+  writeEntry({ index, term, kind: entryKinds.command, data: encodeCommand(command, modules) });
 
 function writeSnapshot(checker: WholeSnapshot, state: ClusterState): void {
   const place = { index: state.index, term: 2 };
@@ -27,7 +28,7 @@ function writeSnapshot(checker: WholeSnapshot, state: ClusterState): void {
 /** Judges a snapshot of two committed entries, after `spoil` has changed its state. Another disk has a rival entry. */
 function judge(spoil: (state: ClusterState) => void, committedTerms = [1, 2]): void {
   const checker = new WholeSnapshot((index) => committedTerms[index - 1]);
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   state.configure(['n1'], 1);
   state.index = 2;
   applyOnce(state, put('committed'), 2);
@@ -49,7 +50,11 @@ test.each<[string, (state: ClusterState) => void, string]>([
     'placedIndex is 2; the log leads to 0',
   ],
   ['has a session in a private table', (state) => state.sessions.open('s', 2), 'sessions.encoded'],
-  ['has an uncommitted value', (state) => applyOnce(state, put('of a rival'), 2), 'kv.0.1.value has other bytes'],
+  [
+    'has an uncommitted value',
+    (state) => applyOnce(state, put('of a rival'), 2),
+    'slices.kv.byKey.0.1.value has other bytes',
+  ],
 ])('a snapshot that %s is a violation, although no other node has a better one', (_, spoil, text) => {
   expect(() => judge(spoil)).toThrow(`in the snapshot of n1 of index 2, ${text}`);
 });
@@ -61,7 +66,7 @@ test('a snapshot is not judged before its entries are known to be committed', ()
 test('a table that leaves something out of its encoding is a violation when a later entry needs it', () => {
   const run = (): void => {
     const checker = new WholeSnapshot((index) => Math.min(index, 2));
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     state.configure(['n1'], 1);
     checker.durable('n1', [putVoters(1, 1, ['n1'])], () => undefined);
     const commands: Command[] = [

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { limits, type Quotas } from '../../../../node/core/model/settings.ts';
 import { Node } from '../../../../node/core/node.ts';
+import { kvLimits } from '../../../../node/features/kv/module.ts';
 import { type MessageFillerSettings, messageLimits } from '../../../../sim/clients/quotas/message-filler.ts';
 import { areFillers, type FillerSettings } from '../../../../sim/clients/quotas/quotas.ts';
 import { queueLimits, type TaskFillerSettings, timerLimits } from '../../../../sim/clients/quotas/task-filler.ts';
@@ -92,7 +93,8 @@ test('plans draw every limit, and keep those of the state machine in runs with a
     'heldBytesMax',
     'typesMax',
   ] as const) {
-    const lowered = plans.filter(({ settings }) => (settings?.quotas?.[limit] ?? limits[limit]) < limits[limit]);
+    const real = { ...limits, ...kvLimits }[limit];
+    const lowered = plans.filter(({ settings }) => (settings?.quotas?.[limit] ?? real) < real);
     expect(lowered.length).toBeGreaterThan(0);
     expect(lowered.filter(({ disaster }) => disaster)).toEqual([]);
   }

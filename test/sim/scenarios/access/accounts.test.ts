@@ -1,10 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
-import type { Verifier } from '../../../../node/core/model/access/account.ts';
-import { accountsMax } from '../../../../node/core/model/access/account.ts';
 import { apply } from '../../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import type { Verifier } from '../../../../node/features/accounts/module.ts';
+import { accounts, accountsMax } from '../../../../node/features/accounts/module.ts';
+import { modules } from '../../../../node/modules.ts';
 import { Cluster } from '../../cluster.ts';
 
 const verifier = (key: string): Verifier => ({
@@ -43,10 +44,10 @@ describe('accounts', () => {
   });
 
   test('a snapshot keeps the accounts, whose number is limited', () => {
-    const [state, copy] = [new ClusterState(), new ClusterState()];
+    const [state, copy] = [new ClusterState(modules), new ClusterState(modules)];
     for (let n = 0; n <= accountsMax; n++) apply(state, { kind: 'accountAdd', account: account(`a${n}`), atMs: n }, n);
     loadState(copy, encodeState(state));
-    expect(copy.accounts.size).toBe(accountsMax);
-    expect(copy.accounts).toEqual(state.accounts);
+    expect(copy.of(accounts).size).toBe(accountsMax);
+    expect(copy.of(accounts)).toEqual(state.of(accounts));
   });
 });

@@ -6,6 +6,7 @@ import { ClusterState } from '../../../../node/core/state-machine/cluster-state.
 import type { Draft, Joiner } from '../../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import type { Message } from '../../../../node/core/wire/message.ts';
+import { modules } from '../../../../node/modules.ts';
 import { profileOf } from '../../../../sim/engine/addresses.ts';
 import { type Holdings, joinKeys } from '../../../../sim/world/credentials.ts';
 import { World } from '../../../../sim/world/world.ts';
@@ -178,7 +179,7 @@ describe('admission in the state', () => {
     ['its host was removed', [...withHeir, remove('b', [])], join('c', { host: 'a' })],
     ['node a was removed', [join('a'), dead('a'), join('b'), remove('b', ['a'])], join('a', { boot: 2 })],
   ])('an admission that was on its way is refused, also after a snapshot: %s', (reason, before, late) => {
-    const [state, copy] = [new ClusterState(), new ClusterState()];
+    const [state, copy] = [new ClusterState(modules), new ClusterState(modules)];
     for (const draft of before) expect(apply(state, { ...draft, atMs: 0 }, ++state.index).ok).toBe(true);
     loadState(copy, encodeState(state));
     const refused = apply(copy, { ...late, atMs: 0 }, ++copy.index);

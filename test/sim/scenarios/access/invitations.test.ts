@@ -7,6 +7,7 @@ import { apply } from '../../../../node/core/state-machine/apply.ts';
 import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
 import type { Draft } from '../../../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { modules } from '../../../../node/modules.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { profileOf } from '../../../../sim/engine/addresses.ts';
 import type { NodeFactory } from '../../../../sim/world/host.ts';
@@ -113,7 +114,7 @@ describe('invitations in the state', () => {
   });
 
   test('open invitations are limited, and ended ones make room or go after a week', () => {
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     const { listedMax, keptMs } = invitationLimits;
     for (let n = 0; n < listedMax; n++) isAccepted(state, create(`i${n}`));
     expect(isAccepted(state, create('more'), 9)).toBe(false);
@@ -123,7 +124,7 @@ describe('invitations in the state', () => {
   });
 
   test('the rights outlive the member, and pass to the id under which it returns after damage', () => {
-    const [state, copy] = [new ClusterState(), new ClusterState()];
+    const [state, copy] = [new ClusterState(modules), new ClusterState(modules)];
     const join = (node: string, name: string, address: number): Draft => ({
       kind: 'memberJoin',
       node,

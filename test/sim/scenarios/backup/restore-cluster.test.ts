@@ -9,6 +9,8 @@ import { declarationOf, declarationsOf, tieBatches } from '../../../../node/core
 import { type AgentRecord, ClusterState, type TypeRecord } from '../../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { kv } from '../../../../node/features/kv/module.ts';
+import { modules } from '../../../../node/modules.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
 import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';
@@ -62,7 +64,7 @@ const { id } = backup.source;
 
 /** A copy of the backup with a changed state. */
 function backupWith(change: (state: ClusterState) => void): Backup {
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   loadState(state, encodeState(backup.state));
   change(state);
   return { ...backup, state };
@@ -136,7 +138,7 @@ describe('the restore of a whole cluster', () => {
     awaitSettled(cluster.world, ['counter', 'team-1', 'team-2'], 30_000);
     const consistency = 'leader';
     expect(result(cluster, { type: 'groups' })).toMatchObject([{ agents: ['team-1', 'team-2'], outdated: 0 }]);
-    const { value, index } = backup.state.kv.get('colour') ?? {};
+    const { value, index } = backup.state.of(kv).byKey.get('colour') ?? {};
     expect(result(cluster, { type: 'kvGet', key: 'colour', consistency })).toMatchObject({ value, index });
     expect(result(cluster, { type: 'tokens', consistency })).toMatchObject([{ revokedMs: expect.any(Number) }]);
     expect(result(cluster, { type: 'rebalance', consistency }).phase).toBe('suspended');

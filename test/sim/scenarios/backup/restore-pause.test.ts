@@ -9,6 +9,7 @@ import {
 } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import type { AgentRecord } from '../../../../node/core/state-machine/cluster-state.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { accounts } from '../../../../node/features/accounts/module.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
 import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';
@@ -104,7 +105,7 @@ function oldBackup(...more: Operation[]): Backup {
   old.total('team-1');
   old.task('clock', { timer: { serial: 1, afterMs: 1_000 } });
   const backup = old.backup();
-  backup.state.accounts.set('ann', { name: 'ann', login: 'ann', role: 'admin', verifier, changedMs: 0 });
+  backup.state.of(accounts).set('ann', { name: 'ann', login: 'ann', role: 'admin', verifier, changedMs: 0 });
   const unborn = backup.state.agents.get('unborn') as AgentRecord;
   backup.state.changeAgent(unborn, { capabilities: [] });
   return backup;

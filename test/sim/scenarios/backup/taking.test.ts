@@ -5,6 +5,8 @@ import { joined } from '../../../../node/core/primitives/bytes.ts';
 import { fromBytes } from '../../../../node/core/primitives/text.ts';
 import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
 import { loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { kv } from '../../../../node/features/kv/module.ts';
+import { modules } from '../../../../node/modules.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Taken, TakenBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
@@ -82,10 +84,10 @@ describe('a backup of a running cluster', () => {
     cluster.ask(cluster.leader, { type: 'kvPut', key: 'k', value: Uint8Array.of(7) });
     const backup = backupOf(relays.take(cluster.world.nodes.find((node) => node !== cluster.hostOf('a')) ?? ''));
     expect(textOf(backup, 'a')).toContain('z'.repeat(200_000));
-    const state = new ClusterState();
+    const state = new ClusterState(modules);
     loadState(state, joined(backup.cut.state));
     expect(state).toMatchObject({ index: backup.cut.index });
-    expect(state.kv.get('k')?.value).toEqual(Uint8Array.of(7));
+    expect(state.of(kv).byKey.get('k')?.value).toEqual(Uint8Array.of(7));
     expect([...state.agents.keys()]).toEqual([...backup.checkpoints.keys()]);
   });
 

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Effect } from '../../../../../node/core/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../../../node/core/model/errors.ts';
+import { refusal } from '../../../../../node/core/model/errors.ts';
+import { kvErrors } from '../../../../../node/features/kv/module.ts';
 import { KvQuota } from '../../../../../sim/checkers/anytime/quotas/kv-quota.ts';
 
 const report = (index: number, kind: string, details: Record<string, unknown>): Effect => ({
@@ -10,7 +11,7 @@ const report = (index: number, kind: string, details: Record<string, unknown>): 
 });
 
 describe('anytime-kv-quota', () => {
-  const full = refusal(errors.kvFull({ what: 'bytes', max: 10 }));
+  const full = refusal(kvErrors.kvFull({ what: 'bytes', max: 10 }));
   const done: Outcome = { ok: true, result: { key: 'b', index: 2 } };
   const put = (bytes: number): Operation => ({ type: 'kvPut', key: 'b', value: new Uint8Array(bytes) });
 

@@ -23,25 +23,4 @@ export function grantText({ role, rights: given = [] }: Grant): string {
   return [...(role === undefined ? [] : [`the role ${role}`]), ...given.map((one) => `the right ${one}`)].join(' and ');
 }
 
-/** What the cluster knows of a token that can be revoked. The token itself is never stored. */
-export interface ListedToken extends Grant {
-  /** The token's claim `jti`. */
-  id: string;
-  name: string;
-  /** The only agent, or the only type with its agents, for which the token is valid. */
-  agent?: string | undefined;
-  agentType?: string | undefined;
-  /** End of the token, ms since 1970. */
-  expiresMs: number;
-  /** Name of the token with which this one was listed. */
-  listedBy: string;
-  /** When the token was revoked, ms since 1970. */
-  revokedMs?: number;
-}
-
 export const tokenNameLengthMax = 128;
-
-export type TokenCommand =
-  | { kind: 'tokenList'; token: ListedToken }
-  /** `token`: an id, or the name of any number of tokens. */
-  | { kind: 'tokenRevoke'; token: string; revokedBy: string };

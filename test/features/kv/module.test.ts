@@ -1,9 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Serial } from '../../../consensus/sessions.ts';
 import { decodeOperation, encodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import { limits } from '../../../node/core/model/settings.ts';
-import { getKv, listKv } from '../../../node/core/requests/kv.ts';
-import { checkOperation, validate } from '../../../node/core/requests/operation-table.ts';
+import { ConclaveError } from '../../../node/core/model/errors.ts';
 import { apply } from '../../../node/core/state-machine/apply.ts';
 import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
@@ -14,18 +12,24 @@ import {
   encodeCommand,
   joinsIn,
 } from '../../../node/core/state-machine/command.ts';
+import { kv, kvLimits } from '../../../node/features/kv/module.ts';
+import { type Kernel } from '../../../node/kernel/module.ts';
+import { modules } from '../../../node/modules.ts';
+import { operations } from '../../core/operations.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const consistency = 'leader' as const;
 
 /** A state, and its answers to commands in order: the index of each that took effect, else the error code. */
 class Space {
-  readonly state = new ClusterState();
+  readonly state = new ClusterState(modules);
+  readonly slice = this.state.of(kv);
+  readonly #handle = kv.start({ state: this.slice } as Kernel<ReturnType<typeof kv.state>>).handle;
   index = 0;
 
   do(draft: Draft): number | string {
     this.index += 1;
-    const command = decodeCommand(encodeCommand({ ...draft, atMs: 7 } as Command));
+    const command = decodeCommand(encodeCommand({ ...draft, atMs: 7 } as Command, modules), modules);
     const { result } = applyOnce(this.state, command, this.index);
     return result.ok ? result.index : result.error.code;
   }
@@ -33,32 +37,35 @@ class Space {
   put = (key: string, value: string | Uint8Array, more: { ifIndex?: number; by?: Serial } = {}) =>
     this.do({ kind: 'kvPut', key, value: typeof value === 'string' ? bytes(value) : value, ...more });
   delete = (key: string, more: { ifIndex?: number; by?: Serial } = {}) => this.do({ kind: 'kvDelete', key, ...more });
-  get = (key: string) => getKv(this.state, key);
-  list = (prefix: string, after?: string) =>
-    listKv(this.state, { type: 'kvList', prefix, consistency, ...(after === undefined ? {} : { after }) });
+  get = (key: string) => this.#handle.kvGet({ key });
+  list(prefix: string, after?: string) {
+    const listed = this.#handle.kvList({ prefix, after });
+    if (listed instanceof ConclaveError) throw listed;
+    return listed;
+  }
 }
 
 describe('the key-value space', () => {
   it('the space keeps the last value of each key with the index of its change, until it is deleted', () => {
     const space = new Space();
     expect([space.put('a', 'one'), space.put('b', ''), space.put('a', 'two')]).toEqual([1, 2, 3]);
-    expect(space.get('a')).toEqual({ ok: true, result: { key: 'a', value: bytes('two'), index: 3 } });
-    expect(space.get('b')).toMatchObject({ result: { value: bytes(''), index: 2 } });
+    expect(space.get('a')).toEqual({ key: 'a', value: bytes('two'), index: 3 });
+    expect(space.get('b')).toMatchObject({ value: bytes(''), index: 2 });
     expect([space.delete('a'), space.delete('a')]).toEqual([4, 'keyUnknown']);
-    expect(space.get('a')).toMatchObject({ ok: false, error: { code: 'keyUnknown' } });
-    expect([space.state.kv.size, space.state.kvBytes]).toEqual([1, 1]);
+    expect(space.get('a')).toMatchObject({ code: 'keyUnknown' });
+    expect([space.slice.byKey.size, space.slice.bytes]).toEqual([1, 1]);
   });
 
   it('a stored value does not retain the message that it came in', () => {
     const space = new Space();
-    const message = encodeCommand({ kind: 'kvPut', key: 'a', value: bytes('one'), atMs: 0 });
-    apply(space.state, decodeCommand(message), 1);
+    const message = encodeCommand({ kind: 'kvPut', key: 'a', value: bytes('one'), atMs: 0 }, modules);
+    apply(space.state, decodeCommand(message, modules), 1);
     message.fill(0);
-    expect(space.get('a')).toMatchObject({ result: { value: bytes('one') } });
+    expect(space.get('a')).toMatchObject({ value: bytes('one') });
   });
 
   it('an event reports a change without its value', () => {
-    const applied = apply(new ClusterState(), { kind: 'kvPut', key: 'a', value: bytes('secret'), atMs: 0 }, 1);
+    const applied = apply(new ClusterState(modules), { kind: 'kvPut', key: 'a', value: bytes('secret'), atMs: 0 }, 1);
     expect(applied).toEqual({
       ok: true,
       kind: 'kvChanged',
@@ -75,7 +82,7 @@ describe('the key-value space', () => {
     expect(space.put('a', 'y', { ifIndex: 0 })).toBe('keyChanged');
     expect(space.put('a', 'y', { ifIndex: 2 })).toBe(4);
     expect(space.delete('a', { ifIndex: 2 })).toBe('keyChanged');
-    expect(space.get('a')).toMatchObject({ result: { value: bytes('y'), index: 4 } });
+    expect(space.get('a')).toMatchObject({ value: bytes('y'), index: 4 });
     expect(space.delete('a', { ifIndex: 4 })).toBe(6);
   });
 
@@ -87,14 +94,14 @@ describe('the key-value space', () => {
     expect(space.put('a', 'two')).toBe(2);
     // Both tries of the first command get the same answer, and the second one changes nothing.
     expect(space.put('a', 'one', { by: by(1) })).toBe(1);
-    expect(space.get('a')).toMatchObject({ result: { value: bytes('two'), index: 2 } });
+    expect(space.get('a')).toMatchObject({ value: bytes('two'), index: 2 });
     expect(space.put('a', 'x', { by: by(2), ifIndex: 9 })).toBe('keyChanged');
     expect(space.put('a', 'x', { by: by(2), ifIndex: 2 })).toBe('keyChanged');
     // The client has moved on, so delayed tries of the command have no effect any more.
     expect(space.delete('b', { by: by(4, 4) })).toBe('keyUnknown');
     expect(space.put('a', 'x', { by: by(3) })).toBe('outcomeUnknown');
     expect(space.put('a', 'x', { by: { ...by(5), session: '8' } })).toBe('outcomeUnknown');
-    expect(space.get('a')).toMatchObject({ result: { value: bytes('two'), index: 2 } });
+    expect(space.get('a')).toMatchObject({ value: bytes('two'), index: 2 });
   });
 
   it('keys are listed by prefix, in order and by pages', () => {
@@ -113,7 +120,7 @@ describe('the key-value space', () => {
 describe('limits of the key-value space', () => {
   it('the number of keys is limited', () => {
     const space = new Space();
-    for (let i = 0; i < limits.kvKeysMax; i++) space.put(`k${i}`, '');
+    for (let i = 0; i < kvLimits.kvKeysMax; i++) space.put(`k${i}`, '');
     expect(space.put('one-more', '')).toBe('kvFull');
     expect(space.put('k1', 'changed')).toBeTypeOf('number');
     space.delete('k2');
@@ -122,19 +129,19 @@ describe('limits of the key-value space', () => {
 
   it('the bytes of all keys and values are limited, and counted correctly through every change', () => {
     const space = new Space();
-    const large = new Uint8Array(limits.kvValueBytesMax);
+    const large = new Uint8Array(kvLimits.valueBytesMax);
     let written = 0;
     while (typeof space.put(`k${written}`, large) === 'number') written += 1;
-    expect(written).toBe(Math.floor(limits.kvBytesMax / (large.byteLength + 4)));
-    expect(space.state.kvBytes).toBeLessThanOrEqual(limits.kvBytesMax);
+    expect(written).toBe(Math.floor(kvLimits.kvBytesMax / (large.byteLength + 4)));
+    expect(space.slice.bytes).toBeLessThanOrEqual(kvLimits.kvBytesMax);
     expect(space.put('k0', 'small')).toBeTypeOf('number');
     expect(space.put('another', large.subarray(0, 1_000))).toBeTypeOf('number');
-    for (const key of space.state.kv.keys()) space.delete(key);
-    expect(space.state.kvBytes).toBe(0);
+    for (const key of space.slice.byKey.keys()) space.delete(key);
+    expect(space.slice.bytes).toBe(0);
   });
 
   it('the bytes of one value are limited', () => {
-    expect(new Space().put('a', new Uint8Array(limits.kvValueBytesMax + 1))).toBe('bodyTooLarge');
+    expect(new Space().put('a', new Uint8Array(kvLimits.valueBytesMax + 1))).toBe('bodyTooLarge');
   });
 });
 
@@ -148,46 +155,47 @@ describe('commands of the key-value space', () => {
       { kind: 'kvDelete', key: 'a', ifIndex: 12, by: { session: '7', serial: 3, lowest: 2 }, atMs: 1 },
       { kind: 'kvDelete', key: 'a', atMs: 1 },
     ];
-    for (const command of commands) expect(decodeCommand(encodeCommand(command))).toEqual(command);
+    for (const command of commands) expect(decodeCommand(encodeCommand(command, modules), modules)).toEqual(command);
     const large = { kind: 'kvPut' as const, key: 'key', value: new Uint8Array(200), atMs: 1 };
-    expect(encodeCommand(large).byteLength).toBe(200 + 15);
+    expect(encodeCommand(large, modules).byteLength).toBe(200 + 15);
   });
 
   it('a truncated command or one of an unknown form is refused', () => {
-    const whole = encodeCommand({ kind: 'kvPut', key: 'abc', value: bytes('v'), ifIndex: 1, atMs: 1 });
+    const whole = encodeCommand({ kind: 'kvPut', key: 'abc', value: bytes('v'), ifIndex: 1, atMs: 1 }, modules);
     for (let end = 1; end < whole.byteLength - 1; end++) {
-      expect(() => decodeCommand(whole.subarray(0, end))).toThrow(/rejected the change/);
+      expect(() => decodeCommand(whole.subarray(0, end), modules)).toThrow(/rejected the change/);
     }
-    expect(() => decodeCommand(Uint8Array.of(9, 9))).toThrow(/unreadable/);
+    expect(() => decodeCommand(Uint8Array.of(9, 9), modules)).toThrow(/unreadable/);
   });
 
   it('a command is not mistaken for a joined member', () => {
-    const data = encodeCommand({ kind: 'kvPut', key: 'a', value: bytes('memberJoin'), atMs: 1 });
-    expect(joinsIn([{ index: 1, term: 1, kind: 1, data }])).toEqual([]);
+    const data = encodeCommand({ kind: 'kvPut', key: 'a', value: bytes('memberJoin'), atMs: 1 }, modules);
+    expect(joinsIn([{ index: 1, term: 1, kind: 1, data }], modules)).toEqual([]);
   });
 });
 
 describe('operations on the key-value space', () => {
   it('an operation travels between nodes as bytes', () => {
     const put = { type: 'kvPut' as const, key: 'a', value: new Uint8Array(200), ifIndex: 3 };
-    expect(decodeOperation(encodeOperation(put))).toEqual(put);
-    expect(encodeOperation(put).byteLength).toBeLessThan(240);
+    expect(decodeOperation(encodeOperation(put, modules), modules)).toEqual(put);
+    expect(encodeOperation(put, modules).byteLength).toBeLessThan(240);
     const others = [
       { type: 'kvDelete' as const, key: 'a' },
       { type: 'kvGet' as const, key: 'a', consistency },
       { type: 'kvList' as const, prefix: '', consistency },
     ];
-    for (const operation of others) expect(checkOperation(encodeOperation(operation))).toEqual({ ok: true, operation });
-    expect(checkOperation(Uint8Array.of(1, 0, 0))).toMatchObject({ ok: false });
+    for (const operation of others)
+      expect(operations.decode(encodeOperation(operation, modules))).toEqual({ ok: true, operation });
+    expect(operations.decode(Uint8Array.of(1, 0, 0))).toMatchObject({ ok: false });
   });
 
   it('an operation accepts only keys of letters, digits and a few signs', () => {
     const value = new Uint8Array(0);
     const good = ['a', '_a', 'A/b.c:d-e/_f', 'x'.repeat(256)];
     const bad = ['', '/a', 'a/', 'a//b', '.', 'a/../b', 'a/.b', 'a b', 'ä', 'a?b', 'a%2f', 'x'.repeat(257)];
-    expect(good.filter((key) => validate({ type: 'kvPut', key, value }) !== undefined)).toEqual([]);
-    expect(bad.filter((key) => validate({ type: 'kvPut', key, value }) === undefined)).toEqual([]);
-    expect(validate({ type: 'kvPut', key: 'a', value, ifIndex: -1 })).toMatch(/index/);
-    expect(validate({ type: 'kvGet', key: 'a', consistency: 'none' as never })).toMatch(/consistency/);
+    expect(good.filter((key) => operations.validate({ type: 'kvPut', key, value }) !== undefined)).toEqual([]);
+    expect(bad.filter((key) => operations.validate({ type: 'kvPut', key, value }) === undefined)).toEqual([]);
+    expect(operations.validate({ type: 'kvPut', key: 'a', value, ifIndex: -1 })).toMatch(/ifIndex/);
+    expect(operations.validate({ type: 'kvGet', key: 'a', consistency: 'none' as never })).toMatch(/consistency/);
   });
 });

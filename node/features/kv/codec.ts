@@ -1,22 +1,15 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import { fromBytes, toBytes } from '../primitives/text.ts';
+import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import { type Codec } from '../../kernel/registry.ts';
 
 /** Fields that all changes of the key-value space have in common. */
 interface KvChange {
-  /** Visible ASCII characters, as checked by `isKvKey`. */
   key: string;
   /** Log index of the key's last change that the command requires; 0: the key must not exist. */
-  ifIndex?: number;
+  ifIndex?: number | undefined;
 }
 
-/**
- * Log command that sets a key. The value goes into the log as raw bytes, since encoding it as JSON would cost more than
- * the rest of a write.
- */
-export type KvPutCommand = { kind: 'kvPut'; value: Uint8Array } & KvChange;
-export type KvDeleteCommand = { kind: 'kvDelete' } & KvChange;
-
-export type KvCommand = KvPutCommand | KvDeleteCommand;
+export type KvCommand = ({ kind: 'kvPut'; value: Uint8Array } | { kind: 'kvDelete' }) & KvChange;
 
 type Stamped = KvCommand & { atMs: number; by?: Serial };
 
@@ -30,15 +23,12 @@ const numberBytes = 8;
 const headBytes = 2 + numberBytes;
 const keyLengthBytes = 2;
 
-/** Whether a log entry has this binary form. */
-export const isKvCommand = (bytes: Uint8Array): boolean => bytes[0] === putMark || bytes[0] === deleteMark;
-
 /**
  * Encodes a command. The layout is: mark, flags, time (ms, double); if their flags are set, the index of the condition,
  * and session, serial and lowest serial (doubles); the length of the key (16 bits), the key, and the value up to the
  * end. All numbers are big-endian.
  */
-export function encodeKvCommand(command: Stamped): Uint8Array {
+function encode(command: Stamped): Uint8Array {
   const { ifIndex, by } = command;
   const key = toBytes(command.key);
   const value = command.kind === 'kvPut' ? command.value : undefined;
@@ -65,7 +55,7 @@ export function encodeKvCommand(command: Stamped): Uint8Array {
 /**
  * Decodes a command. The value is a view of `bytes`. Throws `RangeError` when the entry is shorter than its fields say.
  */
-export function decodeKvCommand(bytes: Uint8Array): Stamped {
+function decode(bytes: Uint8Array): Stamped {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const flags = view.getUint8(1);
   let at = headBytes;
@@ -87,3 +77,6 @@ export function decodeKvCommand(bytes: Uint8Array): Stamped {
   if (view.getUint8(0) === deleteMark) return { kind: 'kvDelete', ...change };
   return { kind: 'kvPut', ...change, value: bytes.subarray(valueAt) };
 }
+
+/** Values go into the log as raw bytes, since encoding them as JSON would cost more than the rest of a write. */
+export const kvCodec: Codec<Stamped> = { marks: [putMark, deleteMark], encode, decode };

@@ -1,42 +1,39 @@
 import { readFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { type Command, Option } from 'commander';
-import type { Results } from '../../core/interface/operation.ts';
-import { partOf } from '../client/agent-path.ts';
-import type { Client, RawAnswer } from '../client/client.ts';
-import type { Session } from '../client/session.ts';
-import { whole } from '../options/whole-number.ts';
-import { UsageError } from '../output/command-error.ts';
-import { print, tableOf } from '../output/output.ts';
+import { partOf } from '../../cli/client/agent-path.ts';
+import type { Client } from '../../cli/client/client.ts';
+import { callRoute, queryText } from '../../cli/client/declared-routes.ts';
+import type { Session } from '../../cli/client/session.ts';
+import { whole } from '../../cli/options/whole-number.ts';
+import { UsageError } from '../../cli/output/command-error.ts';
+import { print, tableOf } from '../../cli/output/output.ts';
+import { type Results } from '../../core/interface/operation.ts';
+import { type AnswerOf } from '../../http/route-types.ts';
 
 const indexMax = 999_999_999_999_999;
 /** Limit for pages, enough for ten times as many keys as the cluster accepts. */
 const pagesMax = 100;
 const lineFeed = 0x0a;
 
-type Listed = Results['kvList']['keys'][number];
+type Listed = AnswerOf<'GET /api/v1/kv'>['keys'][number];
 
-function pathOf(key: string, query: Record<string, string | number | undefined> = {}): string {
-  const parts = key.split('/');
-  if (key !== '' && parts.includes('')) {
-    throw new UsageError(
-      `"${key}" cannot be a name of a key: a part between slashes is empty. No request was sent. Leave out slashes at the beginning and the end.`,
-    );
-  }
-  return `/${parts.map(partOf).join('/')}${queryOf(query)}`;
+/** Throws `UsageError` for a key whose slashes a URL would lose. */
+function checked(key: string): string {
+  if (key === '' || !key.split('/').includes('')) return key;
+  throw new UsageError(
+    `"${key}" cannot be a name of a key: a part between slashes is empty. No request was sent. Leave out slashes at the beginning and the end.`,
+  );
 }
 
-function queryOf(query: Record<string, string | number | undefined>): string {
-  const given = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
-  return given.length === 0 ? '' : `?${new URLSearchParams(given)}`;
-}
-
-const parsed = <T>({ bytes }: RawAnswer): T => JSON.parse(bytes.toString('utf8')) as T;
+const pathOf = (key: string, query: Parameters<typeof queryText>[0]): string =>
+  `/${checked(key).split('/').map(partOf).join('/')}${queryText(query)}`;
 
 /** Registers `conclave kv`, the commands for keys and values. */
 export function registerKvCommands(program: Command, session: Session): void {
   const kv = program
     .command('kv')
+    .helpGroup('Keys and values:')
     .description('store small values that operators and programs share')
     .addHelpText(
       'after',
@@ -101,7 +98,7 @@ function registerWrites(kv: Command, session: Session): void {
       session.withClient(async (client, { json }) => {
         const body = await readValue(value, file);
         const path = pathOf(key, { 'if-index': ifIndex });
-        const answer = parsed<Results['kvPut']>(await client.kv('PUT', path, body));
+        const answer = JSON.parse(String((await client.kv('PUT', path, body)).bytes)) as Results['kvPut'];
         print(console, json, answer, () => `${answer.key} is written at index ${answer.index}.`);
       }),
     );
@@ -111,7 +108,10 @@ function registerWrites(kv: Command, session: Session): void {
     .option(...condition, whole(0, indexMax))
     .action((key: string, { ifIndex }: { ifIndex?: number }) =>
       session.withClient(async (client, { json }) => {
-        const answer = parsed<Results['kvDelete']>(await client.kv('DELETE', pathOf(key, { 'if-index': ifIndex })));
+        const answer = await callRoute(client, 'DELETE /api/v1/kv/*', {
+          path: [checked(key)],
+          query: { 'if-index': ifIndex },
+        });
         print(console, json, answer, () => (answer.deleted ? `${key} is deleted.` : `There is no key ${key}.`));
       }),
     );
@@ -121,8 +121,7 @@ async function listAll(client: Client, prefix: string): Promise<Listed[]> {
   const keys: Listed[] = [];
   let after: string | undefined;
   for (let page = 0; page < pagesMax; page++) {
-    const answer = await client.kv('GET', queryOf({ prefix, after }));
-    const { keys: more, next } = parsed<{ keys: Listed[]; next: string | null }>(answer);
+    const { keys: more, next } = await callRoute(client, 'GET /api/v1/kv', { query: { prefix, after } });
     keys.push(...more);
     if (next === null) break;
     after = next;

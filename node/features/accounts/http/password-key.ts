@@ -1,5 +1,5 @@
 import { createPrivateKey, createPublicKey, type KeyObject, randomBytes, scrypt } from 'node:crypto';
-import type { Verifier } from '../../../core/model/access/account.ts';
+import type { Verifier } from '../module.ts';
 
 /** One of the equally strong settings that OWASP recommends for scrypt; this one takes 16 MiB. */
 const cost = { N: 2 ** 14, r: 8, p: 5 };

@@ -1,27 +1,19 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { TokensAnswer } from '../../api/routes/token-routes.ts';
-import type { Right, Role } from '../../core/model/access/listed-token.ts';
-import { partOf } from '../client/agent-path.ts';
-import { Client } from '../client/client.ts';
-import type { Globals, Session } from '../client/session.ts';
-import { homeDirectory, openHome } from '../local-cluster/home.ts';
-import { nameDefault, signToken, type TokenClaims, validMsDefault } from '../local-cluster/token.ts';
-import { duration } from '../options/duration.ts';
-import { CallRefused, ClusterUnreachable, UsageError } from '../output/command-error.ts';
-import { print, tableOf } from '../output/output.ts';
+import { Client } from '../../cli/client/client.ts';
+import { callRoute } from '../../cli/client/declared-routes.ts';
+import type { Globals, Session } from '../../cli/client/session.ts';
+import { homeDirectory, openHome } from '../../cli/local-cluster/home.ts';
+import { nameDefault, signToken, type TokenClaims, validMsDefault } from '../../cli/local-cluster/token.ts';
+import { duration } from '../../cli/options/duration.ts';
+import { roleMeanings, roleOption } from '../../cli/options/role-option.ts';
+import { CallRefused, ClusterUnreachable, UsageError } from '../../cli/output/command-error.ts';
+import { print, tableOf } from '../../cli/output/output.ts';
+import type { Right, Role } from '../../core/model/access/roles.ts';
+import { type AnswerOf } from '../../http/route-types.ts';
 
-const roleMeanings: Record<Role, string> = {
-  read: 'read everything: status, states, events, metrics, plans',
-  task: 'also send, retry and cancel tasks, and start runs',
-  operate: 'also deploy code, move, delete, drain, approve, register, write keys',
-  admin: 'also accept the loss of data, manage access, and read the audit trail',
-};
-
-/** The option `--role` of commands that sign a token. */
-export const roleOption = (byDefault: Role): Option =>
-  new Option('--role <role>', 'what the token allows').choices(Object.keys(roleMeanings)).default(byDefault);
+type TokensAnswer = AnswerOf<'GET /api/v1/cluster/tokens'>;
 
 function nameOf(text: string): string {
   if (/^[\p{L}\p{N}][\p{L}\p{N}._:@+ -]{0,127}$/u.test(text)) return text;
@@ -61,7 +53,7 @@ const irrevocableMsMax = 3_600_000;
  */
 async function recentLike(client: Client, limits: TokenClaims, validMs: number) {
   const { role = null, rights = [], agent = null, type = null } = limits;
-  const { tokens } = await client.get<TokensAnswer>('/tokens');
+  const { tokens } = await callRoute(client, 'GET /api/v1/cluster/tokens', {});
   return tokens.find(
     (one) =>
       one.revoked_ms === null &&
@@ -81,7 +73,7 @@ export async function issueToken(globals: Globals, claims: TokenClaims, irrevoca
     throw new UsageError('An irrevocable token lasts an hour at most. No token was made. Give a shorter "--expires".');
   const id = irrevocable ? undefined : randomUUID();
   const token = await signToken(home, { ...limits, id, name, validMs });
-  if (irrevocable) return token;
+  if (id === undefined) return token;
   try {
     // CONCLAVE_TOKEN may be the expired token that this one is to replace.
     const client = await Client.open({ ...globals, token: await signToken(home) });
@@ -136,7 +128,10 @@ Examples:
   conclave token --role task --type trading --token-name price-feed`;
 
 export function registerToken(program: Command, session: Session): void {
-  addGrantOptions(program.command('token').description('print a bearer token for the HTTP API'), 'admin')
+  addGrantOptions(
+    program.command('token').helpGroup('Local cluster:').description('print a bearer token for the HTTP API'),
+    'admin',
+  )
     .option('--register <name>', 'the right to register a container of this name', nameOf)
     .option('--expires <duration>', 'how long the token is valid, such as 15m or 30d (default: 12h)', duration(3_650))
     .addOption(new Option('--agent <agent>', 'only for this agent').argParser(nameOf).conflicts('type'))
@@ -167,14 +162,15 @@ function tokensText({ tokens }: TokensAnswer): string {
 function registerTokens(program: Command, session: Session): void {
   program
     .command('tokens')
+    .helpGroup('Local cluster:')
     .description('list the tokens, or revoke one')
     .option('--revoke <name-or-id>', 'revoke the token with this id, or all with this name')
     .addHelpText('after', '\nExample:\n  conclave tokens --revoke price-feed')
     .action(({ revoke }: { revoke?: string }) =>
       session.withClient(async (client, { json }) => {
         const answer = await (revoke === undefined
-          ? client.get<TokensAnswer>('/tokens')
-          : client.delete<TokensAnswer>(`/tokens/${partOf(revoke)}`));
+          ? callRoute(client, 'GET /api/v1/cluster/tokens', {})
+          : callRoute(client, 'DELETE /api/v1/cluster/tokens/:token', { path: [revoke] }));
         print(session.console, json, answer, () => tokensText(answer));
       }),
     );

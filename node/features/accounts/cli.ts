@@ -1,12 +1,15 @@
 import type { Command } from 'commander';
-import type { AccountsAnswer } from '../../../api/routes/access/account-routes.ts';
-import { partOf } from '../../client/agent-path.ts';
-import type { Client } from '../../client/client.ts';
-import type { Session } from '../../client/session.ts';
-import { defaultCommand } from '../../options/default-command.ts';
-import { readPassword } from '../../options/password-file.ts';
-import { print, tableOf } from '../../output/output.ts';
-import { roleOption } from '../token.ts';
+import { partOf } from '../../cli/client/agent-path.ts';
+import type { Client } from '../../cli/client/client.ts';
+import { callRoute } from '../../cli/client/declared-routes.ts';
+import type { Session } from '../../cli/client/session.ts';
+import { defaultCommand } from '../../cli/options/default-command.ts';
+import { readPassword } from '../../cli/options/password-file.ts';
+import { roleOption } from '../../cli/options/role-option.ts';
+import { print, tableOf } from '../../cli/output/output.ts';
+import { type AnswerOf } from '../../http/route-types.ts';
+
+type AccountsAnswer = AnswerOf<'GET /api/v1/cluster/accounts'>;
 
 function accountsText({ accounts }: AccountsAnswer): string {
   if (accounts.length === 0) return 'There is no account. "conclave accounts add <name>" makes one.';
@@ -33,11 +36,14 @@ export function registerAccounts(program: Command, session: Session): void {
       const answer = await call(client);
       print(session.console, json, answer, () => accountsText(answer));
     });
-  const accounts = program.command('accounts').description("list, add or remove accounts for the earlier system's API");
+  const accounts = program
+    .command('accounts')
+    .helpGroup('Local cluster:')
+    .description("list, add or remove accounts for the earlier system's API");
   defaultCommand(accounts, 'list')
     .description('list the accounts')
     .addHelpText('after', '\nExample:\n  conclave accounts list')
-    .action(() => show((client) => client.get('/accounts')));
+    .action(() => show((client) => callRoute(client, 'GET /api/v1/cluster/accounts', {})));
   accounts
     .command('add')
     .argument('<name>', 'name of the account')
@@ -64,5 +70,7 @@ export function registerAccounts(program: Command, session: Session): void {
     .argument('<name>', 'name of the account')
     .description('remove an account, which ends its tokens')
     .addHelpText('after', '\nExample:\n  conclave accounts remove site-1')
-    .action((name: string) => show((client) => client.delete(`/accounts/${partOf(name)}`)));
+    .action((name: string) =>
+      show((client) => callRoute(client, 'DELETE /api/v1/cluster/accounts/:account', { path: [name] })),
+    );
 }

@@ -1,0 +1,45 @@
+import { Type } from 'typebox';
+import type { Caller } from '../../api/routes/access.ts';
+import { base, perform, type Route } from '../../api/routes/route.ts';
+import { rights } from '../../core/model/access/roles.ts';
+import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import { type JsonOf } from '../../http/route-types.ts';
+import { claims, shared, tokenFields, tokens, tokensUrl } from './module.ts';
+
+const Claims = Type.Object(claims);
+export type CallerAnswer = JsonOf<typeof Claims, { names: { agentType: 'type' } }>;
+
+export const tokenRoutes: readonly Route[] = [
+  defineRoute(
+    tokens,
+    {},
+    {
+      method: 'GET',
+      url: `${base}/token`,
+      summary: "Returns the name, role, rights and end of the request's token",
+      rights,
+      isForAnyScope: true,
+      answer: Claims,
+      names: { agentType: 'type' },
+      handle(_input, _api, request) {
+        const caller = request.caller as Caller;
+        return { ...caller, agentType: caller.type };
+      },
+    },
+  ),
+  routeOf(tokens, 'tokens'),
+  defineRoute(tokens, tokenFields, {
+    ...shared,
+    method: 'POST',
+    url: tokensUrl,
+    summary: 'Adds a token to the list, so that it can be revoked',
+    description:
+      'The cluster has no signing key and makes no token: `id` is the claim `jti` of one that the caller has signed. ' +
+      'The other fields only describe it; its own claims decide what it may do.',
+    body: ['id', 'name', 'role', 'rights', 'container', 'agent', 'agentType', 'expiresMs'],
+    caller: 'listedBy',
+    defaults: { rights: [] },
+    handle: (token, api) => perform(api, { type: 'listToken', token }),
+  }),
+  routeOf(tokens, 'revokeToken'),
+];

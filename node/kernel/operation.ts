@@ -1,0 +1,85 @@
+import { type Static, type TObject, type TProperties, type TSchema, Type } from 'typebox';
+import { consistencies } from '../core/interface/consistency.ts';
+import type { Right, Role } from '../core/model/access/roles.ts';
+import type { Typed } from './declared.ts';
+import type { OperationKind, RecordKind } from './registry.ts';
+import { checkOf, optional } from './schema.ts';
+
+/**
+ * How an operation appears in the HTTP API. Field names are those of the input. Bodies and answers spell them in
+ * snake_case, queries in kebab-case. A field that is listed nowhere cannot be set over HTTP.
+ */
+export interface RouteOptions<Field extends string = string> {
+  method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  /** `:name` stands for one part of the path, and a last `*` for all the rest. */
+  url: string;
+  /** What the route does, in one sentence without a full stop. */
+  summary: string;
+  /** Special cases, in whole sentences. */
+  description?: string;
+  /** The lowest role that may use the route: `read` for `GET`, and `operate` otherwise, when omitted. */
+  role?: Role;
+  /** Each of these rights allows the route as well. */
+  rights?: readonly Right[];
+  /** Codes of the errors that are particular to this route. */
+  errors?: readonly string[];
+  /** The fields for the placeholders of `url`, in their order; fields of the same names when omitted. */
+  path?: readonly Field[];
+  query?: readonly Field[];
+  body?: readonly Field[];
+  /** The field that gets the name of the request's token. */
+  caller?: Field;
+  /** Values for fields that the request leaves out. The `consistency` of a query is `linearizable` by default. */
+  defaults?: { readonly [_ in Field]?: unknown };
+  /** Names in bodies and answers that are not the snake_case of their field. */
+  names?: Readonly<Record<string, string>>;
+  /** The part of the output that HTTP may show; all of it when omitted. */
+  answer?: TSchema;
+  /** The answer's field for an output that is a list. */
+  listedAs?: string;
+}
+
+const consistency = optional(Type.Enum([...consistencies], { description: 'how fresh the answer must be' }));
+
+type Kind = OperationKind['kind'];
+type FieldsOf<K extends Kind, Input> = K extends 'query' ? Input & { consistency: typeof consistency } : Input;
+
+export interface OperationDeclaration<
+  K extends Kind = Kind,
+  Fields extends TProperties = TProperties,
+  Output extends TSchema = TSchema,
+  Route = unknown,
+> extends OperationKind {
+  kind: K;
+  /** The schemas of the input's fields. */
+  fields: Fields;
+  output: Output;
+  route: Route;
+}
+
+/**
+ * Declares an operation. Its check, its types, its route, its part of OpenAPI and the types of clients follow from this.
+ * `input` has no field `type`, which names the operation; a query gets the field `consistency` by itself.
+ */
+export function defineOperation<
+  K extends Kind,
+  Input extends TProperties & { type?: never },
+  Output extends TSchema,
+  const Route extends RouteOptions<keyof FieldsOf<K, Input> & string> | undefined = undefined,
+>(
+  declared: { kind: K; input: Input; output: Output; route?: Route } & Pick<OperationKind, 'runsOn' | 'isUrgent'>,
+): OperationDeclaration<K, FieldsOf<K, Input>, Output, Route> &
+  Typed<{ input: Static<TObject<FieldsOf<K, Input>>>; output: Static<Output> }> {
+  const { input, route, ...rest } = declared;
+  const fields = { ...input, ...(rest.kind === 'query' && { consistency }) } as FieldsOf<K, Input>;
+  return { ...rest, fields, route: route as Route, check: checkOf(fields) };
+}
+
+/** Declares the form in which a restore brings a module's state into a cluster, piece by piece. */
+export const defineRecord = <K extends string, Fields extends TProperties>(
+  kind: K,
+  fields: Fields,
+): RecordKind & Typed<{ record: { kind: K } & Static<TObject<Fields>> }> => ({
+  kind,
+  check: checkOf(fields),
+});

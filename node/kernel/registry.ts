@@ -1,0 +1,172 @@
+import { type ConclaveError, type ErrorDescription, errors } from '../core/model/errors.ts';
+import { type EventLevel, type EventRow, eventCodes, eventLevels } from '../core/model/event-codes.ts';
+import type { Quotas } from '../core/model/settings.ts';
+import type { Fields } from '../core/primitives/plain-json.ts';
+import type { Applied } from '../core/state-machine/applied.ts';
+
+/** A module's part of the replicated state. A snapshot replaces its content, never the object. */
+export interface Slice {
+  /**
+   * The slice's field in the JSON head of a snapshot; undefined leaves the field out. Bytes that are pushed to `blocks`
+   * follow the head unencoded, and must not change later. Equal states give equal bytes.
+   */
+  encode(blocks: Uint8Array[]): unknown;
+  /** Replaces the content by what `encode` returned, or by nothing. `nextBlock` returns views of the snapshot. */
+  load(stored: undefined, nextBlock: (length: number) => Uint8Array): void;
+}
+
+/** A slice that has JSON values by name, oldest first. */
+export class Table<Value> extends Map<string, Value> implements Slice {
+  encode(): [string, Value][] | undefined {
+    return this.size > 0 ? [...this] : undefined;
+  }
+
+  load(stored: readonly [string, Value][] = []): void {
+    this.clear();
+    for (const [name, value] of stored) this.set(name, value);
+  }
+}
+
+/** What the kernel has to know to deliver an operation. */
+export interface OperationKind {
+  /**
+   * A `query` reads the replicated state. A `command` changes it, takes effect once however often it is sent, and
+   * stands in the audit trail. A `call` is anything else, and has to be safe to run twice.
+   */
+  kind: 'query' | 'command' | 'call';
+  /** The node that runs a call, or a query without a consistency; `leader` when omitted. */
+  runsOn?: 'leader' | 'self';
+  /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */
+  isUrgent?: true;
+  check(input: Fields): string | undefined;
+}
+
+export interface RecordKind {
+  kind: string;
+  check(record: Fields): string | undefined;
+}
+
+/** How a slice gets from a backup into another cluster. */
+export interface BackupPart<State, Record> {
+  /** The same state gives the same records in the same order. */
+  save(state: State): Iterable<Record>;
+  /** Deterministic, and may be repeated. What the cluster has under the same name stays. */
+  restore(state: State, record: Record): ConclaveError | undefined;
+  /** The user's word for one record; the record's kind when omitted. */
+  noun?: string;
+  /** Without `merge`, a restore needs an empty slice, and an abandoned one empties it again. */
+  merge?: {
+    /** The names that an abandoned restore takes back if it has added them. */
+    names(state: State): string[];
+    remove(state: State, name: string): void;
+    /** Whether the record lets somebody in, and so is restored only on request. */
+    grantsAccess(record: Record): boolean;
+  };
+}
+
+/** A binary form for commands, and for the operations of the same names and fields. */
+export interface Codec<Command> {
+  /** The first bytes of this form. JSON begins with a brace. */
+  marks: readonly number[];
+  encode(command: Command): Uint8Array;
+  decode(bytes: Uint8Array): Command;
+}
+
+/** What names a module's slice. */
+export interface SliceOwner<State extends Slice = Slice> {
+  name: string;
+  state(quotas: Quotas): State;
+}
+
+/** A `Module` without its own types. */
+export interface AnyModule extends Partial<SliceOwner> {
+  name: string;
+  isHighVolume?: true;
+  errors?: Readonly<Record<string, ErrorDescription>>;
+  events?: Readonly<Record<string, EventRow>>;
+  operations?: Readonly<Record<string, OperationKind>>;
+  record?: RecordKind;
+  apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
+  backup?: BackupPart<Slice, { kind: string }>;
+  codec?: Codec<{ kind: string; atMs: number }>;
+  start(kernel: never): object;
+}
+
+export type BackedUpModule = SliceOwner & Required<Pick<AnyModule, 'record' | 'backup'>>;
+
+/** Throws if two tables have the same name, since one entry would hide the other. */
+function merged<T>(tables: readonly (Readonly<Record<string, T>> | undefined)[]): ReadonlyMap<string, T> {
+  const all = new Map<string, T>();
+  for (const [name, entry] of tables.flatMap((table) => Object.entries(table ?? {}))) {
+    if (all.has(name)) throw new Error(`"${name}" is declared twice. Give one of the two another name.`);
+    all.set(name, entry);
+  }
+  return all;
+}
+
+/** Each name of a module's table, with that module. */
+const owned = (module: AnyModule, names: readonly (string | number)[]): Record<string, AnyModule> =>
+  Object.fromEntries(names.map((name) => [name, module]));
+
+/** The modules of a program, and what they declare by name. */
+export class Registry {
+  readonly list: readonly AnyModule[];
+  /** By the name of the module, which is the slice's field in a snapshot. */
+  readonly slices: ReadonlyMap<string, SliceOwner>;
+  readonly backedUp: readonly BackedUpModule[];
+  readonly operations: ReadonlyMap<string, OperationKind>;
+  /** The module that applies each kind of command. */
+  readonly commands: ReadonlyMap<string, AnyModule>;
+  /** With those of the kernel. */
+  readonly errors: ReadonlyMap<string, ErrorDescription>;
+  readonly events: ReadonlyMap<string, EventRow>;
+  readonly #byMark: ReadonlyMap<string, AnyModule>;
+  readonly #frequentEvents: ReadonlySet<string>;
+
+  constructor(list: readonly AnyModule[]) {
+    this.list = list;
+    this.slices = merged(list.map((module) => module.state && { [module.name]: module as SliceOwner }));
+    this.backedUp = list.filter((module): module is AnyModule & BackedUpModule => module.backup !== undefined);
+    this.operations = merged(list.map((module) => module.operations));
+    this.commands = merged(list.map((module) => owned(module, Object.keys(module.apply ?? {}))));
+    this.errors = merged<ErrorDescription>([errors, ...list.map((module) => module.errors)]);
+    this.events = merged<EventRow>([eventCodes, ...list.map((module) => module.events)]);
+    this.#byMark = merged(list.map((module) => owned(module, module.codec?.marks ?? [])));
+    this.#frequentEvents = new Set(list.flatMap((module) => Object.keys((module.isHighVolume && module.events) ?? {})));
+  }
+
+  /** The codec of bytes that are not JSON. */
+  codecOf(bytes: Uint8Array): AnyModule['codec'] {
+    return this.#byMark.get(String(bytes[0]))?.codec;
+  }
+
+  ofRecord(kind: unknown): BackedUpModule | undefined {
+    return this.backedUp.find(({ record }) => record.kind === kind);
+  }
+
+  /** The HTTP status of an error: 0 if it never reaches HTTP, or is from a later version. */
+  statusOf(code: string): number {
+    return this.errors.get(code)?.status ?? 0;
+  }
+
+  /** The severity of an event: `warn` for one of a later version. */
+  levelOf(code: string): EventLevel {
+    return this.events.get(code)?.level ?? 'warn';
+  }
+
+  isAtLeast(code: string, level: EventLevel): boolean {
+    return eventLevels.indexOf(this.levelOf(code)) >= eventLevels.indexOf(level);
+  }
+
+  /** Whether a command belongs to a module that `isHighVolume`. */
+  isFrequentCommand(kind: string): boolean {
+    return this.commands.get(kind)?.isHighVolume === true;
+  }
+
+  isFrequentEvent(code: string): boolean {
+    return this.#frequentEvents.has(code);
+  }
+}
+
+/** The kernel alone. */
+export const noModules = new Registry([]);

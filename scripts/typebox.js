@@ -1,0 +1,3 @@
+// What the program uses of TypeBox: dist/typebox.mjs.
+export { Type } from 'typebox';
+export { Check, Compile } from 'typebox/schema';
