@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { pageOf } from '../../node/core/requests/page.ts';
-import { agentView } from './fake-node.ts';
+import { nodeKey, nodesInOrder, pageOf } from '../../node/core/requests/page.ts';
+import { agentView, nodeView } from './fake-node.ts';
 import { Served } from './served.ts';
 
 const served = new Served('/api/v1/cluster');
@@ -24,11 +24,8 @@ async function pages(limit: number): Promise<string[][]> {
 }
 
 describe('long lists', () => {
-  it.each([
-    ['of this version', true],
-    ['of an earlier version, which answers with the whole list', false],
-  ])('come in pages from a leader %s', async (_, knowsPages) => {
-    served.node.answers.agents = (page) => (knowsPages ? pageOf(agents, ({ id }) => id, page) : agents);
+  it('come in pages', async () => {
+    served.node.answers.agents = (page) => pageOf(agents, ({ id }) => id, page);
     const found = await pages(10);
     expect(found.map((page) => page.length)).toEqual([10, 10, 5]);
     expect(found.flat()).toEqual(agents.map(({ id }) => id));
@@ -42,6 +39,7 @@ describe('long lists', () => {
   });
 
   it('of nodes come in pages as well', async () => {
+    served.node.answers.nodes = (page) => pageOf([nodeView(1), nodeView(2)], nodeKey, page, nodesInOrder);
     const answer = (await served.send('GET', '/nodes?limit=1')).json();
     expect(answer.nodes).toHaveLength(1);
     expect((await served.send('GET', `/nodes?after=${encodeURIComponent('zz/zz')}`)).json().nodes).toEqual([]);

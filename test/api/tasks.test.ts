@@ -202,11 +202,7 @@ describe('the tasks of an agent', () => {
 
 describe('a topic', () => {
   it('a published task reaches each agent with the topic, and the answer has each outcome', async () => {
-    served.node.answers.agents = () => [
-      agentView('a', { topics: ['prices'] }),
-      agentView('b'),
-      agentView('c', { topics: ['news', 'prices'] }),
-    ];
+    served.node.answers.agents = ({ topic }) => (topic === 'prices' ? [agentView('a'), agentView('c')] : []);
     served.node.answers.task = ({ agent, task }) =>
       agent === 'a' ? { agent, task, value: new TextEncoder().encode('1.50') } : errors.agentNotReady({ agent });
     const answer = await served.send('POST', '/topics/prices', { payload: { MSFT: 1 }, id: 't' });

@@ -190,12 +190,6 @@ describe('a large result', () => {
   });
 
   it.each([
-    [
-      'the log has no blobs yet',
-      errors.commandInvalid({ reason: 'old' }),
-      order,
-      /70002 bytes, at most 65536 are kept$/,
-    ],
     ['the store is full', errors.blobsFull({ bytesMax: 1 }), order, /at most 65536 are kept while the store .* full/],
     ['the agent is a branch', undefined, { ...order, identity: order }, /at most 65536 are kept$/],
   ])('is refused when %s', async (_, error, started, reason) => {
