@@ -4,7 +4,7 @@ import { directoryId } from '../runner/directory-id.ts';
 
 const namesMax = 16;
 const namePattern = /^[A-Za-z0-9._-]{1,128}$/;
-/** A line with the id of the directory that the file was written in. Earlier versions do not write it, and skip it. */
+/** A line with the id of the directory that the file was written in. A file may lack it. */
 const directoryPattern = /^directory (.+)$/m;
 
 /**

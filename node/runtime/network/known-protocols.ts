@@ -1,4 +1,12 @@
-import type { ComponentLogger, Connection, Libp2pEvents, PeerId, PeerStore, TypedEventTarget } from '@libp2p/interface';
+import {
+  type ComponentLogger,
+  type Connection,
+  type Libp2pEvents,
+  type PeerId,
+  type PeerStore,
+  serviceCapabilities,
+  type TypedEventTarget,
+} from '@libp2p/interface';
 
 /** Time in which gossipsub notices that its streams over a closed connection have ended, ms. */
 const closedAfterMs = 100;
@@ -39,5 +47,6 @@ export const knownProtocols =
       };
       setTimeout(useAnother, closedAfterMs).unref();
     });
-    return {};
+    // Gossipsub does not start without a service that identifies peers.
+    return { [serviceCapabilities]: ['@libp2p/identify'] };
   };

@@ -1,5 +1,4 @@
 import { gossipsub } from '@chainsafe/libp2p-gossipsub';
-import { identify } from '@libp2p/identify';
 import type { Connection, Ed25519PrivateKey, MultiaddrConnection, PeerId, Stream } from '@libp2p/interface';
 import { peerIdFromString } from '@libp2p/peer-id';
 import { tcp } from '@libp2p/tcp';
@@ -157,8 +156,6 @@ function create(
       connectionCloseTimeout: 500,
     },
     services: {
-      // Only answers: nodes of earlier versions ask.
-      identify: identify({ runOnConnectionOpen: false }),
       protocols: knownProtocols([gossipProtocol]),
       // `getMultiaddrs` leaves out public addresses until a service has verified them, and no such service runs here.
       listeners: ({ transportManager }: { transportManager: { getAddrs(): Multiaddr[] } }) => ({
