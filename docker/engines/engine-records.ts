@@ -87,15 +87,13 @@ async function ownAddressTowards(
   other: JoinAddress | undefined,
 ): Promise<JoinAddress> {
   if (!admin.isThisMachine || other === undefined) throw needsAddress(host);
-  const socket = createSocket(isIPv6(other.host) ? 'udp6' : 'udp4');
+  await using socket = createSocket(isIPv6(other.host) ? 'udp6' : 'udp4');
   try {
     socket.connect(other.port, other.host);
     await once(socket, 'connect');
     return { host: socket.address().address, port: joinPortDefault };
   } catch {
     throw needsAddress(host);
-  } finally {
-    socket.close();
   }
 }
 

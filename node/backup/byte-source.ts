@@ -34,7 +34,7 @@ export class ByteSource {
   }
 
   /** Releases the stream. */
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await this.#pieces.return(undefined);
   }
 }

@@ -37,18 +37,14 @@ export async function* encrypted(plain: Bytes, passphrase: string, cost = costs.
   const salt = randomBytes(saltBytes);
   const { key, check } = await derive(passphrase, salt, cost);
   const file = new FrameWriter();
-  const source = new ByteSource(plain);
-  try {
-    // A source that fails at once leaves no bytes behind.
-    let chunk = await source.read(chunkBytes);
-    yield file.preamble(true);
-    yield file.frame(kinds.key, Uint8Array.of(cost), salt, check);
-    for (; chunk.length > 0; chunk = await source.read(chunkBytes)) {
-      const cipher = createCipheriv(cipherName, key, nonceOf(file.count));
-      yield file.frame(kinds.chunk, cipher.update(chunk), cipher.final(), cipher.getAuthTag());
-    }
-  } finally {
-    await source.close();
+  await using source = new ByteSource(plain);
+  // A source that fails at once leaves no bytes behind.
+  let chunk = await source.read(chunkBytes);
+  yield file.preamble(true);
+  yield file.frame(kinds.key, Uint8Array.of(cost), salt, check);
+  for (; chunk.length > 0; chunk = await source.read(chunkBytes)) {
+    const cipher = createCipheriv(cipherName, key, nonceOf(file.count));
+    yield file.frame(kinds.chunk, cipher.update(chunk), cipher.final(), cipher.getAuthTag());
   }
 }
 

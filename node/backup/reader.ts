@@ -38,17 +38,13 @@ const successors: Record<Kind | 'start', readonly Kind[]> = {
  * whole file is verified, so nothing may take effect before it. Throws `BackupError`.
  */
 export async function* readBackup(bytes: Bytes, options: ReadOptions = {}): AsyncGenerator<BackupRecord> {
-  const source = new ByteSource(bytes);
-  try {
-    const { isEncrypted, frames } = await openFrames(source);
-    // Otherwise a forger would only have to leave the encryption out.
-    if (!isEncrypted && options.passphrase !== undefined)
-      throw new BackupError('notEncrypted', 'a passphrase was given, and cannot show that it is authentic');
-    options.onOpened?.({ isEncrypted });
-    yield* recordsIn(isEncrypted ? innerFrames(frames, options, source) : frames, source);
-  } finally {
-    await source.close();
-  }
+  await using source = new ByteSource(bytes);
+  const { isEncrypted, frames } = await openFrames(source);
+  // Otherwise a forger would only have to leave the encryption out.
+  if (!isEncrypted && options.passphrase !== undefined)
+    throw new BackupError('notEncrypted', 'a passphrase was given, and cannot show that it is authentic');
+  options.onOpened?.({ isEncrypted });
+  yield* recordsIn(isEncrypted ? innerFrames(frames, options, source) : frames, source);
 }
 
 async function* innerFrames(outer: AsyncIterable<Frame>, { passphrase }: ReadOptions, source: ByteSource) {

@@ -21,8 +21,8 @@ export async function writeWhole(path: string, bytes: Bytes): Promise<number> {
     await file.close();
     await rm(unfinished, { force: true });
   }
-  const folder = await open(dirname(path));
-  await folder.sync().finally(() => folder.close());
+  await using folder = await open(dirname(path));
+  await folder.sync();
   return size;
 }
 

@@ -38,8 +38,8 @@ function refusalOf(status: number, xml: string): Error {
 }
 
 async function textOf(answer: IncomingMessage): Promise<string> {
-  const source = new ByteSource(answer);
-  return (await source.read(answerBytesMax).finally(() => source.close())).toString();
+  await using source = new ByteSource(answer);
+  return (await source.read(answerBytesMax)).toString();
 }
 
 interface Call {
@@ -88,15 +88,11 @@ export class S3Store implements Store {
   }
 
   async write(name: string, bytes: Bytes): Promise<number> {
-    const source = new ByteSource(bytes);
-    try {
-      const first = await source.read(partBytes);
-      if (first.length < partBytes) await this.#text({ method: 'PUT', name, body: first });
-      else await this.#writeParts(name, first, source);
-      return source.position;
-    } finally {
-      await source.close();
-    }
+    await using source = new ByteSource(bytes);
+    const first = await source.read(partBytes);
+    if (first.length < partBytes) await this.#text({ method: 'PUT', name, body: first });
+    else await this.#writeParts(name, first, source);
+    return source.position;
   }
 
   async #writeParts(name: string, first: Buffer, source: ByteSource): Promise<void> {

@@ -23,18 +23,14 @@ export async function confirm(
   if (yes === true) return;
   const isTerminal = mayAsk && input.isTTY === true && (err as { isTTY?: boolean }).isTTY === true;
   if (!isTerminal) throw new Unconfirmed(`${statement} Nothing was changed. Add --yes to confirm.`);
-  const terminal = createInterface({ input, output: err });
+  using terminal = createInterface({ input, output: err });
   const interrupted = new Promise<'Ctrl-C'>((resolve) => terminal.once('SIGINT', () => resolve('Ctrl-C')));
   // Newer versions of Node reject the question after Ctrl-D, and others leave it open.
   const closed = new Promise<'Ctrl-D'>((resolve) => terminal.once('close', () => resolve('Ctrl-D')));
-  try {
-    const reply = terminal.question(`${statement} Continue? [y/N] `).catch(() => closed);
-    const answer = await Promise.race([reply, interrupted, closed]);
-    // These keys leave the cursor behind the question.
-    if (answer.startsWith('Ctrl-')) err.write('\n');
-    if (answer === 'Ctrl-C') throw new FleetError('Interrupted. Nothing was changed.', exitCodes.interrupted);
-    if (!/^y(es)?$/i.test(answer.trim())) throw new Unconfirmed('Nothing was changed.');
-  } finally {
-    terminal.close();
-  }
+  const reply = terminal.question(`${statement} Continue? [y/N] `).catch(() => closed);
+  const answer = await Promise.race([reply, interrupted, closed]);
+  // These keys leave the cursor behind the question.
+  if (answer.startsWith('Ctrl-')) err.write('\n');
+  if (answer === 'Ctrl-C') throw new FleetError('Interrupted. Nothing was changed.', exitCodes.interrupted);
+  if (!/^y(es)?$/i.test(answer.trim())) throw new Unconfirmed('Nothing was changed.');
 }

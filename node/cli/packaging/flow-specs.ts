@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { readLines } from '../../../sdk/flow/line-splitter.ts';
@@ -21,22 +21,18 @@ const placeholders = { OPENAI_BASE_URL: nowhere, OPENAI_API_BASE: nowhere, OPENA
  * the code's own error.
  */
 export async function readFlowSpecs(flows: FlowFolder, code: string, withinMs = loadedWithinMs): Promise<FlowSpec[]> {
-  const directory = await mkdtemp(join(tmpdir(), 'conclave-flows-'));
-  try {
-    const file = join(directory, flows.runtime === 'node' ? 'flows.mjs' : 'flows.py');
-    await writeFile(file, code);
-    const dist = join(packageDirectory(), 'dist');
-    const command =
-      flows.runtime === 'node'
-        ? ([process.execPath, join(dist, 'executor.mjs')] as const)
-        : ([flows.python ?? 'python3', join(dist, 'executor.py')] as const);
-    const answer = await load(command, directory, file, withinMs);
-    if (typeof answer !== 'string') return answer;
-    const advice = await adviceFor(flows, answer);
-    throw new UsageError(`${flows.entry} cannot be loaded: ${answer.trimEnd()}\nNothing was changed.${advice}`);
-  } finally {
-    await rm(directory, { recursive: true, force: true });
-  }
+  await using directory = await mkdtempDisposable(join(tmpdir(), 'conclave-flows-'));
+  const file = join(directory.path, flows.runtime === 'node' ? 'flows.mjs' : 'flows.py');
+  await writeFile(file, code);
+  const dist = join(packageDirectory(), 'dist');
+  const command =
+    flows.runtime === 'node'
+      ? ([process.execPath, join(dist, 'executor.mjs')] as const)
+      : ([flows.python ?? 'python3', join(dist, 'executor.py')] as const);
+  const answer = await load(command, directory.path, file, withinMs);
+  if (typeof answer !== 'string') return answer;
+  const advice = await adviceFor(flows, answer);
+  throw new UsageError(`${flows.entry} cannot be loaded: ${answer.trimEnd()}\nNothing was changed.${advice}`);
 }
 
 /** The code is loaded on the author's machine, which has neither the nodes' libraries nor their secrets. */

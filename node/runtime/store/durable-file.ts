@@ -10,10 +10,6 @@ export async function writeDurably(file: string, content: string | Uint8Array): 
 
 /** Syncs a directory: without that, a power failure may undo a rename. */
 export async function syncDirectory(directory: string): Promise<void> {
-  const handle = await open(directory, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(directory, 'r');
+  await handle.sync();
 }

@@ -1,4 +1,4 @@
-import { access, mkdtemp, rm, symlink } from 'node:fs/promises';
+import { access, mkdtempDisposable, symlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { Level } from 'level';
 import { isLockHeld } from './store-errors.ts';
@@ -18,23 +18,15 @@ export async function withStoreLocked<T>(directory: string, use: () => Promise<T
   );
   // Without a lock file, LevelDB has never opened this directory.
   if (!isThere) return use();
-  const beside = await mkdtemp(`${resolve(directory)}.lock-`);
+  await using beside = await mkdtempDisposable(`${resolve(directory)}.lock-`);
+  await symlink(lock, join(beside.path, 'LOCK'));
+  await using database = new Level(beside.path);
   try {
-    await symlink(lock, join(beside, 'LOCK'));
-    const database = new Level(beside);
-    try {
-      await database.open();
-    } catch (error) {
-      const { message, cause } = error as Error;
-      if (isLockHeld(`${message} ${cause instanceof Error ? cause.message : ''}`)) return undefined;
-      throw error;
-    }
-    try {
-      return await use();
-    } finally {
-      await database.close();
-    }
-  } finally {
-    await rm(beside, { recursive: true, force: true });
+    await database.open();
+  } catch (error) {
+    const { message, cause } = error as Error;
+    if (isLockHeld(`${message} ${cause instanceof Error ? cause.message : ''}`)) return undefined;
+    throw error;
   }
+  return await use();
 }

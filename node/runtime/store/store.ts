@@ -278,15 +278,11 @@ async function readAll(directory: string, database: Database): Promise<Opened> {
 
 async function readEntries(database: Database): Promise<[string, Buffer][]> {
   const found: [string, Buffer][] = [];
-  const iterator = database.iterator();
-  try {
-    for (;;) {
-      const entries = await iterator.nextv(readAtOnce);
-      if (entries.length === 0) return found;
-      for (const entry of entries) found.push(entry);
-    }
-  } finally {
-    await iterator.close();
+  await using iterator = database.iterator();
+  for (;;) {
+    const entries = await iterator.nextv(readAtOnce);
+    if (entries.length === 0) return found;
+    for (const entry of entries) found.push(entry);
   }
 }
 

@@ -62,14 +62,12 @@ export async function serveCall(
 ): Promise<Outcome<'nodeCall'>> {
   const withinMs = Math.ceil(ttlMs * (1 - wayBackShare));
   const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => {
+  using _timer = setTimeout(() => {
     late.reject(errors.proxyRefused({ reason: `the answer takes longer than ${withinMs} ms` }));
   }, withinMs);
   try {
     return { ok: true, result: await Promise.race([answerOf(routes, call), late.promise]) };
   } catch (error) {
     return refusal(error);
-  } finally {
-    clearTimeout(timer);
   }
 }

@@ -14,7 +14,7 @@ const rowsMax = 50;
 export async function writeSalvage(salvage: Salvage, path: string, passphrase: string | undefined): Promise<void> {
   const refused = (error: unknown): CommandRefused =>
     new CommandRefused(`${path} cannot be written: ${(error as Error).message}. Nothing was changed.`);
-  const file = await open(path, 'wx', 0o600).catch((error: unknown) => Promise.reject(refused(error)));
+  await using file = await open(path, 'wx', 0o600).catch((error: unknown) => Promise.reject(refused(error)));
   try {
     const plain = writeBackup(salvage.records(readVersion(), passphrase !== undefined));
     await file.writeFile(passphrase === undefined ? plain : encrypted(plain, passphrase));
@@ -22,8 +22,6 @@ export async function writeSalvage(salvage: Salvage, path: string, passphrase: s
   } catch (error) {
     await rm(path, { force: true });
     throw refused(error);
-  } finally {
-    await file.close();
   }
 }
 
