@@ -73,14 +73,6 @@ const barePrices = {
   },
 };
 
-/** The bundles that have the modules share one copy of TypeBox, which is a tenth of each. */
-const sharedTypebox = {
-  name: 'shared-typebox',
-  setup({ onResolve }) {
-    onResolve({ filter: /^typebox(\/schema)?$/ }, () => ({ path: './typebox.mjs', external: true }));
-  },
-};
-
 /** Globals that CommonJS dependencies expect inside an ES module. */
 const commonJs = [
   "import { createRequire as $createRequire } from 'node:module';",
@@ -175,7 +167,6 @@ function bundles() {
       ...program,
       entryPoints: ['node/api/earlier/earlier-api.ts'],
       outfile: 'dist/earlier.mjs',
-      plugins: [sharedTypebox],
       ...smallest,
     },
     ...['a2a', 'mcp'].map((name) => ({
@@ -184,7 +175,6 @@ function bundles() {
       outfile: `dist/${name}.mjs`,
       ...smallest,
     })),
-    { ...shared, entryPoints: ['scripts/typebox.js'], outfile: 'dist/typebox.mjs', ...smallest },
     { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
     { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
@@ -230,9 +220,18 @@ function bundles() {
     },
     {
       ...program,
-      entryPoints: ['sim/main.ts'],
-      outfile: 'dist/sim.mjs',
-      plugins: [sharedTypebox],
+      // What the command line loads on demand. Each has the kernel and all modules, so they share those in `dist/chunks/`.
+      entryPoints: [
+        { in: 'sim/main.ts', out: 'sim' },
+        { in: 'node/api/routes/all-routes.ts', out: 'api' },
+        { in: 'node/restore/main.ts', out: 'restore' },
+        { in: 'node/recover/main.ts', out: 'recover' },
+      ],
+      outdir: 'dist',
+      outExtension: { '.js': '.mjs' },
+      splitting: true,
+      chunkNames: 'chunks/[hash]',
+      plugins: [nativeLevel, lightHttp],
       ...smallest,
       lineLimit: 160,
     },
@@ -244,27 +243,6 @@ function bundles() {
       outfile: 'dist/sim-flows.js',
       ...compact,
       lineLimit: 160,
-    },
-    {
-      ...shared,
-      entryPoints: ['node/api/routes/all-routes.ts'],
-      outfile: 'dist/api.mjs',
-      plugins: [sharedTypebox],
-      minify: true,
-    },
-    {
-      ...shared,
-      entryPoints: ['node/restore/main.ts'],
-      outfile: 'dist/restore.mjs',
-      plugins: [sharedTypebox],
-      ...compact,
-    },
-    {
-      ...program,
-      entryPoints: ['node/recover/main.ts'],
-      outfile: 'dist/recover.mjs',
-      plugins: [sharedTypebox, nativeLevel, lightHttp],
-      ...compact,
     },
     {
       ...shared,
@@ -284,7 +262,7 @@ function bundles() {
       minify: true,
     },
     ...agents,
-  ].filter(({ entryPoints: [source] }) => existsSync(join(root, source)));
+  ].filter(({ entryPoints: [source] }) => existsSync(join(root, source.in ?? source)));
 }
 
 /** Nodes in containers run on Linux, whatever this machine is, and a remote engine may have another architecture. */
@@ -347,7 +325,8 @@ const notForNodes = new Set([
 ]);
 
 /** Whether a node in a container needs the file. */
-const isForNodes = (name) => !notForNodes.has(name) && (!name.startsWith('native') || name.includes('linux-'));
+const isForNodes = (name) =>
+  !notForNodes.has(name) && !name.startsWith('chunks') && (!name.startsWith('native') || name.includes('linux-'));
 
 /** The version, and name and bytes of every file that a node runs. */
 function hashOf(files, version) {

@@ -1,4 +1,4 @@
-/** Offline recovery of a cluster that lost its majority for good. The built program is one file, dist/recover.mjs. */
+/** Offline recovery of a cluster that lost its majority for good. Built as dist/recover.mjs. */
 
 export { IdentityDamaged } from '../runtime/network/identity.ts';
 export { StoreBusy, StoreDamaged, StoreFull, StoreOutdated, StoreUnavailable } from '../runtime/store/store-errors.ts';

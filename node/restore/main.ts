@@ -1,4 +1,4 @@
-/** What `conclave restore` needs of the core. The built program is one file, dist/restore.mjs. */
+/** What `conclave restore` needs of the core. Built as dist/restore.mjs. */
 
 export { checkpointsIn } from './checkpoints.ts';
 export { BackupUnusable, OpenedBackup } from './opened-backup.ts';
