@@ -4,6 +4,7 @@ const recoveryDecisions = '^node/recover/(advice|recovery-plan|survivor)\\.ts$';
 const pureMigrations = '^node/migrations/(log|log-rules|snapshots|store)\\.ts$';
 const readersOfStoredData = [
   '^node/core/log/(decisions|installation)\\.ts$',
+  '^node/flows/(journal/journal|hosting/flow-agent)\\.ts$',
   '^node/recover/survivor\\.ts$',
   '^node/restore/opened-backup\\.ts$',
   '^node/runtime/store/store\\.ts$',
@@ -253,7 +254,7 @@ module.exports = {
       comment: 'The runtime and the simulator run the same journal.',
       severity: 'error',
       from: { path: '^node/flows/' },
-      to: { path: ours, pathNot: '^node/(flows|core)/' },
+      to: { path: ours, pathNot: '^node/(flows|migrations|core)/' },
     },
     {
       name: 'sdk-takes-types-only',

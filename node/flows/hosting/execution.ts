@@ -1,4 +1,3 @@
-import { mayBegin } from '../journal/budget.ts';
 import { closeInterrupted, endCancelled, interrupt, throwCancellation } from '../journal/cancellation.ts';
 import type { Journal } from '../journal/journal.ts';
 import {
@@ -11,7 +10,7 @@ import {
   endRun,
   openOperation,
 } from '../journal/lifecycle.ts';
-import { isStep, type Operation, type Run, streamOf } from '../journal/run.ts';
+import { isStep, mayBegin, type Operation, type Run, streamOf } from '../journal/run.ts';
 import type { Delivery, Outcome } from '../model/executor-protocol.ts';
 import type { Value } from '../model/value.ts';
 import type { Callees } from './callees.ts';

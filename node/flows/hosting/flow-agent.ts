@@ -4,6 +4,7 @@ import { windDown } from '../../core/model/flows/node-code.ts';
 import { agentsIn, commandTaskId, isFlush, kindOf, type MessageName, type TaskKind } from '../../core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
+import { recordsToMigrate } from '../../migrations/journal.ts';
 import { recoverBudget } from '../journal/budget.ts';
 import { obey } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
@@ -113,6 +114,7 @@ export class FlowAgent implements NodeAgent {
     for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
     for (const run of this.#journal.runs.values()) {
       recoverBudget(this.#journal, run);
+      for (const record of recordsToMigrate(run)) this.#journal.write(run, record);
       reviewBudget(this.#journal, run);
     }
     this.#review();

@@ -3,7 +3,7 @@ import type { Budget } from '../model/manifest.ts';
 import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Journal } from './journal.ts';
 import { type Denial, type Note, toParent } from './records.ts';
-import { isStep, type Operation, type Reservation, type Run } from './run.ts';
+import { isStep, type Reservation, type Run } from './run.ts';
 
 /**
  * Under a budget, a model call needs a **reservation** before it is sent. The request travels up through the runs that
@@ -59,10 +59,6 @@ function tellChild(
   if (!isStep(run.operation(key))) journal.write(run, { t: 'noted', link: key, note: note(id.slice(key.length + 1)) });
 }
 
-/** A step makes no attempt while one of its calls has found no room. */
-export const mayBegin = (run: Run, step: Operation): boolean =>
-  step.dueMs === undefined && !run.reservations?.values().some(({ key, isPaused }) => isPaused && key === step.key);
-
 export function grant(journal: Journal, run: Run, reservation: Reservation, outputMax: number): void {
   // No call waits for a paused reservation of this run. The release lets its step make a new attempt.
   if (reservation.isPaused && isOwn(run, reservation)) return release(journal, run, reservation);
@@ -108,10 +104,6 @@ export function recoverBudget(journal: Journal, run: Run): void {
   for (const reservation of run.reservations?.values() ?? []) {
     if (isOwn(run, reservation) && !reservation.isPaused) writeOff(journal, run, reservation);
   }
-  // In the journal of an earlier release, a run may be suspended because a step waited for a permit.
-  if (!run.isBudgeted || !run.isSuspended || run.end !== undefined) return;
-  const step = run.open().find((operation) => isStep(operation) && mayBegin(run, operation));
-  if (step !== undefined) journal.write(run, { t: 'woke', key: step.key });
 }
 
 /**

@@ -1,10 +1,10 @@
 import type { EndCause, Failure, Outcome } from '../model/executor-protocol.ts';
 import { flowLimits } from '../model/limits.ts';
 import type { Value } from '../model/value.ts';
-import { mayBegin, withdraw } from './budget.ts';
+import { withdraw } from './budget.ts';
 import type { Journal } from './journal.ts';
 import { cancelledError, closeOperation, endRun, killRun } from './lifecycle.ts';
-import type { Cancellation, Operation, Run } from './run.ts';
+import { type Cancellation, mayBegin, type Operation, type Run } from './run.ts';
 
 /**
  * A cancellation has two phases.

@@ -1,4 +1,5 @@
 import { type Timed, TimeHeap } from '../../core/primitives/time-heap.ts';
+import { isRetiredRecord } from '../../migrations/journal.ts';
 import { flowLimits } from '../model/limits.ts';
 import { RecordLog, type RecordLogLimits } from './record-log.ts';
 import type { CursorRecord, JournalRecord, RunRecord, RunStart } from './records.ts';
@@ -151,7 +152,7 @@ export class Journal {
   #apply(run: Run, record: RunRecord, bytes: number): void {
     if (record.t === 'delivered') this.window.count(run.link(record.link), -1);
     this.#countBytes(run, -1);
-    run.apply(record);
+    if (!isRetiredRecord(record)) run.apply(record);
     run.bytes += bytes;
     this.#countBytes(run, 1);
     if (run.end !== undefined) this.called.delete(run);

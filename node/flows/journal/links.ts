@@ -185,9 +185,6 @@ function hear(journal: Journal, run: Run, link: string, note: Note): void {
   switch (note.kind) {
     case 'start':
     case 'ping':
-    case 'permit':
-    case 'grant':
-    case 'release':
       return;
     case 'cancel':
       return void (note.cleansUp ? cancelRun : killRun)(journal, run, note.reason);

@@ -77,8 +77,6 @@ export type Note =
   | { kind: 'usage'; usage: Usage }
   | { kind: 'reserve'; id: string; demand: Demand }
   | { kind: 'unreserve'; id: string }
-  /** Earlier releases sent these for the permits of steps. They have no effect. */
-  | { kind: 'permit' | 'grant' | 'release' }
   | ({ kind: 'end'; round: number; hasCleanedUp?: true } & Outcome<Value>);
 
 /** The name of a run's link to its parent. A link to a child has the key of the call as its name. */
@@ -124,9 +122,6 @@ export type RunRecord =
   | { t: 'unreserved'; id: string; denial?: Denial }
   /** The answer to a request was longer than the cap that the budgets had set. */
   | { t: 'cut'; key: string; request: string; outputTokens: number }
-  /** Earlier releases wrote these for the permits of steps. They have no effect. */
-  | { t: 'permit' }
-  | { t: 'released' }
   /** The run may spend its budget once more. */
   | { t: 'raised' }
   /** The function waits and no executor has it. */
@@ -164,10 +159,7 @@ export interface CursorRecord {
   throughMs: number;
 }
 
-/**
- * The run with this serial number is forgotten. The line has a number of its own, since earlier programs skip such a line,
- * and fail at an unknown record of a run.
- */
+/** The run with this serial number is forgotten. The line has a serial number of its own. */
 export interface ForgotRecord {
   t: 'forgot';
   serial: number;

@@ -98,6 +98,10 @@ export function peerOf({ run, name }: Link): { agent: string; run: string; link:
 
 export const isStep = ({ kind }: Pick<Operation, 'kind'>): boolean => kind === 'step' || kind === 'stream';
 
+/** A step makes no attempt while one of its calls has found no room. */
+export const mayBegin = (run: Run, step: Operation): boolean =>
+  step.dueMs === undefined && !run.reservations?.values().some(({ key, isPaused }) => isPaused && key === step.key);
+
 /** Whether the operation waits for a person or a client, and only until its timeout. */
 export const isTimedWait = (operation: Operation): operation is Operation & { dueMs: number } =>
   (operation.kind === 'approval' || operation.kind === 'event') && operation.dueMs !== undefined;
@@ -338,8 +342,6 @@ const appliers: { [T in RunRecord['t']]: (run: Run, record: RecordOf<T>) => void
     if (reservation.isPaused && isStep(run.operation(reservation.key))) wake(run);
   },
   cut: (run, { key, request, outputTokens }) => void (run.operation(key).cuts ??= new Map()).set(request, outputTokens),
-  permit: () => {},
-  released: () => {},
   raised: (run) => void (run.allowance += 1),
   suspended: (run) => void (run.isSuspended = true),
   crashed: (run) => void (run.crashes += 1),
