@@ -109,11 +109,14 @@ export function restoreInto(cluster: NewCluster, old: OldCluster): void {
   const random = world.random.fork('restorer');
   const restorer = new Restorer(world, random, () => majority);
   const onEnd = (error?: ErrorBody): void => void ends.push(error);
+  const takeOver = (error?: ErrorBody): void => {
+    if (error || old.takeOverAfterMs === undefined) onEnd(error);
+    else world.timeline.after(old.takeOverAfterMs, () => restorer.takeOver(backup, onEnd));
+  };
   const resume = (): void =>
-    restorer.endPause('restoreResume', backup.source.id, undefined, (error) => {
-      if (error || old.takeOverAfterMs === undefined) onEnd(error);
-      else world.timeline.after(old.takeOverAfterMs, () => restorer.takeOver(backup, onEnd));
-    });
+    restorer.endPause('restoreResume', backup.source.id, undefined, (error) =>
+      error ? onEnd(error) : restorer.deleteLostSecrets(takeOver),
+    );
   // A pause either ends among the faults, or outlasts them so that the paused cluster can be read.
   const pauses = random.fork('pause');
   const isRead = !old.losesMinority && pauses.chance(0.5);

@@ -1,6 +1,7 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { type RestoreTarget, restoreLimits } from '../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../node/core/model/errors.ts';
+import { isVariable } from '../../../node/core/model/gateway/secret.ts';
 import {
   type BackupIndex,
   type Declaration,
@@ -102,6 +103,23 @@ export class Restorer {
     inTurn([begin, ...records, ...agents, end], (error) =>
       error?.code === 'restoreRefused' && tries > 1 ? this.cluster(backup, ended, tries - 1) : ended(error),
     );
+  }
+
+  /** Deletes the secrets for which agents wait, as a backup has only their names. */
+  deleteLostSecrets(ended: Ended): void {
+    this.#client.ask({ type: 'secrets', consistency: 'linearizable' }, (outcome) => {
+      if (!outcome.ok) return ended(outcome.error);
+      const lost = (outcome.result as Results['secrets']).filter((secret) => secret.isLost && isVariable(secret));
+      const deletions = lost.map(
+        ({ name, agentType }): Step =>
+          (next) =>
+            // An attempt whose answer was lost may have deleted the secret.
+            this.#step({ type: 'deleteSecret', name, ...(agentType !== undefined && { agentType }) })((error) =>
+              next(error?.code === 'secretUnknown' ? undefined : error),
+            ),
+      );
+      inTurn(deletions, ended);
+    });
   }
 
   /** Does what `--take-over` adds to the restore and resumption of a cluster. */
