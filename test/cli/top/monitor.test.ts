@@ -6,6 +6,7 @@ import { frameOf } from '../../../node/cli/top/frame.ts';
 import { Monitor } from '../../../node/cli/top/monitor.ts';
 import type { Snapshot } from '../../../node/cli/top/snapshot.ts';
 import { firstView } from '../../../node/cli/top/view.ts';
+import { pageOf } from '../../../node/core/requests/page.ts';
 import { agentView, makeToken, nodeView } from '../../api/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
 
@@ -60,7 +61,7 @@ describe('the readings of top', () => {
 
   it('top reads only the first agents of many until all are wanted', async () => {
     const agents = Array.from({ length: 600 }, (_, at) => agentView(`a-${at}`));
-    first.node.answers.agents = () => agents;
+    first.node.answers.agents = (page) => pageOf(agents, ({ id }) => id, page);
     const monitor = await started();
     expect([monitor.snapshot().agents.length, monitor.snapshot().agents_complete]).toEqual([250, false]);
     monitor.wantsAllAgents = true;
