@@ -12,10 +12,6 @@ import { pullImage } from './pull.ts';
 /** Base image that is used when a registry can be reached; the default of BASE_IMAGE in the Dockerfile. */
 export const publicBase = 'node:26-bookworm-slim';
 
-/** Returns a container's base image after an upgrade. The default of earlier releases is replaced, as it has Node 24. */
-export const baseAfter = (base: string | undefined): string | undefined =>
-  base === 'node:24-bookworm-slim' ? publicBase : base;
-
 const ownRepository = 'conclave-base';
 /** Architecture names of Node → names of Docker engines, where they differ. */
 const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };

@@ -8,7 +8,6 @@ import { FleetError, type OnProgress } from './fleet.ts';
 import { noteOf, type Program, readProgram } from './program.ts';
 
 const repository = 'conclave';
-const warmUp = 'warm-up.mjs';
 const tagPattern = /^conclave:[0-9a-f]{12}$/;
 /**
  * Label with the cluster that an image was built for. Containers inherit the labels of their image, so it differs from
@@ -116,8 +115,6 @@ async function build(engine: Engine, plan: Build, signal?: AbortSignal): Promise
   for (const file of program.files) {
     pack.entry({ name: `dist/${file}`, mode: 0o644 }, await readFile(join(program.directory, file)));
   }
-  // The Dockerfile runs this file, which earlier programs lack.
-  if (!program.files.includes(warmUp)) pack.entry({ name: `dist/${warmUp}`, mode: 0o644 }, '');
   pack.finalize();
   const stream = await engine.buildImage(pack as unknown as NodeJS.ReadableStream, {
     t: image,

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FleetError } from './fleet.ts';
+import type { Formats } from './upgrade/node-setup.ts';
 
 const filesMax = 2_000;
 const programBytesMax = 128 * 1024 * 1024;
@@ -14,8 +15,7 @@ export interface Program {
   /** Hash that changes with the program. */
   hash: string;
   version?: string | undefined;
-  /** The newest formats that the program knows. Early builds do not record them. */
-  formats?: { wire: number; disk: number; log: number } | undefined;
+  formats?: Formats | undefined;
 }
 
 /** The name of a build: the beginning of its hash. */
@@ -90,7 +90,8 @@ async function listFiles(directory: string, isWanted = isForNodes): Promise<stri
   );
 }
 
-async function readNote(directory: string): Promise<Partial<Program>> {
+/** The content of a program's `build.json`; empty if that cannot be read. */
+export async function readNote(directory: string): Promise<Partial<Program>> {
   try {
     return { ...JSON.parse(await readFile(join(directory, 'build.json'), 'utf8')) };
   } catch {

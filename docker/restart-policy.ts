@@ -24,7 +24,7 @@ export async function readNodes(engine: Engine, infos: readonly ContainerInfo[])
 async function finalExitCode(engine: Engine, { Id, State, Status }: ContainerInfo): Promise<number | undefined> {
   const container = engine.getContainer(Id);
   if (State === 'restarting') {
-    // A program that cannot hold, such as that of an earlier release, fails again and again.
+    // A program that ends before it can hold, as on a base image that lacks a library, fails again and again.
     const { RestartCount, State: now } = await container.inspect();
     return now.Restarting && RestartCount > 1 ? now.ExitCode : undefined;
   }

@@ -26,7 +26,7 @@ import {
   webhookSecretName,
 } from '../node-settings.ts';
 import { inParallel } from '../parallel.ts';
-import { buildOf } from '../program.ts';
+import { buildOf, type Program } from '../program.ts';
 import { siteAddressName } from '../site-port.ts';
 import { KeptPrograms } from './kept-programs.ts';
 import type { ContainerSetup, GivenSettings, NodeSetup, UserSecret } from './node-setup.ts';
@@ -67,12 +67,11 @@ export interface ContainerHost {
   plan(node: Remade): Promise<() => Promise<void>>;
 }
 
-interface ImageFacts {
-  build: string | undefined;
+interface ImageFacts extends Pick<NodeSetup, 'build' | 'formats'> {
   base: string | undefined;
 }
 
-/** Reads the setup of a node from its container, so that it also works for containers that earlier releases made. */
+/** Reads the setup of a node from its container, which is the only record of it. */
 export class ContainerReplacer implements Replacer {
   readonly #host: ContainerHost;
   readonly #kept: KeptPrograms;
@@ -108,7 +107,7 @@ export class ContainerReplacer implements Replacer {
     const { Config, Image } = await this.#host.engine.getContainer(handle).inspect();
     const variables: Variables = Object.fromEntries(Config.Env.map((line) => line.split(/=(.*)/s).slice(0, 2)));
     if (!this.#images.has(Image)) this.#images.set(Image, this.#readImage(Image, handle));
-    const { build, base } = await (this.#images.get(Image) as Promise<ImageFacts>);
+    const { build, formats, base } = await (this.#images.get(Image) as Promise<ImageFacts>);
     const secrets: ContainerSetup['secrets'] = {};
     for (const key of userSecrets) {
       const path = variables[secretVariables[key].inNode];
@@ -124,6 +123,7 @@ export class ContainerReplacer implements Replacer {
       name,
       number,
       build,
+      formats,
       programs: programsIn(variables),
       settings: Object.fromEntries(settings),
       https: admin.startsWith('https:'),
@@ -134,13 +134,18 @@ export class ContainerReplacer implements Replacer {
 
   async #readImage(image: string, container: string): Promise<ImageFacts> {
     const note = await this.#readFile(container, `${programInImage}/build.json`);
-    const hash = /"hash":"([0-9a-f]{12,})"/.exec(note?.toString('utf8') ?? '')?.[1];
+    const { hash, formats } = JSON.parse(note?.toString('utf8') ?? '{}') as Partial<Program>;
     // Without the history, only a replacement fails, and asks for a base.
     const steps = (await this.#host.engine
       .getImage(image)
       .history()
       .catch(() => [])) as HistoryStep[];
-    return { build: hash && buildOf(hash), base: baseIn(steps) };
+    // The build becomes the name of a directory, and the engine may be another machine's.
+    return {
+      build: /^[0-9a-f]{12,}$/.test(hash ?? '') ? buildOf(hash as string) : undefined,
+      formats,
+      base: baseIn(steps),
+    };
   }
 
   async #isBuiltOn(image: string, base: string): Promise<boolean> {

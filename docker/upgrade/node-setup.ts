@@ -1,11 +1,20 @@
 import type { AgentPrograms } from '../node-choices.ts';
 
+/** The newest formats that a program knows. `wire` is the protocol version, which all members have in common. */
+export interface Formats {
+  wire: number;
+  disk: number;
+  /** The cluster version. */
+  log: number;
+}
+
 /** What a node is started with, beside its disk and its ports. It is JSON, and may contain secrets. */
 export interface NodeSetup {
   name: string;
   number: number;
-  /** Undefined where the files of the program were overwritten while the node ran. */
+  /** Undefined if nothing records which program the node has. */
   build: string | undefined;
+  formats: Formats | undefined;
   programs: AgentPrograms;
   /** The environment variables that `up` passed on. */
   settings: Record<string, string>;

@@ -1,3 +1,4 @@
+import { wireVersion } from '../core/interface/codec.ts';
 import type { LeaderView } from '../core/interface/operation.ts';
 import type { NodeId } from '../core/wire/message.ts';
 
@@ -18,6 +19,7 @@ export function commonHeaders(responder: Responder): Record<string, string> {
   const logVersion = responder.logVersion();
   return {
     'x-conclave-node': responder.self,
+    'x-conclave-protocol': String(wireVersion),
     ...(leader !== undefined && { 'x-conclave-leader': leader.id }),
     ...(logVersion !== undefined && { 'x-conclave-log-version': String(logVersion) }),
     'x-content-type-options': 'nosniff',

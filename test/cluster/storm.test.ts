@@ -8,11 +8,8 @@ import { say, stormSeconds, stormSeed, weather } from './harness/storm.ts';
 import { faultKinds } from './harness/storm-faults.ts';
 import { stormImages } from './harness/storm-images.ts';
 import { Testbed } from './harness/testbed.ts';
-import { expectMixed, mixWithFirstRelease } from './upgrade/mixed-cluster.ts';
 
 const python = findPython();
-/** Three of the five nodes run the first release. */
-const isMixed = process.env['CONCLAVE_STORM_MIXED'] === 'on';
 const [workers, processes, containers] = [30, 10, 10];
 
 interface Box {
@@ -89,10 +86,8 @@ describeWithDocker('fifty agents of three runtimes on five nodes in containers',
               processes,
               containers: { count: containers, spec },
               gateway: gatewayOf,
-              onNewNodes: isMixed ? mixWithFirstRelease : undefined,
               atEnd: expectNoOrphans,
             });
-            if (isMixed) await expectMixed(testbed);
           },
           { programs, base: images.base },
         );

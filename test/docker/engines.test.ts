@@ -35,7 +35,17 @@ async function setupOn(base: string, secrets = {}): Promise<NodeSetup> {
   const build = 'a'.repeat(12);
   await new KeptPrograms(homeOf()).add(build, async (placeOf) => writeFile(await placeOf('node.mjs'), ''));
   const container = { base, secrets, expect: 2, portFirst };
-  return { name: 'node-2', number: 2, build, programs: {}, settings: {}, https: false, lacking: [], container };
+  return {
+    name: 'node-2',
+    number: 2,
+    build,
+    formats: undefined,
+    programs: {},
+    settings: {},
+    https: false,
+    lacking: [],
+    container,
+  };
 }
 
 beforeEach(async () => {

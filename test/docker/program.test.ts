@@ -17,7 +17,7 @@ it('files that only the command line needs do not change the hash of the program
   await writeFile(join(standIn.distDirectory, 'cli.mjs'), 'x');
   await writeFile(join(standIn.distDirectory, 'node.mjs.map'), 'x');
   expect(await readProgram(standIn.distDirectory)).toEqual(before);
-  expect(before.files).toEqual(['agents/counter.mjs', 'node.mjs']);
+  expect(before.files).toEqual(['agents/counter.mjs', 'node.mjs', 'warm-up.mjs']);
 });
 
 it('a program for containers has native parts for Linux, whatever machine built it', async () => {

@@ -2,6 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { formats } from '../../node/runtime/program.ts';
 
 /**
  * A program with only the outside of a node: environment, secrets, HTTP, SIGTERM, and connections to the other nodes.
@@ -92,6 +93,9 @@ export async function makeStandIn(): Promise<StandIn> {
   // The comment makes the program, and so its image, unique to this test run.
   await writeFile(join(distDirectory, 'node.mjs'), `// ${directory}\n${program}`);
   await writeFile(join(distDirectory, 'agents', 'counter.mjs'), 'export default {};\n');
+  await writeFile(join(distDirectory, 'build.json'), JSON.stringify({ formats }));
+  // The Dockerfile runs this file.
+  await writeFile(join(distDirectory, 'warm-up.mjs'), '');
   return {
     directory,
     distDirectory,

@@ -1,16 +1,15 @@
 import { join } from 'node:path';
-import { firstCommit, hasFirstRelease } from '../../../test/cluster/first-release/program.ts';
-import { FirstReleaseCluster } from '../../../test/cluster/upgrade/first-release-cluster.ts';
+import { LoadedCluster } from '../../../test/cluster/upgrade/loaded-cluster.ts';
 import { freePortsFrom } from '../../cluster.ts';
 import type { Bench, Figure } from '../../figure.ts';
 
-type Run = Awaited<ReturnType<FirstReleaseCluster['upgradeUnderLoad']>>;
+type Run = Awaited<ReturnType<LoadedCluster['upgradeUnderLoad']>>;
 
 const repetitions = 3;
 /** Both figures come from the same upgrades. */
 let runs: Promise<Run[]> | undefined;
 
-/** Duration of `conclave upgrade-nodes` from the first release to this one: 5 processes, 50 agents, 100 tasks a second. */
+/** Duration of `conclave upgrade-nodes` from one build of this program to another: 5 processes, 50 agents, 100 tasks a second. */
 export const upgrade5: Figure = {
   name: 'upgrade_5_s',
   unit: 's',
@@ -31,23 +30,24 @@ export const upgradeRefused: Figure = {
     const all = await runs;
     const failed = all.flatMap(({ refused, miscounted }) => [...refused, ...miscounted]);
     const acknowledged = all.reduce((sum, run) => sum + run.acknowledged, 0);
-    return { values: all.length === 0 ? [] : [failed.length], extra: { acknowledged } };
+    return { values: [failed.length], extra: { acknowledged } };
   },
 };
 
 async function upgradeRepeatedly(bench: Bench): Promise<Run[]> {
-  if (!(await hasFirstRelease())) {
-    bench.say(`git does not have the commit ${firstCommit}`);
-    return [];
-  }
   const place = { name: `bench-${process.pid}-upgrade`, directory: join(bench.scratch.directory, 'upgrade') };
-  const cluster = new FirstReleaseCluster({ ...place, kind: 'processes', portFirst: await freePortsFrom(5) });
+  const cluster = new LoadedCluster({
+    ...place,
+    kind: 'processes',
+    dist: bench.distDirectory,
+    portFirst: await freePortsFrom(5),
+  });
   const end = bench.scratch.defer(() => cluster.conclave('down', '--volumes', '--yes'));
-  await cluster.up();
+  const other = await cluster.up();
   const all: Run[] = [];
   for (let i = 1; i <= repetitions; i++) {
     bench.signal.throwIfAborted();
-    const run = await cluster.upgradeUnderLoad('--to', bench.distDirectory);
+    const run = await cluster.upgradeUnderLoad('--to', other);
     all.push(run);
     bench.say(`${i} of ${repetitions}: ${(run.tookMs / 1_000).toFixed(1)} s, ${run.refused.length} tasks refused`);
     if (i < repetitions) await cluster.conclave('upgrade-nodes', '--back');

@@ -11,6 +11,7 @@ import { signer } from '../local-cluster/token.ts';
 import { trustAdvice } from '../local-cluster/trust.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
 import { readAddresses, readToken } from './access.ts';
+import { checkProtocolAt } from './greeting.ts';
 import { localAddresses } from './local-addresses.ts';
 import { trustMembers } from './member-trust.ts';
 
@@ -106,9 +107,16 @@ export class Client extends Failover {
 
   /**
    * Finds the nodes and the key for tokens. Throws `ClusterUnreachable` when the cluster is unknown, `UsageError` for
-   * an invalid address, `FleetError` when there is no key.
+   * an invalid address, `FleetError` when there is no key or the nodes speak another protocol version.
    */
-  static async open({ name, admin, token, timeout }: ClientOptions): Promise<Client> {
+  static async open(options: ClientOptions): Promise<Client> {
+    const client = await Client.openAnyRelease(options);
+    await checkProtocolAt(client.addresses, options.name);
+    return client;
+  }
+
+  /** Like `open`, for a command that also works with nodes of another protocol version. */
+  static async openAnyRelease({ name, admin, token, timeout }: ClientOptions): Promise<Client> {
     const addresses = givenAddresses({ admin });
     const givenToken = token ?? (process.env['CONCLAVE_TOKEN'] || undefined);
     const home = openHome(homeDirectory(name));

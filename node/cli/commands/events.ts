@@ -5,8 +5,6 @@ import { type Console, colors } from '../output/output.ts';
 import { printable } from '../output/printable.ts';
 
 export type ReportJson = ReturnType<typeof reportJson>;
-/** Nodes of an earlier version omit the level. */
-type EventJson = Omit<ReportJson, 'level'> & { level?: EventLevel };
 
 const timeLength = '2026-01-31 23:59:59.999'.length;
 const levelColors = { info: colors.gray, warn: colors.yellow, error: colors.red };
@@ -14,8 +12,7 @@ const levelColors = { info: colors.gray, warn: colors.yellow, error: colors.red 
 /**
  * Formats an event as one line: time (UTC), level, log index, kind, text. An event that only one node saw has no index.
  */
-export function eventLine({ at_ms: atMs, level = 'info', index, kind, text }: EventJson): string {
-  // Events of earlier versions may have no time, or the time 0.
+export function eventLine({ at_ms: atMs, level, index, kind, text }: ReportJson): string {
   const time = atMs ? new Date(atMs).toISOString().slice(0, timeLength).replace('T', ' ') : 'time unknown';
   const place = String(index || '').padStart(6);
   const head = `${colors.gray(time.padEnd(timeLength))} ${levelColors[level](level.padEnd(5))} ${colors.gray(place)}`;

@@ -167,7 +167,7 @@ function recoveryText(recovery: Recoverer.Recovery): string {
     `Cluster ${from} is recovered as ${cluster}${resumed ? '; a recovery that was begun is complete' : ''}.`,
     epochsRaised
       ? `Epochs continue above ${index}.`
-      : `A survivor may have an older program, so epochs continue above ${index} only. Outside systems must forget higher fencing tokens.`,
+      : `An earlier release began this recovery, so epochs continue above ${index} only. Outside systems must forget higher fencing tokens.`,
     `Next: start ${name}${others}. "conclave events" has the recovery in the audit trail.`,
     ...(deleted.length > 0
       ? [`Deleted: ${deleted.join(', ')}. A member of a group and an inbox start again empty.`]

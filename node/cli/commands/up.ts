@@ -3,11 +3,14 @@ import type { PullPolicy } from '../../../docker/base-image.ts';
 import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
 import { FleetError, type FleetNode, type OnProgress } from '../../../docker/fleet.ts';
 import { joinAddressText } from '../../../docker/join-address.ts';
+import { readNote } from '../../../docker/program.ts';
 import type { InvitationContent } from '../../core/primitives/invitation-text.ts';
+import { checkProtocolOf } from '../client/greeting.ts';
 import { trustMembers } from '../client/member-trust.ts';
 import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';
 import { type ChosenFleet, type FleetOptions, openFleet } from '../local-cluster/fleet.ts';
 import { joinCluster } from '../local-cluster/join-cluster.ts';
+import { ownDistDirectory } from '../local-cluster/package-directory.ts';
 import { afterJoin, afterUp, clusterTable, plainApiLines, roleOf } from '../output/cluster-table.ts';
 import { onInterrupt } from '../output/interrupt.ts';
 import { type Console, exitCodes, guarded, print, standardConsole } from '../output/output.ts';
@@ -182,6 +185,7 @@ async function chooseFleet(options: UpOptions, console: Console): Promise<Chosen
         'as in "--host ssh://host-1,address=10.0.0.5:7000".',
     );
   }
+  await checkProtocolOf(chosen.fleet, (await readNote(options.distDirectory ?? ownDistDirectory())).formats?.wire);
   if (chosen.notice !== undefined) console.err.write(`${chosen.notice}\n`);
   return chosen;
 }

@@ -73,9 +73,8 @@ export interface BroughtUp {
   status: Status;
 }
 
-/** Each node would refuse such a file too, but only after it has been created. Fleets report a file that is missing. */
-async function checkAgentVariables(file: string | undefined): Promise<void> {
-  const bytes = file ? await readFile(file).catch(() => undefined) : undefined;
+/** Throws `FleetError` for a file of variables that each node would refuse too, but only after it has been created. */
+export function checkAgentVariables(bytes: Uint8Array | undefined): void {
   const bypass = bytes && gatewayBypassIn(parseEnv(withLineFeeds(fileText(bytes))));
   if (bypass) throw new FleetError(`${agentVariablesName} ${bypass.problem}. Nothing was changed. ${bypass.advice}`);
 }
@@ -83,7 +82,9 @@ async function checkAgentVariables(file: string | undefined): Promise<void> {
 /** Starts the fleet and waits until all its nodes are members and one leads. Throws `FleetError`. */
 export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
   const { fleet, home, count, signal } = options;
-  await checkAgentVariables(process.env[agentVariablesName]);
+  const variables = process.env[agentVariablesName];
+  // Fleets report a file that is missing.
+  if (variables) checkAgentVariables(await readFile(variables).catch(() => undefined));
   const release = await claimHome(home);
   let founded = false;
   let nodes: FleetNode[] | undefined;

@@ -9,9 +9,10 @@ import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
 import { type Layout, readLayout } from '../../../docker/engines/layout.ts';
 import { openSpreadFleet, type SpreadFleet } from '../../../docker/engines/spread-fleet.ts';
 import { type Fleet, FleetError } from '../../../docker/fleet.ts';
+import { unnotedEngineSetting } from '../../migrations/cli/earlier-releases.ts';
 import { type Home, type HomeNote, homeDirectory, openHome } from './home.ts';
 import { hasCertificate, trustHome } from './home-certificate.ts';
-import { packageDirectory } from './package-directory.ts';
+import { ownDistDirectory, packageDirectory } from './package-directory.ts';
 import { createProcessFleet } from './process-fleet.ts';
 
 export { type DockerFleet } from '../../../docker/docker-fleet.ts';
@@ -68,7 +69,7 @@ const correctionOf: Record<EngineChoice, string> = {
 export async function openFleet(options: FleetOptions): Promise<ChosenFleet> {
   const { name, kind, portFirst, subnet, base, pull, programs, isRolling } = options;
   const home = openHome(options.home ?? homeDirectory(name));
-  const distDirectory = options.distDirectory ?? join(packageDirectory(), 'dist');
+  const distDirectory = options.distDirectory ?? ownDistDirectory();
   const dockerfile = options.dockerfile ?? join(packageDirectory(), 'docker', 'Dockerfile');
   // A command that was killed leaves no note, but processes leave their records.
   const leftOver = existsSync(join(home.directory, 'nodes')) ? 'processes' : undefined;
@@ -142,8 +143,7 @@ function adviceWithoutEngine(choice: EngineChoice | undefined, existing: string 
  */
 export function engineVariables(note: HomeNote | undefined, env: NodeJS.ProcessEnv = process.env): NodeJS.ProcessEnv {
   if (env['DOCKER_HOST'] || env['DOCKER_CONTEXT'] || note?.kind !== 'docker') return env;
-  // Notes of earlier versions name no engine, and those versions ignored Docker contexts.
-  const { setting = 'DOCKER_CONTEXT=default' } = note.engine ?? {};
+  const setting = note.engine?.setting ?? unnotedEngineSetting;
   const [variable = '', value = ''] = setting.split(/=(.*)/s);
   return { ...env, [variable]: value };
 }

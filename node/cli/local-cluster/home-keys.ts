@@ -44,12 +44,6 @@ export async function checkJoinKey(home: Home, nodes: readonly FleetNode[]): Pro
   const asked = asker?.running.map(({ admin }) => asker.get<KeysAnswer>(admin, '/keys')) ?? [];
   const keys = await Promise.any(asked).catch(() => undefined);
   if (keys?.signing === undefined) return;
-  if (keys.join === undefined) {
-    throw new FleetError(
-      'The running nodes have a release that must not run beside this one. No node was added. ' +
-        `"conclave upgrade-nodes --name ${basename(home.directory)}" says how to upgrade them.`,
-    );
-  }
   const own = await home.readSecret(keyFiles.joinKey);
   if (own !== undefined && keys.join?.public_key === publicHalfOf(own)) return;
   throw new FleetError(
@@ -60,7 +54,7 @@ export async function checkJoinKey(home: Home, nodes: readonly FleetNode[]): Pro
 
 /**
  * Fetches the newest network key from the running nodes, since the cluster replaces it by itself after a removal. Nodes
- * that do not answer, or are too old to have the route, leave the home as it is.
+ * that do not answer leave the home as it is.
  */
 export async function refreshNetworkKey(home: Home, nodes: readonly FleetNode[]): Promise<void> {
   const asker = await askerOf(home, nodes);

@@ -13,6 +13,7 @@ import {
   type NodeSecrets,
 } from '../../../docker/fleet.ts';
 import { KeptPrograms, keptProgramsDirectory } from '../../../docker/upgrade/kept-programs.ts';
+import { noteDefaults } from '../../migrations/cli/earlier-releases.ts';
 import { accessHome } from './home-access.ts';
 import {
   certificateFiles,
@@ -32,7 +33,7 @@ const files = {
   networkKey: 'network.key',
 };
 
-/** The files in `secrets`. `nextPrivateKey` exists only during a rotation of the signing key, and older homes lack `joinKey`. */
+/** The files in `secrets`. `nextPrivateKey` exists only during a rotation of the signing key. */
 export const keyFiles = { ...files, joinKey: 'join.key', nextPrivateKey: 'token-private-next.pem' };
 
 export const newSigningKey = (): { privateKey: string; publicKey: string } =>
@@ -59,8 +60,8 @@ export interface HomeNote {
 
 /** Content of `cluster.json`, which `up` writes with the keys and completes when there are nodes. */
 interface StoredNote extends Partial<HomeNote> {
-  /** Whether `up` made the keys, so that `down` removes them. Default: true, as in the notes of the first release. */
-  madeKeys?: boolean;
+  /** Whether `up` made the keys, so that `down` removes them. */
+  madeKeys: boolean;
 }
 
 /** The state directory of one cluster on the host. Its mode is 0700, and that of its files is 0600. */
@@ -199,7 +200,7 @@ class DirectoryHome implements Home {
 
   async checkKeysAreOwn(): Promise<void> {
     const stored = await this.#stored();
-    if ((await this.#secretsFound()).length === 0 || (stored !== undefined && stored.madeKeys !== false)) return;
+    if ((await this.#secretsFound()).length === 0 || stored?.madeKeys) return;
     throw new FleetError(
       `${this.#secret('')} has keys that "conclave up" did not make: a new cluster would share them with their owner, ` +
         'and a rotation would write over them. Nothing was changed. Choose another cluster name with "--name", or run this ' +
@@ -262,17 +263,16 @@ class DirectoryHome implements Home {
 
   async writeNote(note: HomeNote): Promise<void> {
     const stored = await this.#stored();
-    await this.#writeStored({ ...note, madeKeys: stored !== undefined && stored.madeKeys !== false });
+    await this.#writeStored({ ...note, madeKeys: stored?.madeKeys ?? false });
   }
 
   async #stored(): Promise<StoredNote | undefined> {
     const text = await this.#read(this.#notePath);
     if (text === undefined) return undefined;
     try {
-      const stored: unknown = JSON.parse(text.toString('utf8'));
-      return typeof stored === 'object' && stored !== null ? stored : {};
+      return { ...noteDefaults, ...JSON.parse(text.toString('utf8')) };
     } catch {
-      return {};
+      return noteDefaults;
     }
   }
 
@@ -292,7 +292,7 @@ class DirectoryHome implements Home {
     const nodes = join(this.directory, 'nodes');
     const ofNodes = (await readdir(nodes).catch((): string[] => [])).filter((name) => /^node-\d+$/.test(name));
     const stored = await this.#stored();
-    const keys = stored === undefined || stored.madeKeys === false ? [] : Object.values(keyFiles);
+    const keys = stored?.madeKeys ? Object.values(keyFiles) : [];
     const own = [
       ...keys.map((file) => this.#secret(file)),
       ...ofNodes.map((name) => join(nodes, name)),

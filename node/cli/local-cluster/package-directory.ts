@@ -9,3 +9,6 @@ export function packageDirectory(): string {
     directory = dirname(directory);
   return directory;
 }
+
+/** The directory of this package's built program. */
+export const ownDistDirectory = (): string => join(packageDirectory(), 'dist');

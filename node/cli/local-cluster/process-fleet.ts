@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, open, writeFile } from 'node:fs/promises';
+import { mkdir, open, stat, writeFile } from 'node:fs/promises';
 import { getCompileCacheDir } from 'node:module';
 import { availableParallelism } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -48,7 +48,7 @@ import {
   timeoutsForSize,
   webhookSecretName,
 } from '../../../docker/node-settings.ts';
-import { buildOf, readProgram } from '../../../docker/program.ts';
+import { buildOf, readNote, readProgram } from '../../../docker/program.ts';
 import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-port.ts';
 import { type Starts, startInTurn } from '../../../docker/start-in-turn.ts';
 import { definedIn, keptNodeOf } from '../../../docker/upgrade/given-settings.ts';
@@ -58,7 +58,6 @@ import { type Home, invitationFileOf } from './home.ts';
 import { accessHome } from './home-access.ts';
 import { certificateFiles, hasCertificate } from './home-certificate.ts';
 import { lookAtProcess, signalProcess, stateOfProcess } from './process-identity.ts';
-import { findUnnotedProgram, isChangedSince } from './process-program.ts';
 import { type ProcessRecord, ProcessRecords } from './process-record.ts';
 import { forgetUnusedPrograms } from './upgrade-journal.ts';
 
@@ -168,7 +167,8 @@ class ProcessFleet implements Fleet {
   readonly replacer: Replacer = {
     setups: async () => Promise.all((await this.#records.list()).map((record) => this.#setupOf(record))),
     given: async () => ({ programs: this.#options.programs ?? {}, settings: settingsNow() }),
-    keepProgram: (node) => this.#keepProgramOf(node),
+    // Each start keeps its program.
+    keepProgram: async () => {},
     prepare: async (setup) => void (await engineSettings(setup)),
     replace: (setup) => this.#replace(setup),
   };
@@ -272,21 +272,17 @@ class ProcessFleet implements Fleet {
   }
 
   async #setupOf(record: ProcessRecord): Promise<NodeSetup> {
-    const { number, programs = {}, settings = {}, https = false } = record;
+    const { number, build, programs = {}, settings = {}, https = false } = record;
     const startedMs = await this.#records.startedMs(record.name);
-    const build = record.build ?? (await findUnnotedProgram(record, startedMs))?.build;
+    // A node that has never run is going to get the program of this command.
+    const unstarted = record.process === undefined ? this.#options.distDirectory : undefined;
+    const directory = build === undefined ? unstarted : this.#kept.directoryOf(build);
+    const formats = directory === undefined ? undefined : (await readNote(directory)).formats;
     // A node reads these files only when it starts.
     const lacking: string[] = [];
     for (const [name, file] of Object.entries(given(readAtStartNames)))
       if (file !== '' && (await isChangedSince(file, startedMs))) lacking.push(name);
-    return { name: nameOf(record), number, build, programs, settings, https, lacking };
-  }
-
-  async #keepProgramOf(node: string): Promise<void> {
-    const record = await this.#record(node);
-    if (record.build !== undefined) return;
-    const found = await findUnnotedProgram(record, await this.#records.startedMs(record.name));
-    if (found !== undefined) await this.#keep(found.directory);
+    return { name: nameOf(record), number, build, formats, programs, settings, https, lacking };
   }
 
   #keep(directory: string): Promise<string> {
@@ -574,6 +570,11 @@ class ProcessFleet implements Fleet {
       (record) => `process of ${nameOf(record)}${record.process ? ` (pid ${record.process.pid})` : ''} and its data`,
     );
   }
+}
+
+/** Whether a file was written after a moment, or is gone. The time of a change cannot be set back by an installer. */
+async function isChangedSince(file: string, atMs: number): Promise<boolean> {
+  return ((await stat(file).catch(() => undefined))?.ctimeMs ?? Number.POSITIVE_INFINITY) > atMs;
 }
 
 async function waitForExit({ process }: ProcessRecord, timeoutMs: number): Promise<boolean> {

@@ -23,7 +23,7 @@ export interface ProcessRecord {
   settings?: Record<string, string> | undefined;
   /** Programs and settings before the last start. They are used again when the node rejected the new ones. */
   before?: Pick<ProcessRecord, 'programs' | 'settings'> | undefined;
-  /** The build of the node's last start. The records of early releases lack it. */
+  /** The build of the node's last start. */
   build?: string | undefined;
   /** Whether the node was replaced: it then runs the kept copy of its build, whichever command starts it. */
   isPinned?: boolean;

@@ -20,11 +20,11 @@ export interface Journal {
   /** The build that the last upgrade went to, and the one that it came from. */
   target?: string | undefined;
   previous?: string | undefined;
-  /** The log version that the previous build is known to read. Early builds do not say it in their files. */
-  previousLog?: number | undefined;
   /** The agents that did not run before the upgrade to `target` began. Omitted once it is complete, or if they are too many. */
   excused?: string[] | undefined;
   step?: Step | undefined;
+  /** Set from the stop of nodes with an older protocol version until all nodes have started with `target`. */
+  migration?: { backup: string | null } | undefined;
 }
 
 export async function readJournal(home: FleetHome): Promise<Journal> {

@@ -5,20 +5,9 @@ type Told = NodeJson['program'];
 
 const namesToldMax = 5;
 
-/** The version of all builds from before nodes told their programs. */
-const earlyVersion = '0.1.0';
-
-/**
- * Names a program as semantic versioning does: the version, and the build after a plus sign. `null`: it is not known;
- * undefined: the node answered without the field, as early builds do.
- */
-export function versionText(
-  program: { version?: string | undefined; build: string | null } | null | undefined,
-): string {
-  if (program === null) return '?';
-  const { version = earlyVersion, build } = program ?? {};
-  return build ? `${version}+${build}` : `${version} (early build)`;
-}
+/** Names a program as semantic versioning does: the version, and the build after a plus sign. `null`: it is not known. */
+export const versionText = (program: Pick<NonNullable<Told>, 'version' | 'build'> | null): string =>
+  program === null ? '?' : `${program.version}+${program.build}`;
 
 /** Lists a few names, and counts the others. */
 export function namesText(names: readonly string[]): string {

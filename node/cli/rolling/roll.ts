@@ -1,7 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Fleet, FleetError, type FleetNode, isRemoved, type OnProgress } from '../../../docker/fleet.ts';
-import { readProgram } from '../../../docker/program.ts';
-import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import type { planJson } from '../../api/json/plan-json.ts';
 import { readToken } from '../client/access.ts';
@@ -22,6 +20,7 @@ const checkWithinMs = 20_000;
 const stallMs = 3_000;
 const startPollMs = 100;
 const votersMin = 3;
+const failuresToldMax = 3;
 const exitCodes = { timedOut: 124, interrupted: 130 };
 
 export interface RollOptions {
@@ -58,12 +57,6 @@ export interface Goal {
 
 /** Thrown when a rolling change has stopped on its way. The message has the state of the cluster. */
 export class RollStopped extends FleetError {}
-
-/** Whether a node runs a build from before nodes told theirs. Its program has to be kept, if that is possible. */
-export async function isEarly(home: Home, { build }: NodeSetup): Promise<boolean> {
-  if (build === undefined) return true;
-  return (await readProgram(new KeptPrograms(home.directory).directoryOf(build))).formats === undefined;
-}
 
 /** Replaces the nodes of a fleet one after the other. The caller has the claim of the home. */
 export class Roll {
@@ -198,8 +191,8 @@ export class Roll {
 
   /** Takes the steps. `changes`: as `check` returned them. Throws `RollStopped` once a node was touched. */
   async run(changes: readonly Change[], goal: Goal): Promise<string[]> {
-    const { fleet, home, onProgress = () => {}, signal } = this.#options;
-    await this.#prepare(changes);
+    const { fleet, home, onProgress = () => {} } = this.#options;
+    await this.prepare(changes);
     const done: string[] = [];
     let left = [...changes];
     try {
@@ -210,9 +203,7 @@ export class Roll {
         left = this.#inOrder(left.slice(1), status);
       }
     } catch (error) {
-      const cause = signal?.aborted ? new FleetError('Interrupted.', exitCodes.interrupted) : (error as Error);
-      const text = `${cause.message}\n${await this.#stateText(goal)} ${goal.advice}${this.#wayBack(goal)}`;
-      throw new RollStopped(text, cause instanceof FleetError ? cause.exitCode : 1, { cause });
+      throw await this.#stopped(error, goal, `${goal.advice}${this.#wayBack(goal)}`);
     }
     await forgetUnusedPrograms(
       home,
@@ -230,48 +221,57 @@ export class Roll {
     return nodes.every(({ name, state }) => !changing.has(name) || state === 'exited');
   }
 
-  /** Starts stopped nodes with their new setups. Waits for no majority, since the other hosts may still be stopped. */
+  /**
+   * Starts stopped nodes with their new setups, after `prepare`. Waits for no majority, since the other hosts may still be
+   * stopped. A node that ends does not keep the others down: `RollStopped` is thrown when all were tried.
+   */
   async startStopped(changes: readonly Change[], goal: Goal): Promise<string[]> {
-    const { fleet, home, signal } = this.#options;
-    await this.#prepare(changes);
+    const { fleet, home, signal, onProgress } = this.#options;
+    const failures: string[] = [];
     try {
       // The journal has room for one step, so the interrupted one is first.
-      for (const [index, { before, after }] of this.#inOrder(changes, undefined).entries()) {
+      for (const { after } of this.#inOrder(changes, undefined)) {
         signal?.throwIfAborted();
-        this.#position = `${index + 1} of ${changes.length}, ${before.name}`;
-        this.#tell('being replaced');
-        await noteInJournal(home, { step: { before, wasDrained: true } });
+        onProgress?.({ phase: 'nodes', text: `${after.name}: starting with ${goal.name}` });
+        // A container that is lost in this step comes back with its new program, which may have migrated its disk.
+        await noteInJournal(home, { step: { before: after, wasDrained: true } });
         await fleet.replacer.replace(after);
-        await this.#untilLive(before.name);
         await noteInJournal(home, { step: undefined });
+        const failure = await this.#whyNotLive(after.name);
+        if (failure !== undefined) failures.push(failure);
       }
+      if (failures.length > 0) throw new FleetError(failures.slice(0, failuresToldMax).join('\n'), 70);
     } catch (error) {
-      const cause = signal?.aborted ? new FleetError('Interrupted.', exitCodes.interrupted) : (error as Error);
-      const text = `${cause.message}\n${await this.#stateText(goal)} Run the same command again, and not "conclave up".`;
-      throw new RollStopped(text, cause instanceof FleetError ? cause.exitCode : 1, { cause });
+      throw await this.#stopped(error, goal, goal.advice);
     }
     return changes.map(({ before }) => before.name);
   }
 
-  async #untilLive(name: string): Promise<void> {
+  async #whyNotLive(name: string): Promise<string | undefined> {
     const { fleet, timeoutMs = timeoutMsDefault, signal } = this.#options;
     const deadlineMs = performance.now() + timeoutMs;
     for (;;) {
       const node = await this.#nodeOf(name);
-      if (node?.state === 'running' && (await isHealthy(node.admin, 'live'))) return;
+      if (node?.state === 'running' && (await isHealthy(node.admin, 'live'))) return undefined;
       if (node?.state === 'exited' || performance.now() > deadlineMs) {
         const what = node?.state === 'exited' ? 'ended' : 'does not answer';
-        throw new FleetError(`${name} ${what}. Its last output:\n${await lastOutputOf(fleet, name)}`, 70);
+        return `${name} ${what}. Its last output:\n${await lastOutputOf(fleet, name)}`;
       }
       await delay(startPollMs, undefined, signal && { signal });
     }
   }
 
-  /** Does for all nodes what may fail or take long, before the first one is drained. */
-  async #prepare(changes: readonly Change[]): Promise<void> {
+  async #stopped(error: unknown, goal: Goal, advice: string): Promise<RollStopped> {
+    const isInterrupted = this.#options.signal?.aborted;
+    const cause = isInterrupted ? new FleetError('Interrupted.', exitCodes.interrupted) : (error as Error);
+    const text = `${cause.message}\n${await this.#stateText(goal)} ${advice}`;
+    return new RollStopped(text, cause instanceof FleetError ? cause.exitCode : 1, { cause });
+  }
+
+  /** Does for all nodes what may fail or take long, before the first one is drained or stopped. */
+  async prepare(changes: readonly Change[]): Promise<void> {
     const { fleet, home, onProgress = () => {}, signal } = this.#options;
     const nodes = await fleet.list();
-    await home.addJoinKey();
     const told = new Set<string>();
     const tellOnce: OnProgress = (progress) => {
       if (!told.has(progress.text)) onProgress(progress);
@@ -300,11 +300,8 @@ export class Roll {
       await noteInJournal(home, { step: this.#step });
     }
     if (after !== before || !isUp) {
-      const isDrained = isUp && (await this.#drain(name, goal, isRepair));
+      if (isUp) await this.#drain(name, goal, isRepair);
       this.#tell('being replaced');
-      // Asked to stop, an early build answers the requests that it has passed on with an error. It has nothing else left,
-      // and clients whose connection closes ask another node, as they must while the port is closed.
-      if (isDrained && (await isEarly(home, before))) await fleet.kill(name);
       const failure = await fleet.replacer.replace(after).then(
         () => this.#whyNotBack(name),
         (error: Error) => `${name} could not be started: ${error.message}`,
@@ -319,10 +316,10 @@ export class Roll {
   }
 
   /**
-   * Returns whether the drain is complete, which it need not be with `allowPause`. `isRepair`: the node may be the cause of
-   * the agents' trouble, so that trouble is no reason to wait, and the node stays drained after a failure.
+   * With `allowPause`, the drain need not complete. `isRepair`: the node may be the cause of the agents' trouble, so that
+   * trouble is no reason to wait, and the node stays drained after a failure.
    */
-  async #drain(name: string, goal: Goal, isRepair: boolean): Promise<boolean> {
+  async #drain(name: string, goal: Goal, isRepair: boolean): Promise<void> {
     const { allowPause, timeoutMs = timeoutMsDefault } = this.#options;
     await (await this.client()).post(`/nodes/${name}/drain`, {});
     this.#tell('being drained');
@@ -339,10 +336,9 @@ export class Roll {
       const drained = await this.#watch({ withinMs: allowPause ? stallMs : timeoutMs, missing, left });
       if (!drained.ok && !allowPause)
         throw new FleetError(`${name} was not drained in time; it waits for ${drained.reasons}.`, exitCodes.timedOut);
-      // Another node may have failed meanwhile, or the log may have got a new version.
+      // Another node may have failed meanwhile, or the cluster version may have risen.
       const status = await this.#untilWell('after its drain', isRepair ? whyMembersUnwell : this.#whyUnwell);
       await goal.check?.(status);
-      return drained.ok;
     } catch (error) {
       if (!isRepair) await this.#endStep().catch(() => {});
       throw error;
@@ -375,7 +371,6 @@ export class Roll {
   /** Gives a node that did not come back its former setup, so that the cluster does not stay one node short. */
   async #putBack(failure: string): Promise<FleetError> {
     const { before } = this.#step as Step;
-    if (before.build === undefined) return new FleetError(`${failure}\nThe program that it had is overwritten.`, 70);
     this.#tell('not well, and is put back');
     const again = await this.#options.fleet.replacer.replace(before).then(
       () => this.#whyNotBack(before.name),

@@ -1,9 +1,8 @@
-import { FleetError } from '../../../docker/fleet.ts';
 import { hasOtherSettings } from '../../../docker/join-address.ts';
 import { lackedBy, withGiven } from '../../../docker/upgrade/given-settings.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import { claimHome } from '../local-cluster/home-claim.ts';
-import { type Change, type Goal, isEarly, Roll, type RollOptions } from './roll.ts';
+import { type Goal, Roll, type RollOptions } from './roll.ts';
 
 /** Gives all nodes the settings that the fleet was opened with, one after the other. Their programs stay. */
 export async function rollSettings(options: RollOptions & { https?: boolean | undefined }): Promise<void> {
@@ -25,21 +24,8 @@ export async function rollSettings(options: RollOptions & { https?: boolean | un
     };
     const changes = roll.changesFor(goal);
     if (changes.length === 0) return;
-    for (const change of changes) await checkKnowsSettings(change, options);
     await roll.run(await roll.check(changes, goal), goal);
   } finally {
     await release();
   }
-}
-
-/** Throws `FleetError` for a node of an early build, which would ignore the settings that came after it. */
-async function checkKnowsSettings({ before, after }: Change, { fleet, home }: RollOptions): Promise<void> {
-  if (after === before) return;
-  const { name } = before;
-  if ((await fleet.list()).some((node) => node.name === name)) await fleet.replacer.keepProgram(name);
-  if (!(await isEarly(home, before))) return;
-  throw new FleetError(
-    `${name} runs an early build, which may not know these settings. No node was restarted. Run ` +
-      `"conclave upgrade-nodes --name ${fleet.name}" first.`,
-  );
 }

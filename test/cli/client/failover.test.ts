@@ -271,13 +271,20 @@ describe('events', () => {
 
   it('events prints "time unknown" for an event without a time', () => {
     const event = { index: 3, kind: 'votersChanged', text: 'voters: a', details: {} };
-    // A node of an earlier version sends 0 and no level.
-    for (const atMs of [null, 0])
-      expect(eventLine({ ...event, at_ms: atMs })).toMatch(/^time unknown +info +3 votersChanged +voters: a$/);
+    expect(eventLine({ ...event, at_ms: null, level: 'info' })).toMatch(
+      /^time unknown +info +3 votersChanged +voters: a$/,
+    );
   });
 
   it('events keeps each event on its line, whatever an agent wrote', () => {
-    const line = eventLine({ index: 3, at_ms: 0, kind: 'agentFailed', text: 'a failed:\n\u001b[2Jx', details: {} });
+    const line = eventLine({
+      index: 3,
+      at_ms: 1,
+      level: 'warn',
+      kind: 'agentFailed',
+      text: 'a failed:\n\u001b[2Jx',
+      details: {},
+    });
     expect(line).toMatch(/agentFailed +a failed: {2}\[2Jx$/);
   });
 

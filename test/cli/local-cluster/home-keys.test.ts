@@ -23,7 +23,4 @@ test('a node is added only to a cluster that has the join key of the state direc
   await check();
   keys = { signing: [], join: { public_key: 'another' } };
   await expect(check()).rejects.toThrow('"conclave keys rotate join --name c"');
-  // The answer of a release from before the join key.
-  keys = { signing: [] };
-  await expect(check()).rejects.toThrow(/must not run beside.*"conclave upgrade-nodes --name c"/);
 });

@@ -6,8 +6,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Fleet, FleetNode } from '../../../docker/fleet.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
-import type { GivenSettings, NodeSetup } from '../../../docker/upgrade/node-setup.ts';
+import type { Formats, GivenSettings, NodeSetup } from '../../../docker/upgrade/node-setup.ts';
+import { protocolVersion } from '../../../node/cli/client/greeting.ts';
 import { type Home, openHome } from '../../../node/cli/local-cluster/home.ts';
+
+export const ownFormats: Formats = { wire: protocolVersion, disk: 3, log: 14 };
 
 /** A fleet and the API of its cluster, in memory. It notes what is done to its nodes; `node-1` leads. */
 export class ImitatedCluster {
@@ -16,9 +19,7 @@ export class ImitatedCluster {
   readonly down = new Set<string>();
   readonly drained = new Set<string>();
   agents: object[] = [];
-  logVersion = 1;
-  /** Undefined for nodes from before the confinement, whose status lacks the field. */
-  confinement: string | undefined = 'landlock 9';
+  logVersion = 12;
   given: GivenSettings = { programs: {}, settings: {} };
   /** Agents that a plan finds no other node for, and what each drain waits for. */
   unplaced: object[] = [];
@@ -40,13 +41,13 @@ export class ImitatedCluster {
   }
 
   /** Three nodes that run the build `aaaaaaaaaaaa`. */
-  static async open(): Promise<ImitatedCluster> {
+  static async open(formats = ownFormats): Promise<ImitatedCluster> {
     const cluster = new ImitatedCluster(await mkdtemp(join(tmpdir(), 'conclave-rolling-')));
     await cluster.home.makeSecrets();
-    const build = await new KeptPrograms(cluster.home.directory).keep(await cluster.program('a'));
+    const build = await new KeptPrograms(cluster.home.directory).keep(await cluster.program('a', formats));
     for (const number of [1, 2, 3]) {
       const name = `node-${number}`;
-      cluster.setups.set(name, { name, number, build, programs: {}, settings: {}, https: false, lacking: [] });
+      cluster.setups.set(name, { name, number, build, formats, programs: {}, settings: {}, https: false, lacking: [] });
     }
     await once(cluster.#server.listen(0, '127.0.0.1'), 'listening');
     return cluster;
@@ -57,12 +58,12 @@ export class ImitatedCluster {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  /** Writes a program whose hash repeats one digit; `null` for the formats of an early build. */
-  async program(digit: string, formats: object | null = { wire: 2, disk: 2, log: 4 }): Promise<string> {
+  /** Writes a program whose hash repeats one digit; `null`: it notes no formats. */
+  async program(digit: string, formats: Formats | null = ownFormats): Promise<string> {
     const directory = join(this.#directory, digit);
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'node.mjs'), '');
-    const note = { version: '0.1.0', hash: digit.repeat(64), formats: formats ?? undefined };
+    const note = { version: '0.2.0', hash: digit.repeat(64), formats: formats ?? undefined };
     await writeFile(join(directory, 'build.json'), JSON.stringify(note));
     return directory;
   }
@@ -82,7 +83,11 @@ export class ImitatedCluster {
       name: 'c',
       list: async () => [...this.setups.values()].map(nodeOf),
       logs: async () => 'it does not like this',
-      kill: async (name) => void this.done.push(`kill ${name}`),
+      stopAll: async () => {
+        this.done.push('stop all');
+        for (const name of this.setups.keys()) this.down.add(name);
+        return [];
+      },
       replacer: {
         setups: async () => [...this.setups.values()],
         given: async () => this.given,
@@ -114,7 +119,7 @@ export class ImitatedCluster {
       reachable: !this.down.has(name),
       status: this.drained.has(name) ? 'draining' : 'active',
       voter: true,
-      confinement: this.confinement,
+      program: { build: this.setups.get(name)?.build },
       leader: name === 'node-1',
       drain: this.drained.has(name) ? drain : null,
     }));

@@ -1,12 +1,11 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { publicBase } from '../../../docker/base-image.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import { keyFiles } from '../../../node/cli/local-cluster/home.ts';
 import { noteInJournal, restoreInterrupted } from '../../../node/cli/local-cluster/upgrade-journal.ts';
 import { type UpgradeOptions, upgradeNodes } from '../../../node/cli/rolling/program-change.ts';
 import { rollSettings } from '../../../node/cli/rolling/settings-change.ts';
 import { type Status, wellnessCheck } from '../../../node/cli/rolling/wellness.ts';
-import { ImitatedCluster } from './imitated-cluster.ts';
+import { ImitatedCluster, ownFormats } from './imitated-cluster.ts';
 
 let cluster: ImitatedCluster;
 let to: string;
@@ -37,55 +36,19 @@ describe('an upgrade of the nodes', () => {
     expect([cluster.builds, cluster.done]).toEqual(['aaa', stepsOf(2, 3, 1, 2, 3, 1)]);
   });
 
-  test("moves containers from an earlier release's default base to the present one, unless a base is given", async () => {
-    const former = 'node:24-bookworm-slim';
-    const bases = () => [...cluster.setups.values()].map(({ container }) => container?.base);
-    for (const setup of cluster.setups.values())
-      setup.container = { base: setup.number === 2 ? 'own:1' : former, secrets: {}, expect: 3, portFirst: 8000 };
-    await upgrade();
-    expect(bases()).toEqual([publicBase, 'own:1', publicBase]);
-    cluster.given.container = { base: former, secrets: {} };
-    await upgrade({ to: await cluster.program('c') });
-    expect(bases()).toEqual([former, former, former]);
-  });
-
-  test('names the containers whose base changes, and those that keep one with an old Node', async () => {
-    const bases = [
-      { base: 'node:24-bookworm-slim', nodeMajor: 24 },
-      { base: 'own:1', nodeMajor: 24 },
-      { base: 'own:2', nodeMajor: 26 },
-    ];
-    for (const setup of cluster.setups.values())
-      setup.container = { base: undefined, ...bases[setup.number - 1], secrets: {}, expect: 3, portFirst: 8000 };
-    const notes = [
-      `node-1: the base image changes to ${publicBase}.`,
-      expect.stringMatching(/^node-2: the base image own:1 stays\. It has Node 24, .*--base <image>"\.$/),
-    ];
-    expect((await upgrade({ dryRun: true })).notes).toEqual(notes);
-    expect((await upgrade()).notes).toEqual(notes);
-    expect(cluster.builds).toBe('bbb');
-    expect((await upgrade()).notes).toContainEqual(expect.stringContaining('own:1 stays'));
-  });
-
-  test('names an old Node also when a node does not start', async () => {
-    for (const setup of cluster.setups.values())
-      setup.container = { base: 'own:1', nodeMajor: 24, secrets: {}, expect: 3, portFirst: 8000 };
-    cluster.onReplace = ({ build }) => build === 'a'.repeat(12);
-    await expect(upgrade()).rejects.toThrow(/was put back.*own:1 stays\. It has Node 24/s);
-  });
-
-  test('goes back to the former program on the present base, unless a base is given', async () => {
-    const former = 'node:24-bookworm-slim';
+  test('keeps the base of containers, also on the way back, unless a base is given', async () => {
     const bases = () => new Set([...cluster.setups.values()].map(({ container }) => container?.base));
     for (const setup of cluster.setups.values())
-      setup.container = { base: former, nodeMajor: 24, secrets: {}, expect: 3, portFirst: 8000 };
-    await upgrade();
+      Object.assign(setup, {
+        lacking: ['--base'],
+        container: { base: 'own:1', secrets: {}, expect: 3, portFirst: 8000 },
+      });
+    cluster.given.container = { base: 'own:2', secrets: {} };
+    cluster.onReplace = (setup) => Boolean((setup.lacking = []));
+    expect((await upgrade()).notes).toEqual(['The base image changes to own:2.']);
+    cluster.given.container = { base: undefined, secrets: {} };
     expect((await upgrade({ back: true })).notes).toEqual([]);
-    expect([cluster.builds, bases()]).toEqual(['aaa', new Set([publicBase])]);
-    await upgrade();
-    cluster.given.container = { base: former, secrets: {} };
-    await upgrade({ back: true });
-    expect([cluster.builds, bases()]).toEqual(['aaa', new Set([former])]);
+    expect([cluster.builds, bases()]).toEqual(['aaa', new Set(['own:2'])]);
   });
 
   test('keeps only the present and the previous program, and finds a kept one by its build', async () => {
@@ -98,37 +61,43 @@ describe('an upgrade of the nodes', () => {
     expect((await upgrade({ to: 'bbbb' })).previous).toBe('c'.repeat(12));
   });
 
-  test('refuses to run beside nodes from before the confinement, and names the steps', async () => {
-    cluster.confinement = undefined;
-    await expect(upgrade()).rejects.toThrow(/must not run beside.*"conclave down --name c"/);
+  const stopAll = (): void => {
+    for (const name of cluster.setups.keys()) cluster.down.add(name);
+  };
+
+  test('starts stopped nodes with the program, also with the previous one', async () => {
+    stopAll();
+    expect((await upgrade({ dryRun: true })).nodes).toHaveLength(3);
     expect(cluster.done).toEqual([]);
-    await upgrade({ unsafeMixedReleases: true });
+    expect(await upgrade()).toMatchObject({ previous: 'a'.repeat(12), were_stopped: true });
+    expect([cluster.builds, cluster.done]).toEqual(['bbb', ['replace node-1', 'replace node-2', 'replace node-3']]);
+    stopAll();
+    await upgrade({ back: true });
+    expect([cluster.builds, cluster.down.size]).toEqual(['aaa', 0]);
+  });
+
+  test('needs no token for the stopped node of a host that has joined', async () => {
+    stopAll();
+    for (const file of Object.values(keyFiles)) await cluster.home.removeSecret(file);
+    await upgrade();
     expect(cluster.builds).toBe('bbb');
   });
 
-  test('starts stopped nodes with the program and a join key, and offers no way back', async () => {
-    for (const name of cluster.setups.keys()) cluster.down.add(name);
-    await cluster.home.removeSecret(keyFiles.joinKey);
-    expect((await upgrade({ dryRun: true })).nodes).toHaveLength(3);
-    expect(cluster.done).toEqual([]);
-    expect(await upgrade()).toMatchObject({ previous: null, were_stopped: true });
-    expect([cluster.builds, cluster.done]).toEqual(['bbb', ['replace node-1', 'replace node-2', 'replace node-3']]);
-    expect(await cluster.home.readSecret(keyFiles.joinKey)).toBeDefined();
-    await expect(upgrade({ back: true })).rejects.toThrow('has no previous program');
-  });
-
-  test('needs no token for the stopped node of a host that has joined, and gives it no join key', async () => {
-    for (const name of cluster.setups.keys()) cluster.down.add(name);
-    for (const file of Object.values(keyFiles)) await cluster.home.removeSecret(file);
-    await upgrade();
-    expect([cluster.builds, await cluster.home.readSecret(keyFiles.joinKey)]).toEqual(['bbb', undefined]);
-  });
-
-  test('goes on with the stopped nodes after an interruption, and reports one that ends', async () => {
-    for (const name of cluster.setups.keys()) cluster.down.add(name);
+  test('starts the other stopped nodes when one ends, and reports that one', async () => {
+    stopAll();
     cluster.onReplace = ({ name }) => name !== 'node-2';
-    await expect(upgrade()).rejects.toThrow(/node-2 ended.*it does not like this/s);
-    expect(cluster.builds).toBe('bba');
+    await expect(upgrade()).rejects.toThrow(/node-2 ended.*it does not like this.*Down: node-2\..*--back/s);
+    expect([cluster.builds, [...cluster.down]]).toEqual(['bbb', ['node-2']]);
+  });
+
+  test('goes on with the stopped nodes after a replacement that failed', async () => {
+    stopAll();
+    cluster.onReplace = ({ name }) => {
+      if (name !== 'node-2') return true;
+      cluster.setups.delete(name);
+      throw new Error('the engine is gone');
+    };
+    await expect(upgrade()).rejects.toThrow('the engine is gone');
     cluster.onReplace = () => true;
     await upgrade();
     expect([cluster.builds, cluster.down.size]).toEqual(['bbb', 0]);
@@ -155,19 +124,31 @@ describe('an upgrade of the nodes', () => {
   });
 
   test.each([
-    [{ wire: 2, disk: 2, log: 2 }, 'it reads the log up to version 2, and the log has version 3'],
-    [null, 'it reads the log up to version 1'],
-    [{ wire: 3, disk: 2, log: 4 }, 'it speaks wire version 3'],
-    [{ wire: 2, disk: 1, log: 4 }, 'it reads stores up to version 1'],
-  ])('refuses a program with the formats %j', async (formats, reason) => {
-    cluster.logVersion = 3;
-    await expect(upgrade({ to: await cluster.program('c', formats) })).rejects.toThrow(reason);
+    [{ ...ownFormats, log: 11 }, 'it reads the log up to version 11'],
+    [{ ...ownFormats, disk: 2 }, 'it reads stores up to version 2'],
+    [{ ...ownFormats, wire: ownFormats.wire - 1 }, 'speaks an older protocol'],
+    [null, 'speaks an older protocol'],
+    [{ ...ownFormats, wire: ownFormats.wire + 1 }, 'speaks a newer protocol'],
+  ])('refuses a program with the formats %j, for running and for stopped nodes', async (formats, reason) => {
+    const other = await cluster.program('c', formats);
+    await expect(upgrade({ to: other })).rejects.toThrow(reason);
+    stopAll();
+    await expect(upgrade({ to: other })).rejects.toThrow(reason);
     expect(cluster.done).toEqual([]);
+  });
+
+  test('refuses --back once the cluster version has risen, also for stopped nodes', async () => {
+    await upgrade({ to: await cluster.program('c', { ...ownFormats, log: 15 }) });
+    cluster.logVersion = 15;
+    await expect(upgrade({ back: true })).rejects.toThrow('the log has version 15');
+    stopAll();
+    await expect(upgrade({ back: true })).rejects.toThrow('may have version 15');
   });
 
   test('stops no further node when the log gets a version that the program cannot read', async () => {
     cluster.onReplace = () => Boolean(cluster.logVersion++);
-    await expect(upgrade({ to: await cluster.program('c', null) })).rejects.toThrow('the log has version 2');
+    const older = await cluster.program('c', { ...ownFormats, log: 12 });
+    await expect(upgrade({ to: older })).rejects.toThrow('the log has version 13');
     expect(cluster.done).toEqual([...stepsOf(2), 'drain node-3', 'undo node-3']);
   });
 
@@ -296,12 +277,6 @@ describe('a rolling change of settings', () => {
       ...cluster.given,
       settings: { CONCLAVE_CAPABILITIES: 'gpu' },
     });
-  });
-
-  test('is refused for an early build, which would ignore newer settings', async () => {
-    await upgrade({ to: await cluster.program('c', null) });
-    cluster.given = { programs: {}, settings: { CONCLAVE_WEBHOOK_LEVEL: 'warn' } };
-    await expect(roll()).rejects.toThrow('runs an early build');
   });
 });
 

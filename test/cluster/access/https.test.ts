@@ -88,11 +88,9 @@ test('an exposed cluster stays plain only with --unsafe-plain-http, and gets HTT
   await json('down');
   expect((await json('up')).admin).toBe(plain.admin);
 
-  // An earlier release exposed clusters without a record of that choice.
   const choice = join(home, 'conclave', 'unsafe-plain-http');
   await rm(choice);
-  for (const command of ['up', 'upgrade-nodes'])
-    expect(await run(command)).toMatchObject({ code: 1, err: expect.stringMatching(/--rolling.*--unsafe-plain-http/) });
+  expect(await run('up')).toMatchObject({ code: 1, err: expect.stringMatching(/without HTTPS.*--rolling/) });
   expect((await json('up', '--rolling', '--allow-pause')).admin).toMatch(/^https:/);
   expect(await succeed(home, ['kv', 'get', 'k'])).toMatch(/^v/);
   expect(await run('up', '--unsafe-plain-http')).toMatchObject({ code: 1, err: expect.stringContaining('has HTTPS') });

@@ -42,7 +42,6 @@ interface Weather {
   kinds: readonly FaultKind[];
   everyMs: number;
   say: (text: string) => void;
-  onNewNodes?: ((testbed: Testbed, names: readonly string[]) => Promise<void>) | undefined;
 }
 
 /** All nodes are there, and every agent runs with all its holders. */
@@ -191,7 +190,6 @@ export class Storm {
     await docker.engine.getContainer(handle).remove({ force: true });
     await docker.engine.getVolume(volumeOf(docker.name, number)).remove();
     await fleet.up(nodes.length);
-    await this.#weather.onNewNodes?.(this.#weather.testbed, [node]);
   }
 
   /** A drain that cannot complete because of other faults is undone after a while; that is no failure. */

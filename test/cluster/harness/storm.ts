@@ -36,8 +36,6 @@ export interface StormPlan {
   containers?: { count: number; spec: object };
   /** Address of this machine, as nodes see it. */
   gateway: (testbed: Testbed) => Promise<string>;
-  /** Called for the nodes of the new cluster, and for each one that replaces a node with a lost disk. */
-  onNewNodes?: ((testbed: Testbed, names: readonly string[]) => Promise<void>) | undefined;
   /** Conditions at the end, beside the states. */
   atEnd?: (testbed: Testbed, status: StatusJson) => Promise<void>;
 }
@@ -171,14 +169,6 @@ export async function weather(testbed: Testbed, plan: StormPlan): Promise<void> 
   const ledger = new TaskLedger(join(tmpdir(), `conclave-storm-${seed}-${process.pid}.jsonl`));
   try {
     await testbed.up(nodesCount);
-    const { onNewNodes } = plan;
-    if (onNewNodes !== undefined) {
-      await onNewNodes(
-        testbed,
-        testbed.nodes.map(({ name }) => name),
-      );
-      await settled(testbed, 0);
-    }
     const url = `http://${await plan.gateway(testbed)}:${outside.port}`;
     const [workers = [], processes = [], containers = []] = await deploy(testbed, plan);
     const agents = [...workers, ...processes, ...containers];
@@ -186,7 +176,7 @@ export async function weather(testbed: Testbed, plan: StormPlan): Promise<void> 
     await settled(testbed, agents.length);
     const moreOf = (agent: string): object => (writers.has(agent) ? { ledger: url } : {});
     const load = new Load({ testbed, agents, moreOf, perSecond, ledger, random: random.fork('load') });
-    const storm = new Storm({ testbed, random: random.fork('storm'), kinds, everyMs, say, onNewNodes });
+    const storm = new Storm({ testbed, random: random.fork('storm'), kinds, everyMs, say });
     const loaded = load.run().finally(() => storm.end());
     const kindsWanted = Math.min(kindsMin, kinds.length, Math.floor((seconds * 1_000) / everyMs));
     const raged = storm.run(performance.now() + seconds * 1_000, kindsWanted).finally(() => load.end());

@@ -57,18 +57,10 @@ async function leavesMachine(place: Place, options: HttpsOptions = {}): Promise<
   return (await fleet.engine.listNetworks()).some(({ Name, Driver }) => attached.includes(Name) && Driver !== 'bridge');
 }
 
-const exposedInPlain = (cluster: string): FleetError =>
-  new FleetError(
-    `Other machines may reach the API of cluster "${cluster}", and its nodes have no HTTPS. Nothing was changed. "conclave up ` +
-      `--rolling --name ${cluster}", with the other options that you want, restarts one node after the other with HTTPS, which ` +
-      'clients then have to use. "--unsafe-plain-http" in place of "--rolling" keeps plain HTTP.',
-  );
-
-/** Throws `FleetError` for nodes that an earlier release has exposed without HTTPS: this release would not start there. */
-export async function checkNotExposedInPlain(place: Place): Promise<void> {
+/** Whether other machines may reach nodes without HTTPS, although the operator has not chosen that. */
+export async function isExposedInPlain(place: Place): Promise<boolean> {
   const { fleet, home } = place;
-  if (!(await fleet.list()).some(isPlain) || (await home.allowsPlainHttp())) return;
-  if (await leavesMachine(place)) throw exposedInPlain(fleet.name);
+  return (await fleet.list()).some(isPlain) && !(await home.allowsPlainHttp()) && leavesMachine(place);
 }
 
 /** Makes a certificate for these hosts and for loopback. The key of a present certificate stays. */
@@ -107,7 +99,6 @@ export async function withHttps<T>(
   const isNewHost = options.joins && nodes.length === 0;
   if (!options.https && !isNewHost && !(await leavesMachine(place, options))) return start(false);
   if (!options.rolling && nodes.some(isPlain)) {
-    await checkNotExposedInPlain(place);
     throw new FleetError(
       `Cluster "${fleet.name}" has nodes without HTTPS, which keep the settings that they were created with. Nothing was ` +
         `changed. ${rollingAdvice}; clients then have to use HTTPS.`,

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import type { BackupsAnswer, ScheduleAnswer } from '../../../api/routes/backup/backup-routes.ts';
 import { isS3, listBackups } from '../../../backup/stores/location.ts';
 import type { scheduleLimits } from '../../../core/model/backup/schedule.ts';
-import type { Client } from '../../client/client.ts';
+import { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { defaultCommand } from '../../options/default-command.ts';
 import { duration } from '../../options/duration.ts';
@@ -137,7 +137,10 @@ export function registerBackup(program: Command, session: Session): void {
     .option(...partialOption)
     .addHelpText('after', takeHelp)
     .action((options: TakeOptions) =>
-      session.withClient((client, { json }) => takeBackup(client, console, { ...options, json })),
+      // The upgrade of nodes that were started by hand begins with this command.
+      session.run(async (globals) =>
+        takeBackup(await Client.openAnyRelease(globals), console, { ...options, json: globals.json }),
+      ),
     );
   backup
     .command('list')

@@ -8,7 +8,9 @@ import type { BackupRecord } from '../../../backup/records.ts';
 import { writeWhole } from '../../../backup/stores/folder-store.ts';
 import { Summing } from '../../../backup/summary.ts';
 import { writeBackup } from '../../../backup/writer.ts';
+import { backsUpAllKeys } from '../../../migrations/cli/earlier-releases.ts';
 import type { Client } from '../../client/client.ts';
+import { protocolAt } from '../../client/greeting.ts';
 import { readPassphrase } from '../../options/passphrase.ts';
 import { backupWarnings } from '../../output/backup-text.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../../output/command-error.ts';
@@ -19,7 +21,7 @@ import { StatusLine } from '../../output/status-line.ts';
 
 export interface TakeOptions {
   out?: string;
-  passphraseFile?: string;
+  passphraseFile?: string | undefined;
   partial?: boolean;
   json?: boolean | undefined;
 }
@@ -63,13 +65,14 @@ export async function takeBackup(client: Client, console: Console, options: Take
   const { out, partial = false, json } = options;
   await checkTarget(console, options);
   const passphrase = await readPassphrase(options);
+  const hasAllKeys = backsUpAllKeys(await protocolAt([await client.address()]));
   const summing = new Summing();
   const { sums } = summing;
   const status = new StatusLine(console, true);
   const interrupted = new AbortController();
   async function* records(): AsyncGenerator<BackupRecord> {
     let agents = 0;
-    const body = { partial, unsafe_link_keys: passphrase !== undefined };
+    const body = hasAllKeys ? { partial } : { partial, unsafe_link_keys: passphrase !== undefined };
     for await (const record of readBackup(client.download('/backups', body, interrupted.signal))) {
       if (record.kind === 'header') agents = record.header.contents.agents;
       summing.add(record);
@@ -93,13 +96,12 @@ export async function takeBackup(client: Client, console: Console, options: Take
   const isEncrypted = passphrase !== undefined;
   const result = { cluster, index, taken_ms: takenMs, agents: agents.length, bytes, encrypted: isEncrypted, missing };
   if (json) console.out.write(`${JSON.stringify(result)}\n`);
+  const keys = hasAllKeys ? "the cluster's keys" : "no keys of sites' links";
   const lines = [
     `Backed up cluster ${printable(cluster)} at log index ${index}: ${agents.length} agents, ${bytesText(bytes)}${isEncrypted ? ', encrypted' : ''}.`,
     ...(isEncrypted
       ? []
-      : [
-          `The file is not encrypted: it has all data in the clear, and no keys of sites' links. "--passphrase-file" encrypts it.`,
-        ]),
+      : [`The file is not encrypted: it has all data in the clear, and ${keys}. "--passphrase-file" encrypts it.`]),
     ...backupWarnings(summary),
   ];
   console.err.write(`${lines.join('\n')}\n`);

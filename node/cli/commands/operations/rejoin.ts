@@ -2,6 +2,7 @@ import { access, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { exitCodeUnusableDisk, FleetError } from '../../../../docker/fleet.ts';
+import { checkProtocolOf, protocolVersion } from '../../client/greeting.ts';
 import type { Session } from '../../client/session.ts';
 import { askAny, waitForMembers } from '../../local-cluster/bring-up.ts';
 import { openFleet } from '../../local-cluster/fleet.ts';
@@ -54,6 +55,7 @@ async function rejoinFleetNode(wanted: string, options: ClusterOptions): Promise
     const next = state === 'exited' ? ' "conclave up" starts it with its data.' : '';
     throw new FleetError(`The cluster has not refused the disk of ${name}. Nothing was changed.${next}`);
   }
+  await checkProtocolOf(fleet, protocolVersion);
   const others = (await fleet.list()).filter((node) => node.name !== name);
   // The other members of a host that joined by invitation are out of this fleet's sight.
   const isWholeCluster = others.length > 0 && others.every(({ joinAddress }) => joinAddress === undefined);

@@ -1,25 +1,29 @@
-import { join } from 'node:path';
 import { type Command, Option } from 'commander';
 import type { PullPolicy } from '../../../../docker/base-image.ts';
 import { FleetError } from '../../../../docker/fleet.ts';
+import { type Migrated, migrateCluster, needsMigration, planText } from '../../../migrations/cli/cluster-upgrade.ts';
 import type { Globals, Session } from '../../client/session.ts';
 import { openFleet } from '../../local-cluster/fleet.ts';
-import { packageDirectory } from '../../local-cluster/package-directory.ts';
+import { ownDistDirectory } from '../../local-cluster/package-directory.ts';
 import { allowPauseOption, pullOption, upTimeoutS } from '../../options/fleet-options.ts';
+import { passphraseOption } from '../../options/passphrase.ts';
 import { UsageError } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
 import { type Console, exitCodes, print } from '../../output/output.ts';
-import { progressOn } from '../../output/progress-view.ts';
+import { plainProgress, progressOn } from '../../output/progress-view.ts';
 import { type Upgraded, upgradeNodes } from '../../rolling/program-change.ts';
 import { RollStopped } from '../../rolling/roll.ts';
-import { checkNotExposedInPlain } from '../access/https.ts';
+import { httpsOf, httpsText } from '../access/https.ts';
 
 interface Options {
   to?: string;
   back?: boolean;
   dryRun?: boolean;
   allowPause?: boolean;
-  unsafeMixedReleases?: boolean;
+  yes?: boolean;
+  backup?: boolean;
+  passphraseFile?: string;
+  unsafePlainHttp?: boolean;
   base?: string;
   pull?: PullPolicy;
 }
@@ -30,13 +34,17 @@ the leader is last. A node that does not come back is put back, and the command
 stops. Run it again to go on. --timeout limits each wait (default: ${upTimeoutS}).
 After "conclave down", it starts all nodes with the new program instead.
 
+Nodes of an older protocol version cannot run beside the new ones. For these the
+command says how long the stop will take, asks, takes a backup, stops all nodes,
+and starts them with the new program. The last four options are for that case.
+
 Examples:
   conclave upgrade-nodes --dry-run
   conclave upgrade-nodes
   conclave upgrade-nodes --back
   conclave upgrade-nodes --to ../other-release`;
 
-/** Registers `conclave upgrade-nodes`, the rolling upgrade of the nodes that `up` or `join` made. */
+/** Registers `conclave upgrade-nodes`, the upgrade of the nodes that `up` or `join` made. */
 export function registerUpgradeNodes(program: Command, session: Session): void {
   program
     .command('upgrade-nodes')
@@ -45,19 +53,19 @@ export function registerUpgradeNodes(program: Command, session: Session): void {
     .addOption(new Option('--back', 'the program that the nodes had before the last upgrade').conflicts('to'))
     .option('--dry-run', 'check the cluster and show the order; change nothing')
     .addOption(allowPauseOption())
-    .option('--unsafe-mixed-releases', 'roll although the releases must not run side by side')
-    .option(
-      '--base <image>',
-      'in Docker: another base image (default: the one that each node has, but node:26-bookworm-slim for node:24-bookworm-slim)',
-    )
+    .option('--base <image>', 'in Docker: another base image (default: the one that each node has)')
     .addOption(pullOption())
+    .option('--yes', 'stop all nodes without asking')
+    .option('--no-backup', 'take no backup before the stop')
+    .addOption(passphraseOption())
+    .option('--unsafe-plain-http', 'keep plain HTTP although other machines reach the API')
     .addHelpText('after', help)
     .action((options: Options) => session.run((globals) => run(options, globals, session.console)));
 }
 
 async function run(options: Options, globals: Globals, console: Console): Promise<void> {
   const { name, json, token, timeout = upTimeoutS } = globals;
-  const { to = join(packageDirectory(), 'dist'), base, pull, dryRun = false } = options;
+  const { to = ownDistDirectory(), base, pull, dryRun = false } = options;
   if (globals.admin !== undefined) {
     throw new UsageError(
       '"upgrade-nodes" replaces the nodes that "up" or "join" made here, so "--admin" has no meaning. Nothing was changed. ' +
@@ -66,19 +74,24 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   }
   const startedMs = performance.now();
   const { fleet, home } = await openFleet({ name, base, pull });
-  await checkNotExposedInPlain({ fleet, home });
-  const view = progressOn(console, json || dryRun);
   const abort = new AbortController();
+  const shared = { ...options, fleet, home, token, to, timeoutMs: timeout * 1_000, signal: abort.signal };
+  const migrates = await needsMigration(shared);
+  // Live lines would overwrite the question, and the report of the backup.
+  const view = migrates ? plainProgress(console.err) : progressOn(console, json || dryRun);
   const stopListening = onInterrupt(() => abort.abort());
   try {
-    const shared = { fleet, home, token, timeoutMs: timeout * 1_000, signal: abort.signal };
-    const result = await upgradeNodes({ ...options, ...shared, to, onProgress: (progress) => view.report(progress) });
+    const upgrade = { ...shared, console, onProgress: view.report };
+    const result = await (migrates ? migrateCluster : upgradeNodes)(upgrade);
     if (!dryRun && result.nodes.length > 0 && !result.were_stopped)
       view.report({ phase: 'cluster', text: 'the cluster is well', done: true });
     await view.end();
+    const https = await httpsOf({ home });
     const elapsedMs = Math.round(performance.now() - startedMs);
-    print(console, json, { ok: true, dry_run: dryRun, ...result, elapsed_ms: elapsedMs }, () =>
-      [textOf(result, dryRun, name), ...result.notes].join('\n'),
+    print(console, json, { ok: true, dry_run: dryRun, ...result, https, elapsed_ms: elapsedMs }, () =>
+      migrates
+        ? httpsText(https) + migratedText(result as Migrated, dryRun, name)
+        : [textOf(result, dryRun, name), ...result.notes].join('\n'),
     );
   } catch (error) {
     await view.end(error);
@@ -89,23 +102,25 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   }
 }
 
+function migratedText(result: Migrated, dryRun: boolean, cluster: string): string {
+  const { version, backup, notes } = result;
+  if (dryRun) return `${planText(result, cluster)}\nNothing was changed.`;
+  const kept = backup === null ? [] : [`Delete ${backup} when you no longer want to return to the former release.`];
+  return [`All nodes here run ${version}.`, ...notes, ...kept].join('\n');
+}
+
 function textOf(result: Upgraded, dryRun: boolean, cluster: string): string {
   const { version, build, nodes, previous } = result;
   if (nodes.length === 0) return `All nodes run ${version} already.`;
-  const back =
-    previous === null
-      ? 'The program that the nodes had is overwritten, so only "--to" with a copy of it leads back.'
-      : `"conclave upgrade-nodes --back --name ${cluster}" leads back to ${previous}.`;
   const lines = dryRun
     ? [
         `The cluster can be upgraded to ${version}. Nothing was changed. The order:`,
         ...nodes.map(({ name, from }) => `  ${name}, now ${from ?? 'an unknown build'}`),
       ]
     : [`All nodes run ${version}.`];
-  if (result.were_stopped)
-    return [
-      ...lines,
-      ...(dryRun ? [] : [`"conclave nodes wait --name ${cluster}" ends when the cluster is well.`]),
-    ].join('\n');
-  return [...lines, ...(previous === build ? [] : [back])].join('\n');
+  if (result.were_stopped && !dryRun)
+    lines.push(`"conclave nodes wait --name ${cluster}" ends when the cluster is well.`);
+  if (previous !== null && previous !== build)
+    lines.push(`"conclave upgrade-nodes --back --name ${cluster}" leads back to ${previous}.`);
+  return lines.join('\n');
 }

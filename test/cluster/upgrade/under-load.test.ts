@@ -6,15 +6,15 @@ import type { ReportJson } from '../../../node/cli/commands/events.ts';
 import type { NodeJson } from '../../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
 import { freePorts } from '../../ports.ts';
-import { hasFirstRelease } from '../first-release/program.ts';
 import { say } from '../harness/storm.ts';
-import { FirstReleaseCluster, type Place } from './first-release-cluster.ts';
+import { LoadedCluster, type Place } from './loaded-cluster.ts';
 
 /** Two rolling upgrades of five nodes under load take too long for CI, where rolling.test.ts stands in. */
-const isSkipped = process.env['CI'] !== undefined || !(await hasFirstRelease());
+const isSkipped = process.env['CI'] !== undefined;
+const dist = join(import.meta.dirname, '..', '..', '..', 'dist');
 
 /** Each node was empty before its process ended, so agents were away only for planned moves, and never for a recovery. */
-async function expectOnlyPlannedMoves(cluster: FirstReleaseCluster, since: number): Promise<number> {
+async function expectOnlyPlannedMoves(cluster: LoadedCluster, since: number): Promise<number> {
   const { events } = await cluster.conclave<{ events: ReportJson[] }>('events', '--since', `${since}`);
   const logged = events.filter(({ index }) => index > since);
   const told = logged.filter(({ kind }) => /^(drainDone|drainOverdue|memberLeft|memberDead)$/.test(kind));
@@ -29,22 +29,22 @@ async function expectOnlyPlannedMoves(cluster: FirstReleaseCluster, since: numbe
 async function thereAndBack(kind: Place['kind']): Promise<void> {
   const directory = await mkdtemp(join(tmpdir(), 'conclave-upgrade-'));
   const name = `upgrade-${process.pid}-${kind.slice(0, 4)}`;
-  const cluster = new FirstReleaseCluster({ kind, name, directory, portFirst: await freePorts(5) });
+  const cluster = new LoadedCluster({ kind, name, directory, dist, portFirst: await freePorts(5) });
   const nodes = async () => (await cluster.conclave<{ nodes: NodeJson[] }>('nodes')).nodes;
   try {
-    await cluster.up();
+    const other = await cluster.up();
     const places = (await nodes()).map(({ id, admin }) => ({ id, admin, status: 'active' }));
     let { index: since } = await cluster.conclave<{ index: number }>('status');
-    for (const args of [[], ['--back']]) {
+    for (const args of [['--to', other], ['--back']]) {
       const { acknowledged, refused, miscounted, longestMs, tookMs } = await cluster.upgradeUnderLoad(...args);
       say(
-        `${kind} ${args[0] ?? 'forward'}: ${Math.round(tookMs)} ms, ${acknowledged} tasks, the slowest ${Math.round(longestMs)} ms`,
+        `${kind} ${args[0]}: ${Math.round(tookMs)} ms, ${acknowledged} tasks, the slowest ${Math.round(longestMs)} ms`,
       );
       expect({ refused, miscounted }).toEqual({ refused: [], miscounted: [] });
       since = await expectOnlyPlannedMoves(cluster, since);
       const now = await nodes();
       expect(now).toMatchObject(places);
-      expect(now.filter(({ program }) => program?.build)).toHaveLength(args.length === 0 ? 5 : 0);
+      expect(now.filter(({ program }) => program?.build === 'b'.repeat(12))).toHaveLength(args[0] === '--to' ? 5 : 0);
     }
   } finally {
     await cluster.conclave('down', '--volumes', '--yes');
@@ -53,15 +53,13 @@ async function thereAndBack(kind: Place['kind']): Promise<void> {
 }
 
 describe('as processes', () => {
-  test.skipIf(isSkipped)(
-    'fifty agents under load go from the first release to this one and back, and lose no task',
-    () => thereAndBack('processes'),
+  test.skipIf(isSkipped)('fifty agents under load go to another build and back, and lose no task', () =>
+    thereAndBack('processes'),
   );
 });
 
 describeWithDocker('in containers', () => {
-  test.skipIf(isSkipped)(
-    'fifty agents under load go from the first release to this one and back, and lose no task',
-    () => thereAndBack('docker'),
+  test.skipIf(isSkipped)('fifty agents under load go to another build and back, and lose no task', () =>
+    thereAndBack('docker'),
   );
 });
