@@ -17,7 +17,7 @@ export const membership: readonly Mutant[] = [
         to: 'this.#decisions = decisions;\n    this.#leases = (decisions as { leases?: Map<string, Lease> }).leases ??= new Map();',
       },
     ],
-    foundAfter: 34,
+    foundAfter: 75,
   },
   {
     name: 'dead-node-not-readmitted',
