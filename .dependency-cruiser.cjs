@@ -16,6 +16,7 @@ const kernel = '^node/(core|kernel)/';
 const outerParts = '^node/features/[^/]+/(cli|host|http)(\\.ts$|/)';
 const featureModules = { path: '^node/features/', pathNot: outerParts };
 const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
+const hostParts = '^node/(runtime/|features/[^/]+/host[./])';
 const httpParts = '^node/(api/|http/|features/[^/]+/http[./])';
 /** What every host of the core may know. */
 const pure = '^node/(kernel/|modules\\.ts$|features/[^/]+/(?!(cli|host|http)[./]))';
@@ -38,7 +39,6 @@ const orders = {
     'placement',
     'branches',
     'controllers',
-    'sites',
     'backup',
     'requests',
   ],
@@ -72,7 +72,6 @@ const orders = {
     'store',
     'join',
     'keys',
-    'sites',
     'threads',
     'tracing',
     'worker-process',
@@ -190,6 +189,12 @@ module.exports = {
       severity: 'error',
       from: { path: '^node/modules\\.ts$' },
       to: { pathNot: [kernel, '^node/features/[^/]+/module\\.ts$'] },
+    },
+    {
+      name: 'effects-know-no-other-host',
+      severity: 'error',
+      from: { path: '^node/features/[^/]+/host[./]' },
+      to: { path: ours, pathNot: [hostParts, pure, '^node/(core|lib|outgoing)/'] },
     },
     {
       name: 'routes-know-no-other-host',
@@ -310,6 +315,7 @@ module.exports = {
         pathNot: [
           '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|outgoing|start)/|consensus/|strategies/)',
           pure,
+          hostParts,
         ],
       },
     },

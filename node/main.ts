@@ -31,6 +31,7 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
+import { LinksOnDemand } from './features/sites/host/links-on-demand.ts';
 import { tokens } from './features/tokens/module.ts';
 import { gatewayBypassIn } from './flows/model/gateway-bypass.ts';
 import type { BlobStore } from './flows/model/value.ts';
@@ -81,7 +82,6 @@ import { isFirstToGo, ProcessTable } from './runtime/runner/process-table.ts';
 import { Scratch } from './runtime/runner/scratch.ts';
 import { thrownText } from './runtime/runner/thrown-text.ts';
 import { createRunnerByKind } from './runtime/runner-by-kind.ts';
-import { LinksOnDemand } from './runtime/sites/links-on-demand.ts';
 import { noteRefusal, noteRefusedKey, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
 import { isDiskFull, StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
@@ -541,7 +541,7 @@ function createGateway({ outgoingVariables }: Environment, parts: Parts, host: (
     load: () => loader.importModule('./gateway.mjs'),
     self: parts.transport.self,
     identity: parts.identity.raw,
-    state: () => host().node?.stateForGateway() ?? new ClusterState(),
+    state: () => host().node?.state ?? new ClusterState(),
     ask: (operation) => host().ask(operation),
     beginModelCall: (...request) => flows.beginModelCall(...request),
     blobs,
@@ -692,7 +692,7 @@ function servicesForApi(
     callContainer: (url, call) => registrantCalls.client.request(url, call),
     startSpan: tracing?.startRequest,
     reports,
-    isRevoked: (id) => host.node?.stateOf(tokens).isRevoked(id) ?? true,
+    isRevoked: (id) => host.node?.state.of(tokens).isRevoked(id) ?? true,
     ready: () => readinessOf(host, rejoin),
     isStopping: () => goneByMs !== undefined,
     metrics: () => [

@@ -156,7 +156,7 @@ function bundles() {
     },
     ...['links', 'relay'].map((name) => ({
       ...program,
-      entryPoints: [`node/runtime/sites/${name}.ts`],
+      entryPoints: [`node/features/sites/host/${name}.ts`],
       outfile: `dist/${name}.mjs`,
       plugins: [lightHttp, noKerberos],
       ...compact,

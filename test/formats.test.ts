@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { backupFormat } from '../node/backup/frames.ts';
 import { wireVersion } from '../node/core/interface/codec.ts';
 import { logVersion } from '../node/core/model/settings.ts';
-import { siteFrameVersion } from '../node/core/sites/frames.ts';
+import { linkProtocol } from '../node/features/sites/host/protocol.ts';
+import { siteFrameVersion } from '../node/features/sites/link/frames.ts';
 import { protocolVersion } from '../node/runtime/json-rpc/process-protocol.ts';
 import { joinPreamble } from '../node/runtime/network/join-preamble.ts';
-import { linkProtocol } from '../node/runtime/sites/protocol.ts';
 import { recordVersion } from '../node/store/record.ts';
 
 const page = readFileSync(new URL('../docs/operations.md', import.meta.url), 'utf8');

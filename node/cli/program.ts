@@ -2,6 +2,7 @@ import { Command, CommanderError, Option } from 'commander';
 import type { EventLevel } from '../core/model/event-codes.ts';
 import { registerAccounts } from '../features/accounts/cli.ts';
 import { registerKvCommands } from '../features/kv/cli.ts';
+import { registerSites } from '../features/sites/cli.ts';
 import { registerToken } from '../features/tokens/cli.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
@@ -39,7 +40,6 @@ import { registerRebalance } from './commands/rebalance.ts';
 import { registerRecoverCommand } from './commands/recover.ts';
 import { registerContainers } from './commands/registrants/containers.ts';
 import { registerSimCommand } from './commands/sim.ts';
-import { registerSites } from './commands/sites/site.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
 import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
@@ -91,7 +91,7 @@ Examples:
 const commandGroups: Record<string, readonly string[]> = {
   'Local cluster': ['up', 'upgrade-nodes', 'down', 'kill', 'logs', 'keys'],
   'Several hosts': ['invite', 'invitations', 'join', 'image'],
-  'Remote sites': ['sites', 'site'],
+  'Remote sites': [],
   'Cluster and nodes': [
     'status',
     'top',

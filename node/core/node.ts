@@ -1,6 +1,6 @@
 import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts';
-import { RunningModules } from '../kernel/module.ts';
-import { type Registry, type Slice, type SliceOwner } from '../kernel/registry.ts';
+import { type AgentServices, RunningModules } from '../kernel/module.ts';
+import { type Registry } from '../kernel/registry.ts';
 import { Backups } from './backup/backups.ts';
 import { MessageHold } from './backup/message-hold.ts';
 import { Autonomy } from './branches/autonomy.ts';
@@ -12,6 +12,7 @@ import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts'
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
 import type { Effect } from './interface/effect.ts';
 import type { Event, EventOf, EventType } from './interface/event.ts';
+import { type ModuleEventType } from './interface/event.ts';
 import type { NodeCodeType } from './interface/flow-operations.ts';
 import type { Done, LeaderView, Operation, Outcome } from './interface/operation.ts';
 import { isTaskAsk } from './interface/operation-check.ts';
@@ -43,7 +44,6 @@ import { pastStates } from './model/inspection.ts';
 import type { Registrant } from './model/registrants/registrant.ts';
 import { defaultSettings, type Settings } from './model/settings.ts';
 import { withValidTrace } from './model/trace-context.ts';
-import type { AgentToPlace } from './placement/placement.ts';
 import { Holder } from './replication/holder.ts';
 import { restore } from './replication/restored.ts';
 import { Addressing } from './requests/addressing.ts';
@@ -57,7 +57,6 @@ import { Operator } from './requests/operator.ts';
 import { ReportedEvents } from './requests/reported-events.ts';
 import { Requests, type TaskEvents } from './requests/requests.ts';
 import { Views } from './requests/views.ts';
-import { linkEvents, Sites } from './sites/sites.ts';
 import type { Applied } from './state-machine/applied.ts';
 import { changesMembers } from './state-machine/apply.ts';
 import type { ClusterState } from './state-machine/cluster-state.ts';
@@ -116,8 +115,8 @@ const settleRoundsMax = 100;
  */
 const quietTicks = 3;
 
-/** A handler for each type of event. */
-type EventHandlers = { [K in EventType]: (event: EventOf<K>) => void };
+/** A handler for each type of event, except those that modules handle. */
+type EventHandlers = { [K in Exclude<EventType, ModuleEventType>]: (event: EventOf<K>) => void };
 
 /** Messages other than `hello`, `removed` and those of Raft. */
 type PartMessageType = Exclude<MessageType, 'hello' | 'removed' | RaftMessageType>;
@@ -204,7 +203,7 @@ export class Node {
   readonly #probes: RegistrantProbes;
   readonly #keys: KeyRotation;
   readonly #credentials: Credentials;
-  readonly #sites: Sites;
+  readonly #features = new RunningModules();
   /** Whether this node heard a leader with a majority after the last event. */
   #hasQuorum = false;
   #isLogFresh = false;
@@ -218,7 +217,7 @@ export class Node {
     const out = new Outbox(init.at.nowMs, (report) => this.#reportedEvents.add(report));
     const context = contextOf(init, restored.boot + 1, out);
     this.#context = context;
-    this.#reportedEvents = new ReportedEvents(context, this.#ask);
+    this.#reportedEvents = new ReportedEvents(context, this.#ask, init.modules);
     this.#watchdog = new DiskWatchdog(context);
     out.cluster = restored.cluster;
     out.persist([writeJson(keys.boot, context.boot)]);
@@ -272,10 +271,9 @@ export class Node {
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
     this.#lender = new Lender(context, decisions);
-    const leading = { views, guard, preview: (agent: AgentToPlace) => manager.term.scheduler.preview(agent) };
-    this.#sites = new Sites({ context, decisions, loads, ...leading, ask: this.#ask, builtinTypes: init.builtinTypes });
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
+    this.#startModules(init);
 
     this.#membership = new Membership(context, decisions, peers, hosting, gone, this.#ownStatus);
     const { removed } = this.#keys.inUse.ring;
@@ -293,16 +291,28 @@ export class Node {
       operator: this.#operator,
       autonomy: this.#autonomy,
       hub: this.#hub,
-      sites: this.#sites,
       queries: this.#queries,
       backups: this.#backups,
       restores: this.#restores,
       lender: this.#lender,
       keys: this.#keys,
-      features: new RunningModules({ context: this.#context, log: this.#decisions, ask: this.#ask }),
+      features: this.#features,
       events: this.#taskEvents,
       receiverOf: (name) => this.#addressing.receiverOf(name),
     });
+  }
+
+  #startModules({ builtinTypes }: NodeInit): void {
+    const agents: AgentServices = {
+      views: this.#views,
+      preview: (agent) => this.#manager.term.scheduler.preview(agent),
+      guard: this.#guard,
+      loads: this.#loads,
+      entryNodes: this.#requests.entryNodes,
+      restores: this.#restores,
+      builtinTypes,
+    };
+    this.#features.start({ context: this.#context, log: this.#decisions, ask: this.#ask, agents });
   }
 
   #createBackups(): Backups {
@@ -356,9 +366,9 @@ export class Node {
     return this.#decisions.state.logVersion;
   }
 
-  /** A module's slice, as far as this node has applied the log. Only to be read. */
-  stateOf<State extends Slice>(module: SliceOwner<State>): State {
-    return this.#decisions.state.of(module);
+  /** The replicated state, as far as this node has applied the log. Only to be read. */
+  get state(): ClusterState {
+    return this.#decisions.state;
   }
 
   /** The registrant with this id, as far as this node has applied the log. */
@@ -377,11 +387,6 @@ export class Node {
     return nodeCodeTypes(this.#decisions.state, code);
   }
 
-  /** The state for this node's model gateway, as far as this node has applied the log. Only to be read. */
-  stateForGateway(): ClusterState {
-    return this.#decisions.state;
-  }
-
   /** The blobs with the code of ordinary agents, as far as this node has applied the log. */
   largeCodeInUse(): string[] {
     return largeCodeInUse(this.#decisions.state);
@@ -390,12 +395,6 @@ export class Node {
   /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
   isOfHome(agent: string): boolean {
     return this.#decisions.state.home.agents.has(agent);
-  }
-
-  /** The relays at which sites may wait for this cluster, as far as this node has applied the log. */
-  siteRelays(): { relay: string; cluster: string }[] {
-    const sites = [...this.#decisions.state.sites.values()];
-    return sites.flatMap(({ relay, homeCluster }) => (relay === undefined ? [] : [{ relay, cluster: homeCluster }]));
   }
 
   /** The schedule of backups with its outcomes, if this node leads. Each change is a new object. */
@@ -435,7 +434,7 @@ export class Node {
     this.#disks.observe();
     const isTickDue = at.nowMs >= this.#tickAtMs(1);
     if (isTickDue) this.#decisions.raft.ranLate(this.#detector.judgeSelf(this.#wakeAtMs), at.nowMs);
-    for (const event of events) (this.#onEvent[event.type] as (event: Event) => void)(event);
+    for (const event of events) (this.#onEvent[event.type as 'wake'] ?? this.#features.onEvent)(event as never);
     this.#decisions.tick();
     if (isTickDue) this.#tick();
     // A pass over a large state does not share its turn with other events.
@@ -506,7 +505,7 @@ export class Node {
     this.#webhook.reconcile();
     this.#timeouts.reconcile();
     this.#probes.tick();
-    this.#sites.tick();
+    this.#features.tick();
     this.#reportedEvents.tick(this.#membership.isMember() && this.#decisions.leader !== '');
     this.#operator.tick();
   }
@@ -521,7 +520,7 @@ export class Node {
       this.#keys.reconcile();
       this.#decisions.flush();
       this.#operator.tick();
-      this.#sites.reconcile();
+      this.#features.reconcile();
       if (this.#context.out.runCompletions()) continue;
       if (this.#decisions.state.index === before && this.#decisions.raft.lastIndex === proposed) break;
     }
@@ -557,7 +556,7 @@ export class Node {
    */
   #askToWake(): void {
     const isQuiet = this.#requests.isIdle && !this.#detector.isWaiting;
-    const dueMs = Math.min(this.#decisions.deadlineMs(), this.#holder.laterMs, this.#sites.home.deadlineMs);
+    const dueMs = Math.min(this.#decisions.deadlineMs(), this.#holder.laterMs, this.#features.deadlineMs());
     const atMs = Math.min(this.#tickAtMs(isQuiet ? quietTicks : 1), dueMs);
     if (atMs === this.#wakeAtMs) return;
     this.#wakeAtMs = atMs;
@@ -589,7 +588,7 @@ export class Node {
       this.#holder.onDisconnected(node);
       // Only after an idle close: a peer that drops every connection would be redialled in a tight loop.
       if (end === 'used') this.#hosting.repeatTo(node);
-      this.#sites.links.onDisconnected(node);
+      this.#features.onDisconnected(node);
     },
     dialFailed: ({ address, cause }) => this.#cluster === '' && this.#peers.onDialFailed(address, cause),
     message: (event) => this.#onMessage(event),
@@ -627,7 +626,6 @@ export class Node {
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#reportedEvents.add(report),
     ...runnerEvents(() => this.#hosting),
-    ...linkEvents(() => this.#sites),
   };
 
   // ---- messages ----

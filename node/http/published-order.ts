@@ -1,15 +1,52 @@
-/**
- * The OpenAPI document lists the codes of errors and events in the order in which they were released. Each row names a
- * code, and the codes of modules that follow it. New codes need no row: they come last.
- */
-const followers: Record<string, readonly string[]> = {
+// The OpenAPI document lists the codes of errors and events in the order in which they were released. Each row names a
+// code, and the codes of modules that follow it. New codes need no row: they come last.
+
+type Followers = Readonly<Record<string, readonly string[]>>;
+
+export const errorOrder: Followers = {
   providerUnknown: ['accountUnknown', 'accountExists', 'tokenUnknown'],
   planOutdated: ['keyUnknown', 'keyChanged', 'kvFull'],
-  logVersionRaised: ['accountAdded', 'accountPasswordSet', 'accountRemoved'],
-  providerDeleted: ['tokenListed', 'tokenRevoked'],
+  nodeNameTaken: ['homeIsSelf', 'homeRefuses', 'homeForeign', 'homeUnreachable'],
+  remoteSiteUnknown: ['siteExists'],
+  agentSealed: ['homeUnknown', 'homeExists'],
 };
 
-export function inPublishedOrder<Row>(table: ReadonlyMap<string, Row>): [string, Row][] {
+export const eventOrder: Followers = {
+  logVersionRaised: ['accountAdded', 'accountPasswordSet', 'accountRemoved'],
+  providerDeleted: ['tokenListed', 'tokenRevoked'],
+  agentRestored: ['sitesRestored'],
+  registrantNetworks: [
+    'siteInvited',
+    'siteJoined',
+    'siteConnected',
+    'siteAutonomous',
+    'siteFrameRefused',
+    'siteLeft',
+    'siteRemoved',
+    'siteEvent',
+    'siteEventsLost',
+    'intentAccepted',
+    'intentApplied',
+    'intentRefused',
+    'intentUnknown',
+    'intentsRenumbered',
+    'siteMoveBegun',
+    'siteMoveAdvanced',
+    'siteMoveCommitted',
+    'siteMoveAborted',
+    'siteMoveEnded',
+    'siteMoveUnconfirmed',
+    'agentSealed',
+    'agentUnsealed',
+    'homeJoined',
+    'homeConnected',
+    'homeLost',
+    'homeAllowanceSet',
+    'homeLeft',
+  ],
+};
+
+export function inOrder<Row>(table: ReadonlyMap<string, Row>, followers: Followers): [string, Row][] {
   const placed = new Set(Object.values(followers).flat());
   const withFollowers = (code: string): string[] => [code, ...(followers[code] ?? []).flatMap(withFollowers)];
   const codes = [...table.keys().filter((code) => !placed.has(code))].flatMap(withFollowers);

@@ -1,14 +1,24 @@
+import { type Decision } from '../../strategies/strategy.ts';
+import { type DeletionGuard } from '../core/controllers/deletion-guard.ts';
 import type { Context } from '../core/interface/context.ts';
+import { type EventOf, type ModuleEventType } from '../core/interface/event.ts';
 import type { Done, Operation, Outcome } from '../core/interface/operation.ts';
+import { type AgentView, type OperationOf } from '../core/interface/operation.ts';
 import type { Decisions } from '../core/log/decisions.ts';
+import { type LoadBoard } from '../core/membership/load-board.ts';
 import type { Attributed, RequesterLine } from '../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from '../core/model/errors.ts';
+import { type AgentToPlace } from '../core/placement/placement.ts';
+import { type Restores } from '../core/requests/backup/restores.ts';
 import { refuseInLog } from '../core/requests/conclusion.ts';
+import { type EntryNodes } from '../core/requests/entry-nodes.ts';
 import type { Applied } from '../core/state-machine/applied.ts';
 import type { ClusterState } from '../core/state-machine/cluster-state.ts';
 import type { Draft } from '../core/state-machine/command.ts';
+import { type Command as AnyCommand } from '../core/state-machine/command.ts';
+import { type NodeId } from '../core/wire/message.ts';
 import type { Typed, TypeIn } from './declared.ts';
-import type { AnyModule, BackupPart, Codec, SliceOwner } from './registry.ts';
+import type { AnyModule, BackupPart, Codec } from './registry.ts';
 
 /**
  * What a module declares. It has no handlers, so the kernel's unions can be derived from its type while the handlers
@@ -26,7 +36,8 @@ export interface Declared extends Pick<AnyModule, 'name' | 'state' | 'errors' | 
   isHighVolume?: true;
 }
 
-type StateOf<D> = D extends { state: (quotas: never) => infer State } ? State : undefined;
+/** A module without a slice of its own works on the whole state. */
+type StateOf<D> = D extends { state: (quotas: never) => infer State } ? State : ClusterState;
 type OperationsOf<D> = D extends { operations: infer Operations } ? Operations : Record<never, never>;
 
 /** A feature's pure part. `D` is the type of what it declares, and `Command` the union of its log commands. */
@@ -47,13 +58,15 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
         cluster: ClusterState,
       ) => Applied;
     };
+    /** Follows each command that has an event, of whatever module. As deterministic as `apply`, and may change the state. */
+    afterApply?(cluster: ClusterState, command: AnyCommand, event: Extract<Applied, { ok: true }>): void;
     codec?: Codec<Command & { atMs: number }>;
     /** Called once, when the node starts. */
     start(kernel: Kernel<StateOf<D>>): Hooks<OperationsOf<D>, Command>;
   } & (D extends { record: infer R } ? { backup: BackupPart<StateOf<D>, TypeIn<R, 'record'>> } : unknown);
 
 /** What a module gets of its node. */
-export interface Kernel<State = undefined> {
+export interface Kernel<State = ClusterState> {
   /** The module's slice. Only `apply` changes it. */
   state: State;
   /** The node's identity, the time, the settings and the outbox for effects. */
@@ -62,6 +75,22 @@ export interface Kernel<State = undefined> {
   log: Decisions;
   /** Performs an operation, on whichever node can. */
   ask(operation: Operation, done: Done): void;
+  agents: AgentServices;
+}
+
+/** What the domain of agents offers to modules. */
+export interface AgentServices {
+  views: { agent(id: string): AgentView | undefined };
+  /** Where the leader would place an agent now. */
+  preview(agent: AgentToPlace): Decision;
+  /** Reviews the unfinished work of the agents that a command would delete. */
+  guard: DeletionGuard;
+  loads: LoadBoard;
+  /** Asks the other nodes for the tasks that wait there. */
+  entryNodes: EntryNodes;
+  restores: Pick<Restores, 'afterProposed' | 'status'>;
+  /** The code of the types that are built into the program, by name. */
+  builtinTypes: ReadonlyMap<string, string> | undefined;
 }
 
 /** An operation that has arrived at the node that runs it. */
@@ -93,9 +122,27 @@ type Handler<O, Command, Input = TypeIn<O, 'input'>, Output = TypeIn<O, 'output'
     ? (input: Input, call: CommandCall<Output, Command>) => ConclaveError | void
     : (input: Input, call: Call<Output>) => void;
 
+type Intercepted = 'delete' | 'cancelMigration';
+
 /** The places at which the kernel calls a module, in the order of the list. */
 export interface Hooks<Operations = Record<never, never>, Command = never> {
   handle: { [Name in keyof Operations]: Handler<Operations[Name], Command> };
+  /** Finds the node for a call that `runsOn` a `target`; undefined while there is none. `attempts`: those sent so far. */
+  targets?: {
+    [Name in keyof Operations]?: (input: TypeIn<Operations[Name], 'input'>, attempts: number) => NodeId | undefined;
+  };
+  /** Takes over a command about an agent on the leader, and returns whether it has. */
+  intercept?: { [T in Intercepted]?: (operation: OperationOf<T>, by: Attributed, done: Done<T>) => boolean };
+  /** Handles the events of the module's host. Each type has one owner. */
+  events?: { [T in ModuleEventType]?: (event: EventOf<T>) => void };
+  /** Called about every `Settings.tickMs`, and less often while the node is idle. */
+  tick?(): void;
+  /** Called after each batch of events, and again while the log grows or advances because of it. */
+  reconcile?(): void;
+  /** The time at which the node has to run `reconcile` at the latest. */
+  deadlineMs?(): number;
+  /** Messages to that node may be lost. */
+  onDisconnected?(node: NodeId): void;
   /** Refuses the changes that a requester asks for, both at the entry node and at the leader. */
   authorize?(requester: RequesterLine): ConclaveError | undefined;
 }
@@ -107,18 +154,24 @@ const outcomeOf = (result: unknown): Outcome =>
 
 /** The started modules of one node. */
 export class RunningModules {
-  readonly #log: Decisions;
-  readonly #hooks: readonly Hooks[];
-  readonly #handlers: Record<string, AnyHandler>;
+  #log!: Decisions;
+  #hooks: readonly Hooks[] = [];
+  readonly #handlers: Record<string, AnyHandler> = {};
+  readonly #targets: Record<string, (input: Operation, attempts: number) => NodeId | undefined> = {};
+  readonly #events: Record<string, (event: EventOf<ModuleEventType>) => void> = {};
 
-  constructor(kernel: Omit<Kernel, 'state'>) {
+  /** Apart from the constructor, since modules use the parts of the node that call them. */
+  start(kernel: Omit<Kernel, 'state'>): void {
     const { state } = kernel.log;
     this.#log = kernel.log;
-    this.#hooks = state.modules.list.map((module) => {
-      const slice = module.state && state.of(module as SliceOwner);
-      return module.start({ ...kernel, state: slice } as never) as Hooks;
-    });
-    this.#handlers = Object.assign({}, ...this.#hooks.map(({ handle }) => handle));
+    this.#hooks = state.modules.list.map(
+      (module) => module.start({ ...kernel, state: state.slices[module.name] ?? state } as never) as Hooks,
+    );
+    for (const { handle, targets, events } of this.#hooks) {
+      Object.assign(this.#handlers, handle);
+      Object.assign(this.#targets, targets);
+      Object.assign(this.#events, events);
+    }
   }
 
   #run(operation: Operation, call?: Parameters<AnyHandler>[1]): unknown {
@@ -143,6 +196,34 @@ export class RunningModules {
 
   call(operation: Operation, id: string, done: Done): void {
     this.#run(operation, { id, done: done as Call<unknown>['done'] });
+  }
+
+  targetOf(operation: Operation, attempts: number): NodeId | undefined {
+    return this.#targets[operation.type]?.(operation, attempts);
+  }
+
+  intercepts<T extends Intercepted>(operation: OperationOf<T>, by: Attributed, done: Done<T>): boolean {
+    return this.#hooks.some(({ intercept }) => intercept?.[(operation as Operation).type as T]?.(operation, by, done));
+  }
+
+  readonly onEvent = (event: EventOf<ModuleEventType>): void => this.#events[event.type]?.(event);
+
+  tick(): void {
+    for (const hooks of this.#hooks) hooks.tick?.();
+  }
+
+  reconcile(): void {
+    for (const hooks of this.#hooks) hooks.reconcile?.();
+  }
+
+  deadlineMs(): number {
+    let earliestMs = Number.POSITIVE_INFINITY;
+    for (const hooks of this.#hooks) earliestMs = Math.min(earliestMs, hooks.deadlineMs?.() ?? earliestMs);
+    return earliestMs;
+  }
+
+  onDisconnected(node: NodeId): void {
+    for (const hooks of this.#hooks) hooks.onDisconnected?.(node);
   }
 
   authorize(requester: RequesterLine): ConclaveError | undefined {

@@ -1,5 +1,5 @@
 import { type ConclaveError, type ErrorDescription, errors } from '../core/model/errors.ts';
-import { type EventLevel, type EventRow, eventCodes, eventLevels } from '../core/model/event-codes.ts';
+import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from '../core/model/event-codes.ts';
 import type { Quotas } from '../core/model/settings.ts';
 import type { Fields } from '../core/primitives/plain-json.ts';
 import type { Applied } from '../core/state-machine/applied.ts';
@@ -34,8 +34,8 @@ export interface OperationKind {
    * stands in the audit trail. A `call` is anything else, and has to be safe to run twice.
    */
   kind: 'query' | 'command' | 'call';
-  /** The node that runs a call, or a query without a consistency; `leader` when omitted. */
-  runsOn?: 'leader' | 'self';
+  /** The node that runs a call, or a query without a consistency; `leader` when omitted. `target`: see `Hooks.targets`. */
+  runsOn?: 'leader' | 'self' | 'target';
   /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */
   isUrgent?: true;
   check(input: Fields): string | undefined;
@@ -87,6 +87,7 @@ export interface AnyModule extends Partial<SliceOwner> {
   operations?: Readonly<Record<string, OperationKind>>;
   record?: RecordKind;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
+  afterApply?(cluster: never, command: never, event: Extract<Applied, { ok: true }>): void;
   backup?: BackupPart<Slice, { kind: string }>;
   codec?: Codec<{ kind: string; atMs: number }>;
   start(kernel: never): object;
@@ -156,6 +157,11 @@ export class Registry {
 
   isAtLeast(code: string, level: EventLevel): boolean {
     return eventLevels.indexOf(this.levelOf(code)) >= eventLevels.indexOf(level);
+  }
+
+  /** Whether the node that sees the event reports it to all others. */
+  isReported(code: string): code is EventCode {
+    return this.events.get(code)?.scope === 'reported';
   }
 
   /** Whether a command belongs to a module that `isHighVolume`. */

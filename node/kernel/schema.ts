@@ -1,6 +1,7 @@
 import { type Static, type TOptional, type TProperties, type TSchema, type TUnsafe, Type } from 'typebox';
 import { Check, Compile } from 'typebox/schema';
 import { idPattern } from '../core/interface/operation-check.ts';
+import { type Fields, isObject } from '../core/primitives/plain-json.ts';
 
 // Builders for schemas. A field has a description where its name does not say everything.
 
@@ -25,6 +26,21 @@ export const optional = <T extends TSchema>(schema: T) =>
 export const where = <T extends TSchema>(schema: T, holds: (value: Static<T>) => boolean, rule = ''): T =>
   Type.Refine(schema, holds, () => rule) as T;
 
+/** Text of at most so many UTF-16 code units. `maxLength` counts characters, which bounds no size. */
+export const textUpTo = (lengthMax: number) => where(Type.String(), ({ length }) => length <= lengthMax);
+
+/** A value that is never checked or published by its schema, such as the output of an operation without a route. */
+export const typed = <T>() => Type.Unsafe<T>({});
+
+/** A value that a function checks, where others share its rules. `check` returns the wrong part in the user's words. */
+export const checkedBy = <T>(check: (value: unknown) => string | undefined) =>
+  Type.Refine(
+    Type.Unsafe<T>({ [namesItself]: true }),
+    (value) => check(value) === undefined,
+    (value) => check(value) ?? '',
+  ) as TUnsafe<T>;
+const namesItself = 'x-names-itself';
+
 export const bytes = (bytesMax: number) =>
   where(
     Type.Unsafe<Uint8Array>({}),
@@ -44,22 +60,28 @@ export function matching({ source: pattern }: RegExp, words: string) {
 export const Id = matching(idPattern, '1 to 128 letters, digits and "._:-", beginning with a letter or digit');
 
 /**
- * Makes the check of an object, which returns the name of the first wrong field with its rule, or undefined. The schema
- * is compiled at the first use, since a node gets few of the operations that it knows.
+ * Makes the check of an object, which returns the name of the first wrong field with its rule, or undefined.
  */
-export function checkOf(schemas: TProperties): (fields: Record<string, unknown>) => string | undefined {
+export function checkOf(schemas: TProperties): (fields: Fields) => string | undefined {
+  const isRight = testOf(Type.Object(schemas));
+  return (fields) => (isRight(fields) ? undefined : (wrongField(schemas, fields) ?? 'form'));
+}
+
+/** Makes the test of whether a value fits a schema, which is compiled at the first use: a node needs few of them. */
+export function testOf(schema: TSchema): (value: unknown) => boolean {
   let validator: { Check(value: unknown): boolean } | undefined;
-  return (fields) => {
-    validator ??= Compile(Type.Object(schemas));
-    if (validator.Check(fields)) return undefined;
-    for (const [name, field] of Object.entries(schemas)) {
-      const value = fields[name];
-      if (value === undefined ? Type.IsOptional(field) : Check(field, value)) continue;
-      const rule = Type.IsRefine(field)
-        ? field['~refine'][0]?.error(value)
-        : patternWords.get((field as { pattern: string }).pattern);
-      return rule ? `${name}: ${rule}` : name;
-    }
-    return 'form';
-  };
+  return (value) => (validator ??= Compile(schema)).Check(value);
+}
+
+function wrongField(schemas: TProperties, fields: Fields): string | undefined {
+  for (const [name, schema] of Object.entries(schemas)) {
+    const value = fields[name];
+    if (value === undefined ? Type.IsOptional(schema) : Check(schema, value)) continue;
+    const { properties, pattern = '' } = schema as { properties?: TProperties; pattern?: string };
+    if (properties !== undefined && isObject(value)) return wrongField(properties, value) ?? name;
+    const rule = Type.IsRefine(schema) ? schema['~refine'][0]?.error(value) : patternWords.get(pattern);
+    if (namesItself in schema) return rule;
+    return rule ? `${name}: ${rule}` : name;
+  }
+  return undefined;
 }

@@ -1,13 +1,13 @@
 import type { RestoredKeys } from '../core/model/backup/restore.ts';
 import { errors, toErrorBody } from '../core/model/errors.ts';
 import { nodeCodeOf, nodeCodeSource } from '../core/model/flows/node-code.ts';
+import { textForHome } from '../core/model/sites/limits.ts';
 import { hasCode } from '../core/model/type-capability.ts';
 import { isSameSecret } from '../core/state-machine/appliers/gateway-apply.ts';
 import type { Decided } from '../core/state-machine/apply-once.ts';
 import { restoreKeys } from '../core/state-machine/backup/cluster-restore-apply.ts';
 import type { ClusterState, TypeRecord } from '../core/state-machine/cluster-state.ts';
 import type { Command } from '../core/state-machine/command.ts';
-import { textForHome } from '../core/state-machine/sites/home-notes.ts';
 import { pruned } from '../core/state-machine/type-version.ts';
 import { type Table } from '../kernel/registry.ts';
 

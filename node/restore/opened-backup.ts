@@ -1,4 +1,5 @@
 import type { BackupHeader, BackupRecord } from '../backup/records.ts';
+import { type OperationOf } from '../core/interface/operation.ts';
 import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
@@ -20,12 +21,13 @@ import {
   recordBatches,
   type SavedStep,
   savedStepOf,
-  tieBatches,
   withoutMessages,
 } from '../core/state-machine/backup/restore-plan.ts';
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
+import { tieBatches } from '../features/sites/log/ties.ts';
+import { sites } from '../features/sites/module.ts';
 import { journalOfCopy } from '../flows/journal/copy.ts';
 import { migrateSnapshot } from '../migrations/snapshots.ts';
 import { modules } from '../modules.ts';
@@ -41,11 +43,13 @@ export class BackupUnusable extends Error {
 }
 
 /** The body of `POST /restore/steps`. */
-export type Step = { type: RestoreOperation['type'] };
+export type Step = { type: StepOperation['type'] };
+type StepOperation = RestoreOperation | OperationOf<'restoreTies'>;
 
 /** Checks a step as the cluster will, so that no step is refused for its form after others have taken effect. */
-function stepOf(operation: RestoreOperation): Step {
-  const wrong = restoreChecks[operation.type](operation as unknown as Fields, modules);
+function stepOf(operation: StepOperation): Step {
+  const check = operation.type === 'restoreTies' ? sites.operations.restoreTies.check : restoreChecks[operation.type];
+  const wrong = check(operation as unknown as Fields, modules);
   if (wrong !== undefined) throw new BackupUnusable(`it has a wrong ${wrong}`);
   return JSON.parse(toJson(operation));
 }
@@ -157,9 +161,9 @@ export class OpenedBackup {
    * that cannot be taken over, because the file was written without their keys.
    */
   ties(): { what: string[]; keyless: string[]; steps: Step[]; schedule: BackupSchedule | undefined } {
-    const { sites, home, backups } = this.#index.state;
+    const { sites: table, home, backups } = this.#index.state;
     const links = (withKeys: boolean): string[] => {
-      const names = [...sites.values()].filter((site) => hasKeys(site) === withKeys).map(({ name }) => name);
+      const names = [...table.values()].filter((site) => hasKeys(site) === withKeys).map(({ name }) => name);
       const { record } = home;
       return [
         ...(names.length > 0 ? [`its sites (${names.join(', ')})`] : []),

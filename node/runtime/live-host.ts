@@ -22,7 +22,6 @@ import type { KeyStore } from './keys/key-store.ts';
 import { HostMetrics, type Present } from './metrics/host-metrics.ts';
 import { lastMessagesMs } from './network/last-message.ts';
 import type { OnReport, Runner, RunnerReport, Store, Transport, TransportEvents } from './runner/ports.ts';
-import type { LinkEffect } from './sites/link-node.ts';
 import type { NodeSpans } from './tracing/node-spans.ts';
 
 export interface LiveHostInit {
@@ -39,7 +38,7 @@ export interface LiveHostInit {
   /** Answers another node's request from this node's HTTP API, within the time; never rejects. */
   serveCall?(call: CallRequest, ttlMs: number): Promise<Outcome<'nodeCall'>>;
   /** Carries out an effect on a link between home and a site. */
-  runLinkEffect?(effect: LinkEffect): void;
+  runLinkEffect?(effect: EffectOf<'dialHome' | 'sendFrame' | 'closeLink'>): void;
   /** Records the spans of traced work; undefined while tracing is off. */
   spans?: Pick<NodeSpans, 'onEvent' | 'onEffect'> | undefined;
   /** The node has ended or cannot go on. No other callback follows. */

@@ -152,7 +152,7 @@ class FlowInstance implements Running {
   stop(): void {
     const { world } = this.#parts;
     const [{ agent }, { node }] = [this.#context, this.#host];
-    const { migration } = (world.host(node).node as Node | undefined)?.stateForGateway().agents.get(agent) ?? {};
+    const { migration } = (world.host(node).node as Node | undefined)?.state.agents.get(agent) ?? {};
     const woundDownMs = world.nowMs - (this.#windsDownSinceMs ?? world.nowMs);
     if (migration?.epoch !== undefined && migration.epoch > this.#epoch)
       this.#note({ type: 'switched', agent, node, openCalls: this.#sent.size, woundDownMs });

@@ -84,7 +84,8 @@ test("the refusal by a command's handler is logged under the command's serial nu
   const outcomes: Outcome[] = [];
   const log = { state, propose: (draft: Draft) => void proposed.push(draft) };
   const by = { session: '1', serial: 2, lowest: 1 };
-  const running = new RunningModules({ log } as unknown as Kernel);
+  const running = new RunningModules();
+  running.start({ log } as unknown as Kernel);
   running.command({ type: 'change' } as unknown as Operation, by, (outcome) => outcomes.push(outcome));
   expect(proposed).toMatchObject([{ kind: 'outcome', error: { code: 'commandInvalid' }, by }]);
   expect(outcomes).toEqual([]);

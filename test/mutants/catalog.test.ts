@@ -33,7 +33,9 @@ describe('the catalogue of planted defects', () => {
 
   test('mutants change production code only', () => {
     for (const { name, file } of mutants)
-      expect(file, name).toMatch(/^(consensus|strategies|node\/core|node\/store|node\/flows|sdk\/flow)\/[a-z/-]+\.ts$/);
+      expect(file, name).toMatch(
+        /^(consensus|strategies|node\/core|node\/kernel|node\/features|node\/store|node\/flows|sdk\/flow)\/[a-z/-]+\.ts$/,
+      );
   });
 
   test.each(mutants.map((mutant) => [mutant.name, mutant] as const))(

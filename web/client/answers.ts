@@ -19,8 +19,8 @@ import type {
   RunsAnswer,
 } from '../../node/api/json/run-json.ts';
 import type { ExplanationAnswer } from '../../node/api/routes/explain-routes.ts';
-import type { HomeAnswer, SiteAnswer } from '../../node/api/routes/sites/site-json.ts';
 import type { SummaryAnswer } from '../../node/api/routes/summary-routes.ts';
+import type { HomeAnswer, SiteAnswer } from '../../node/features/sites/http/site-json.ts';
 
 export type Agent = Static<typeof AgentAnswer>;
 export type AgentState = Static<typeof StateAnswer>;

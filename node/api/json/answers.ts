@@ -1,6 +1,6 @@
 import { Type } from 'typebox';
 import { eventLevels } from '../../core/model/event-codes.ts';
-import { inPublishedOrder } from '../../http/published-order.ts';
+import { errorOrder, eventOrder, inOrder } from '../../http/published-order.ts';
 import { modules } from '../../modules.ts';
 import { ConstraintsBody } from './constraints-json.ts';
 import { codeOf, flag, list, mapOf, number, orNull, text } from './fields.ts';
@@ -403,7 +403,7 @@ export const EventAnswer = Type.Object(
       description: '`error`: an operator must act; `warn`: an operator should look; `info`: useful later',
     }),
     kind: codeOf(
-      inPublishedOrder(modules.events).map(([code, { level, scope, meaning }]) => [
+      inOrder(modules.events, eventOrder).map(([code, { level, scope, meaning }]) => [
         code,
         `${level}: ${meaning}${scope === 'node' ? nodeOnly : ''}`,
       ]),
@@ -415,7 +415,7 @@ export const EventAnswer = Type.Object(
   { title: 'Event' },
 );
 
-const inHttp = inPublishedOrder(modules.errors).filter(([, { status }]) => status > 0);
+const inHttp = inOrder(modules.errors, errorOrder).filter(([, { status }]) => status > 0);
 
 export const ErrorAnswer = Type.Object(
   {

@@ -1,6 +1,7 @@
 import { Type } from 'typebox';
 import { accountRoutes } from '../../features/accounts/http.ts';
 import { kvRoutes } from '../../features/kv/http.ts';
+import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
 import { auditRoutes } from './access/audit-routes.ts';
 import { invitationRoutes } from './access/invitation-routes.ts';
@@ -36,9 +37,6 @@ import { rebalanceRoutes } from './rebalance-routes.ts';
 import { discoveryRoutes } from './registrants/discovery-routes.ts';
 import { registrantRoutes } from './registrants/registrant-routes.ts';
 import type { Route } from './route.ts';
-import { homeRoutes } from './sites/home-routes.ts';
-import { siteJoinRoutes } from './sites/join-routes.ts';
-import { siteRoutes } from './sites/site-routes.ts';
 import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
 import { timeoutRoutes } from './timeout-routes.ts';
@@ -71,9 +69,7 @@ export const allRoutes: readonly Route[] = [
   ...flowDeployRoutes,
   ...secretRoutes,
   ...providerRoutes,
-  ...siteRoutes,
-  ...siteJoinRoutes,
-  ...homeRoutes,
+  ...sitesRoutes,
   ...registrantRoutes,
   ...discoveryRoutes,
   ...messageRoutes,

@@ -24,7 +24,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Models and secrets', /^\/api\/v1\/(secrets|providers|usage)/],
   ['Types', /\/cluster\/types|\/blobs/],
   ['Groups', /\/cluster\/groups/],
-  ['Remote sites', /\/cluster\/(sites|home)/],
+  ['Remote sites'],
   ['Containers', /\/cluster\/(registrants|discovery)/],
   ['Hub', /\/cluster\/(hub|proxy)\//],
   ['Events', /\/cluster\/(events|audit)/],

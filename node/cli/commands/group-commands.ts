@@ -1,5 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { atOption, scaleAt } from '../../features/sites/cli/intents.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
@@ -8,7 +9,6 @@ import { CommandRefused } from '../output/command-error.ts';
 import { print, tableOf } from '../output/output.ts';
 import { agentsText, type GroupJson, lossText, surplusOf } from './changes.ts';
 import { Deletion, forced, yesOption } from './deletion.ts';
-import { atOption, scaleAt } from './sites/intents.ts';
 
 const pollMs = 200;
 const pathOfGroup = (group: string): string => `/groups/${partOf(group)}`;

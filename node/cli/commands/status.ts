@@ -1,5 +1,7 @@
 import type { FullAgent, nodeJson, statusJson } from '../../api/json/views.ts';
 import type { windDown } from '../../core/model/flows/node-code.ts';
+import { siteAgentLines } from '../../features/sites/cli/site-agent-text.ts';
+import { homeLineText } from '../../features/sites/cli/site-text.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { confinementOf } from '../output/confinement-text.ts';
 import { decisionLines } from '../output/decision-lines.ts';
@@ -7,8 +9,6 @@ import { bytesText, colors, tableOf } from '../output/output.ts';
 import { mixedText, versionText } from '../output/program-text.ts';
 import { stuckText } from '../output/stuck-text.ts';
 import { branchesTable } from './agents/forks.ts';
-import { siteAgentLines } from './sites/site-agent-text.ts';
-import { homeLineText } from './sites/site-text.ts';
 
 export type StatusJson = ReturnType<typeof statusJson>;
 export type NodeJson = ReturnType<typeof nodeJson>;

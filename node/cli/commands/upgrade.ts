@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
 import type { typeJson } from '../../api/routes/type-routes.ts';
+import { atOption, upgradeAt } from '../../features/sites/cli/intents.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
@@ -11,7 +12,6 @@ import { codeBody, type Module, noteAgentFile, readModule, typeOf } from '../pac
 import { type FlowFolder, flowFolderOf } from '../packaging/flow-folder.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
 import { deployFlows } from './flows/deploy-flows.ts';
-import { atOption, upgradeAt } from './sites/intents.ts';
 
 export type TypeJson = ReturnType<typeof typeJson>;
 

@@ -44,7 +44,6 @@ import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
 import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
-import type { SiteOperation, SiteResults } from './site-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
@@ -161,7 +160,6 @@ export type Operation =
   | PlanOperation
   | RegistrantOperation
   | RestoreOperation
-  | SiteOperation
   | TaskOperation
   | HubOperation
   | FlowOperation
@@ -485,8 +483,7 @@ export interface Results
     FlowResults,
     GatewayResults,
     RegistrantResults,
-    RestoreResults,
-    SiteResults {
+    RestoreResults {
   status: StatusView;
   counts: CountsView;
   nodes: NodeView[];
@@ -508,7 +505,6 @@ export interface Results
   unfinishedWork: UnfinishedWork;
   compareCode: { type: string; known: boolean; same: boolean };
   migrate: { agent: AgentView };
-  siteMove: { agent: AgentView };
   cancelMigration: { agent: AgentView };
   setTopics: { agent: AgentView };
   recoverAgent: Omit<AgentLoss, 'index'> & { agent: string; waits?: FenceView | undefined; text: string };

@@ -7,19 +7,16 @@ import {
   type ClusterRestore,
   type RestoredKeys,
   type RestoredRecord,
-  type RestoredTie,
   type RestoreSource,
   type RestoreTarget,
   restoreLimits,
 } from '../model/backup/restore.ts';
 import type { DeletionConsent } from '../model/deletion.ts';
 import { isTimeoutProfile, limits } from '../model/settings.ts';
-import { siteLimits } from '../model/sites/limits.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
 import { checkProvider, checkSecretName, isUsageRow } from './gateway-operations.ts';
 import { type Check, checkConsent, checkConsistency, checkSetGroup, isId, isIndex, isText } from './operation-check.ts';
 import { checkCode, checkRestoredAgent } from './restored-checks.ts';
-import { checkOrder, isStatus, siteChecks } from './site-checks.ts';
 
 export type RestoreOperation =
   /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
@@ -37,8 +34,6 @@ export type RestoreOperation =
   | ({ type: 'restoreResume' } & RestoreTarget)
   /** Deletes what is restored and still paused. */
   | ({ type: 'restoreAbandon' } & RestoreTarget)
-  /** Lets a restored cluster take over sites, or the link to a home. */
-  | { type: 'restoreTies'; id: string; ties: RestoredTie[] }
   /** With `name`, also says what has that name. */
   | { type: 'restoreStatus'; name?: string | undefined; consistency: 'linearizable' };
 
@@ -62,7 +57,6 @@ export interface RestoreResults {
   restoreAccess: RestoreStatus;
   restoreResume: RestoreStatus;
   restoreAbandon: RestoreStatus;
-  restoreTies: RestoreStatus;
   restoreStatus: RestoreStatus;
 }
 
@@ -90,30 +84,6 @@ const recordChecks: Record<Exclude<RestoredRecord, ModuleRecord>['kind'], Check>
     typeof f.changedMs === 'number' && typeof f.isForProvider === 'boolean' ? checkSecretName(f) : 'secret',
   usage: ({ row }) => (isUsageRow(row) ? undefined : 'usage'),
   timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),
-};
-
-const checkSiteKeys = (site: Fields): string | undefined =>
-  siteChecks.siteInvite({ invitation: { invitedBy: '', ...site, site: site.name }, validMs: 1 });
-
-const tieChecks: Record<RestoredTie['kind'], Check> = {
-  site({ site }) {
-    if (!isObject(site) || !isIndex(site.settled) || !isIndex(site.eventsSettled)) return 'site';
-    const { history, status, named = [] } = site;
-    if (!isListOf(named, Number.POSITIVE_INFINITY, (agent) => isObject(agent) && isId(agent.id))) return 'site';
-    const hasLists = isListOf(history, siteLimits.historyMax, isObject) && (status === undefined || isStatus(status));
-    return hasLists ? checkSiteKeys(site) : 'site';
-  },
-  intent: ({ siteId, intent }) =>
-    isId(siteId) && isObject(intent) && isIndex(intent.number) && isIndex(intent.length)
-      ? checkOrder(intent.order)
-      : 'intent',
-  removedSite: ({ site }) => (isObject(site) ? checkSiteKeys(site) : 'site'),
-  home({ record, agents, groups, types, eventsFrom }) {
-    const areNames = [agents, groups, types].every((names) => isListOf(names, Number.POSITIVE_INFINITY, isId));
-    if (!isObject(record) || !areNames || !isIndex(eventsFrom) || !isIndex(record.cursor)) return 'home';
-    if (!isObject(record.allow) || !isListOf(record.outcomes, siteLimits.outcomesMax, isObject)) return 'home';
-    return siteChecks.homeJoin({ home: record, allow: record.allow });
-  },
 };
 
 const byKind =
@@ -162,6 +132,5 @@ export const restoreChecks = {
   },
   restoreResume: checkTarget,
   restoreAbandon: checkTarget,
-  restoreTies: (f) => (isId(f.id) ? firstProblem(f.ties, 'ties', byKind(tieChecks)) : 'id'),
   restoreStatus: (f) => (f.name === undefined || isId(f.name) ? checkConsistency(f) : 'name'),
 } satisfies Record<RestoreOperation['type'], (fields: Fields, modules: Registry) => string | undefined>;

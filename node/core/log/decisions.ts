@@ -46,16 +46,7 @@ type OnResult = (result: Result) => void;
 type News = Extract<Applied, { ok: true }>;
 
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
-const awaited: ReadonlySet<string> = new Set([
-  'deletionBegun',
-  'deletionCalledOff',
-  'agentPlaced',
-  'agentActive',
-  'agentUnsealed',
-  'siteMoveAdvanced',
-  'siteMoveCommitted',
-  'siteMoveAborted',
-]);
+const awaited: ReadonlySet<string> = new Set(['deletionBegun', 'deletionCalledOff', 'agentPlaced', 'agentActive']);
 /** Commands on which no decision depends. */
 const undeciding: ReadonlySet<string> = new Set(['webhookProgress', 'usageReport', 'shareLend']);
 
@@ -439,8 +430,9 @@ export class Decisions {
       if (command.kind === 'agentPlace' && !this.#isHistory({ index, atMs: command.atMs }))
         this.counter.onPlaced(command, from);
       this.#events.applied(news);
-      if (awaited.has(news.kind)) this.raft.hurryCommitIndex();
-      if (modules.events.get(news.kind)?.survivesRestart) this.raft.persistCommitIndex();
+      const traits = modules.events.get(news.kind);
+      if (awaited.has(news.kind) || traits?.isAwaited) this.raft.hurryCommitIndex();
+      if (traits?.survivesRestart) this.raft.persistCommitIndex();
     }
     return result;
   }

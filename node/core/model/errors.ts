@@ -356,34 +356,6 @@ const definitions = {
     'a living member has the name under which a node wants to join',
     (d) => `A member has the name "${d.name}" already. The invitation was not used. Join under another name.`,
   ),
-  homeIsSelf: define<{ site: string }>(
-    409,
-    'a cluster cannot be a site of itself',
-    (d) =>
-      'This cluster has made the invitation itself. Nothing was changed. Type the line at the site; for a site on this ' +
-      `machine, add "--name ${d.site}" and "--port" with a free port.`,
-  ),
-  homeRefuses: define<{ site: string; cause: string; reason: string }>(
-    410,
-    "home does not accept a site's invitation: it is expired, used or withdrawn",
-    (d) =>
-      `Home does not accept the invitation: ${d.reason}. Nothing was changed. "conclave site invite ${d.site}" at home ` +
-      'makes a new one.',
-  ),
-  homeForeign: define<{ reason: string }>(
-    424,
-    'the cluster at the addresses of an invitation is not the home that made it',
-    (d) =>
-      `The home that made the invitation is not at its addresses (${d.reason}). The secret was not sent, and nothing was ` +
-      'changed. Get a new invitation, with "--address" if home is known by another address here.',
-  ),
-  homeUnreachable: define<{ reason: string }>(
-    424,
-    'no node of home answers at the addresses of an invitation',
-    (d) =>
-      `Home cannot be reached (${d.reason}). Nothing was changed. Let this cluster connect to one of these addresses, or ` +
-      'set HTTPS_PROXY for its nodes. Home opens a port with "conclave up --site-address", or invites with "--relay".',
-  ),
   tunnelRefused: define<{ reason: string }>(
     424,
     'the proxy opens no tunnel to home',
@@ -722,12 +694,6 @@ const definitions = {
     'there is no remote site of that name',
     (d) => `There is no site "${d.site}". Nothing was changed. "conclave sites" lists them.`,
   ),
-  siteExists: define<{ site: string }>(
-    409,
-    'a site of that name has joined',
-    (d) =>
-      `The site "${d.site}" has joined already. Nothing was changed. Use another name, or "conclave site remove" first.`,
-  ),
   siteUnreachable: define<{ site: string; sinceMs: number; mayHaveHappened?: boolean }>(
     503,
     'the line to the site is cut; `may_have_happened` says whether the request may have reached it',
@@ -766,17 +732,6 @@ const definitions = {
     (d) =>
       `A move of agent "${d.agent}" between home and a site has not ended. Nothing was changed. ` +
       `"conclave agent ${d.agent}" shows what it waits for.`,
-  ),
-  homeUnknown: define<Record<string, never>>(
-    404,
-    'this cluster is no site of another one',
-    () => 'This cluster is no site of another one. Nothing was changed. "conclave site join" makes it one.',
-  ),
-  homeExists: define<{ site: string }>(
-    409,
-    'this cluster is a site already',
-    (d) =>
-      `This cluster is the site "${d.site}" of a home already. Nothing was changed. Run "conclave site leave" first.`,
   ),
   // Backups.
   backupFailed: define<{ reason: string }>(

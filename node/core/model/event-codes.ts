@@ -24,17 +24,19 @@ export interface EventRow {
    * at an older commit index.
    */
   survivesRestart?: true;
+  /** Tasks wait until a host learns of the event, so the leader tells followers at once that it is committed. */
+  isAwaited?: true;
 }
 
 const cluster = (
   level: EventLevel,
   meaning: string,
-  traits?: Pick<EventRow, 'outlivesLog' | 'survivesRestart'>,
+  traits?: Omit<EventRow, 'level' | 'scope' | 'meaning'>,
 ): EventRow => ({ level, scope: 'cluster', meaning, ...traits });
 const node = (level: EventLevel, meaning: string): EventRow => ({ level, scope: 'node', meaning });
 const reported = (level: EventLevel, meaning: string): EventRow => ({ level, scope: 'reported', meaning });
 
-export { cluster as clusterEvent, node as nodeEvent };
+export { cluster as clusterEvent, node as nodeEvent, reported as reportedEvent };
 
 /** The events that belong to no module. docs/events.md lists all. */
 export const eventCodes = {
@@ -199,7 +201,6 @@ export const eventCodes = {
   recordsRestored: cluster('info', 'types, groups, keys or other records of a backup were restored'),
   agentsRestoring: cluster('info', 'agents were created that wait for their checkpoints, perhaps in place of others'),
   agentRestored: cluster('info', "a majority of an agent's holders has its restored checkpoint"),
-  sitesRestored: cluster('info', 'a restored cluster took over the sites of the old one, or its link to home'),
   clusterRestored: cluster('info', 'the restore of a backup is complete; the cluster is paused until it is resumed'),
   accessRestored: cluster('info', "an operator has let the old cluster's tokens and accounts count"),
   restoreResumed: cluster('info', 'a restored cluster or agent runs'),
@@ -244,50 +245,6 @@ export const eventCodes = {
   registrantReturned: cluster('info', 'an inactive container sends heartbeats again'),
   registrantRemoved: cluster('info', 'a container was deregistered, or forgotten after an hour of silence'),
   registrantNetworks: cluster('info', 'a node may call containers in other networks than before, or is gone'),
-  // Remote sites, at home.
-  siteInvited: cluster('info', 'an operator invited a site'),
-  siteJoined: cluster('info', 'a site used its invitation'),
-  siteConnected: cluster('info', 'a site has a link to this cluster'),
-  siteAutonomous: cluster('warn', 'the line to a site is cut; the site goes on by itself, and intents wait for it'),
-  siteFrameRefused: reported('warn', 'a site sent what this program cannot read: compare the releases of both sides'),
-  siteLeft: cluster('warn', 'the owner of a site has ended the connection; the agents stay there'),
-  siteRemoved: cluster('info', 'an operator removed a site, or withdrew its invitation'),
-  siteEvent: cluster('info', "an event at a site about this cluster's agents; `details.event` has its kind"),
-  siteEventsLost: cluster(
-    'warn',
-    'a site no longer has some of its events: the line was cut for long, or this cluster was restored',
-  ),
-  intentAccepted: cluster('info', 'an intent waits for its site'),
-  intentApplied: cluster('info', 'an intent has taken effect at its site'),
-  intentRefused: cluster('warn', 'a site refused an intent, with the reason; both sides report it'),
-  intentUnknown: cluster(
-    'warn',
-    'a site no longer remembers an intent of this restored cluster: see `conclave site show`',
-  ),
-  intentsRenumbered: cluster(
-    'warn',
-    'a site has had intents that this restored cluster has lost: see `conclave site show`',
-  ),
-  siteMoveBegun: cluster('info', 'an agent is to move to a site, or home; it runs while the site is asked'),
-  siteMoveAdvanced: cluster('info', 'a move to or from a site has reached `details.phase`; tasks of the agent wait'),
-  siteMoveCommitted: cluster('info', 'the target of a move has the state, and the move can no longer be aborted'),
-  siteMoveAborted: cluster(
-    'warn',
-    'a move to or from a site is aborted, with the reason; the agent stays where it was',
-  ),
-  siteMoveEnded: cluster('info', 'both sides of a move have done their part'),
-  siteMoveUnconfirmed: cluster(
-    'error',
-    'a site was lost at the end of a move, and home keeps a sealed copy of the agent: see `conclave agent`',
-  ),
-  agentSealed: cluster('info', 'an agent of home is stopped at this site, to move home'),
-  agentUnsealed: cluster('info', 'a sealed agent runs again, after its move or by the decision of an operator'),
-  // Remote sites, at the site.
-  homeJoined: cluster('info', 'this cluster became a site of another one'),
-  homeConnected: cluster('info', 'the site has a link to its home'),
-  homeLost: cluster('warn', 'the line to home is cut; the site goes on by itself. `conclave site show` has the cause'),
-  homeAllowanceSet: cluster('info', 'the owner changed what home may do at this site'),
-  homeLeft: cluster('info', "the site has left its home, or was removed; home's agents are now the owner's"),
   // Backups.
   backupBegan: node('info', 'a backup has its cut, and is read through this node'),
   backupScheduleChanged: cluster('info', 'an operator set or ended the schedule of backups'),
@@ -308,11 +265,6 @@ export const eventCodes = {
 
 export type EventCode = keyof typeof eventCodes | ModuleEventCode;
 
-const rowOf = (code: string): EventRow | undefined =>
-  Object.hasOwn(eventCodes, code) ? eventCodes[code as keyof typeof eventCodes] : undefined;
-
-export const isEventCode = (code: string): code is EventCode => rowOf(code) !== undefined;
-
 /** Log command that only tells all nodes of an event that one node saw, `count` times since its last report. */
 export interface EventCommand {
   kind: 'eventReported';
@@ -330,6 +282,3 @@ export interface EventCommand {
   start: string;
   numbers: readonly number[];
 }
-
-/** Whether the node that sees the event reports it to all others. */
-export const isReported = (code: string): boolean => rowOf(code)?.scope === 'reported';

@@ -24,7 +24,6 @@ import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
 import { registrantChecks } from '../interface/registrant-operations.ts';
 import { restoreChecks } from '../interface/restore-operations.ts';
-import { siteChecks } from '../interface/site-checks.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';
@@ -33,7 +32,6 @@ import { attributed, type RequesterLine } from '../model/access/requester.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { kindOf as kindOfTask } from '../model/task-id.ts';
 import type { Fields } from '../primitives/plain-json.ts';
-import type { Sites } from '../sites/sites.ts';
 import { isCreatedOnUse, isPending } from '../state-machine/agent-silence.ts';
 import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
 import { whyClusterPaused } from '../state-machine/pauses.ts';
@@ -57,10 +55,7 @@ import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
 import type { HubParts } from './hub/parts.ts';
 import type { Operator } from './operator.ts';
-import { changeHome, joinHome, leaveHome, readHome } from './sites/home-requests.ts';
 import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
-import * as site from './sites/site-requests.ts';
-import { callWithEntryNodes } from './sites/waiting-at-home.ts';
 import { setTimeouts } from './timeouts.ts';
 import { reportWork } from './unfinished-work.ts';
 import type { Views } from './views.ts';
@@ -91,7 +86,6 @@ export interface Parts {
   keys: KeyRotation;
   restores: Restores;
   lender: Lender;
-  sites: Sites;
   features: RunningModules;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
@@ -306,14 +300,20 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
   plan: query(check.checkPlan, 'leader', ({ asked }, { views }) => views.plan(asked)),
 
   deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
-  delete: command(check.checkDelete, ({ operator }, ...info) => operator.delete(...info)),
+  delete: command(
+    check.checkDelete,
+    ({ operator, features }, ...info) => features.intercepts(...info) || operator.delete(...info),
+  ),
   setGroup: command(check.checkSetGroup, ({ operator }, ...info) => operator.setGroup(...info)),
   scaleGroup: command(check.checkScaleGroup, ({ operator }, ...info) => operator.scaleGroup(...info)),
   deleteGroup: command(check.checkDeleteGroup, ({ operator }, ...info) => operator.deleteGroup(...info)),
   upgrade: command(check.checkUpgrade, ({ operator }, ...info) => operator.upgrade(...info)),
   cancelUpgrade: command(check.checkType, ({ operator }, ...info) => operator.cancelUpgrade(...info)),
   migrate: command(check.checkMigrate, ({ operator }, ...info) => operator.migrate(...info)),
-  cancelMigration: command(check.checkCancelMigration, ({ operator }, ...info) => operator.cancelMigration(...info)),
+  cancelMigration: command(
+    check.checkCancelMigration,
+    ({ operator, features }, ...info) => features.intercepts(...info) || operator.cancelMigration(...info),
+  ),
   setTopics: command(check.checkSetTopics, ({ operator }, ...info) => operator.setTopics(...info)),
   recoverAgent: command(check.checkRecoverAgent, ({ operator }, ...info) => operator.recoverAgent(...info)),
   drain: command(check.checkDrain, ({ operator }, ...info) => operator.drain(...info)),
@@ -371,7 +371,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
   restoreAbandon: command<'restoreAbandon'>(restoreChecks.restoreAbandon, ({ restores }, ...info) =>
     restores.endPause(...info),
   ),
-  restoreTies: command(restoreChecks.restoreTies, ({ restores }, ...info) => restores.addTies(...info)),
   restoreStatus: query(restoreChecks.restoreStatus, 'leader', ({ name }, { restores }) => ({
     ok: true,
     result: restores.status(name),
@@ -382,21 +381,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     does: 'other',
     handle: (part, { restores }, _info, done) => restores.uploads.receive(part, done),
   },
-  siteInvite: command(siteChecks.siteInvite, site.inviteSite),
-  siteKey: query(siteChecks.siteKey, 'leader', ({ id }, at) => ({ ok: true, result: site.siteKey(at, id) })),
-  siteRedeem: command(siteChecks.siteRedeem, site.redeemSiteInvitation),
-  sites: query(siteChecks.sites, 'leader', (_, at) => ({ ok: true, result: site.siteViews(at) })),
-  site: query(siteChecks.site, 'leader', (operation, at) => site.readSite(at, operation.site)),
-  siteOrder: command(siteChecks.siteOrder, site.orderAtSite),
-  siteRemove: command(siteChecks.siteRemove, site.removeSite),
-  siteCall: {
-    check: siteChecks.siteCall,
-    target: (operation, at, tries) => site.linkNodeOf(at, operation.site, tries),
-    does: 'other',
-    isUrgent: true,
-    handle: (operation, at, { request }, done) => callWithEntryNodes(at, operation, request, done),
-  },
-  siteMove: command(moveChecks.siteMove, ({ operator }, ...info) => operator.siteAgents.move(...info)),
   sealedStep: {
     check: moveChecks.sealedStep,
     target: hostOf,
@@ -409,24 +393,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     does: 'readsAgent',
     handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedPiece(operation, done)),
   },
-  siteAccount: {
-    check: siteChecks.siteAccount,
-    target: 'leader',
-    does: 'other',
-    isUrgent: true,
-    handle: (operation, { sites }, _info, done) => sites.accounts.take(operation, done),
-  },
-  siteLeft: {
-    check: siteChecks.siteLeft,
-    target: 'leader',
-    does: 'other',
-    handle: ({ siteId }, at, _info, done) => site.noteSiteLeft(at, siteId, done),
-  },
-  homeJoin: command(siteChecks.homeJoin, joinHome),
-  homeAddresses: command<'homeAddresses'>(siteChecks.homeAddresses, changeHome),
-  home: query(siteChecks.home, 'leader', (_, at) => readHome(at)),
-  homeAllow: command<'homeAllow'>(siteChecks.homeAllow, changeHome),
-  homeLeave: command(siteChecks.homeLeave, leaveHome),
   secrets: query(gatewayChecks.secrets, 'leader', (_, at) => ({ ok: true, result: secretViews(at.decisions.state) })),
   putSecret: command<'putSecret'>(gatewayChecks.putSecret, changeGateway),
   deleteSecret: command<'deleteSecret'>(gatewayChecks.deleteSecret, changeGateway),
@@ -600,11 +566,15 @@ type AnyKind = Kind<OperationType>;
 function entryFor({ kind, check: fields, runsOn = 'leader', isUrgent }: OperationKind): AnyKind {
   const entries = {
     query: () =>
-      query(fields, runsOn, (operation, at) => at.features.query(operation) as Outcome<QueryType>) as AnyKind,
+      query(
+        fields,
+        runsOn === 'self' ? runsOn : 'leader',
+        (operation, at) => at.features.query(operation) as Outcome<QueryType>,
+      ) as AnyKind,
     command: () => command(fields, (at, operation, by, done) => at.features.command(operation, by, done)),
     call: (): AnyKind => ({
       check: fields,
-      target: runsOn,
+      target: runsOn === 'target' ? (operation, at, tries) => at.features.targetOf(operation, tries) : runsOn,
       does: 'other',
       handle: (operation, at, { request }, done) => at.features.call(operation, request, done),
     }),

@@ -30,7 +30,6 @@ import { withKeptSource } from './flows/code-blobs.ts';
 import { groupView } from './group-views.ts';
 import { moveAsked } from './move-asked.ts';
 import { Registry } from './registry.ts';
-import { SiteAgentRequests } from './sites/site-agent-requests.ts';
 import { typeView } from './type-views.ts';
 import type { Views } from './views.ts';
 
@@ -70,7 +69,6 @@ export class Operator {
   readonly codeProposals: CodeProposals;
   readonly removals: Removals;
   readonly registry: Registry;
-  readonly siteAgents: SiteAgentRequests;
   #waitingRequests: Awaited[] = [];
   /** Callbacks of the requests that wait for the end of a deleted agent. */
   readonly #deletionCallbacks = new Map<string, (() => void)[]>();
@@ -92,7 +90,6 @@ export class Operator {
     this.codeProposals = new CodeProposals(decisions);
     this.removals = new Removals(context, decisions, manager, fitness);
     this.registry = new Registry(decisions, manager);
-    this.siteAgents = new SiteAgentRequests(context, decisions, views);
   }
 
   get #state(): ClusterState {
@@ -152,7 +149,6 @@ export class Operator {
   }
 
   delete({ agent, force, along }: OperationOf<'delete'>, by: Serial, done: Done<'delete'>): void {
-    if (this.siteAgents.delete(agent, force, by, done)) return;
     const kept = whyShardStays(this.#state, agent);
     if (kept !== undefined) return refuseInLog(this.#decisions, kept, by, done);
     const onResult = (result: Result): void => {
@@ -209,7 +205,6 @@ export class Operator {
   }
 
   cancelMigration(operation: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): void {
-    if (this.siteAgents.cancel(operation, by, done)) return;
     const { agent } = operation;
     this.#decisions.propose({ kind: 'migrationCancel', agent, by }, (result) =>
       done(result.ok ? this.#outcomeOfMove(agent, undefined) : result),
@@ -448,7 +443,6 @@ export class Operator {
   /** Answers the requests whose agents are settled by now, or whose time is up. */
   tick(): void {
     this.removals.tick();
-    this.siteAgents.tick();
     if (this.#waitingRequests.length === 0) return;
     const { nowMs } = this.#context;
     const ready = this.#waitingRequests.filter((awaited) => nowMs >= awaited.deadlineMs || this.#isSettled(awaited));

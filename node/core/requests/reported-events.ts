@@ -1,7 +1,7 @@
+import { noModules, type Registry } from '../../kernel/registry.ts';
 import type { Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
 import type { Operation, Outcome } from '../interface/operation.ts';
-import { isReported } from '../model/event-codes.ts';
 import { limits } from '../model/settings.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 
@@ -44,13 +44,19 @@ function timeOfDay(atMs: number): string {
  * entries. Without a leader, the reports wait.
  */
 export class ReportedEvents {
+  readonly #modules: Registry;
   readonly #context: Context;
   readonly #ask: (operation: ReportEvent, done: (outcome: Outcome) => void) => void;
   readonly #repeatedReports = new Map<string, Repeated>();
   #isSending = false;
   #nextMs = 0;
 
-  constructor(context: Context, ask: (operation: ReportEvent, done: (outcome: Outcome) => void) => void) {
+  constructor(
+    context: Context,
+    ask: (operation: ReportEvent, done: (outcome: Outcome) => void) => void,
+    modules = noModules,
+  ) {
+    this.#modules = modules;
     this.#context = context;
     this.#ask = ask;
   }
@@ -62,7 +68,7 @@ export class ReportedEvents {
 
   /** Notes an event that this node saw, if it is of interest to all nodes. */
   add(report: Report): void {
-    if (report.index > 0 || !isReported(report.kind)) return;
+    if (report.index > 0 || !this.#modules.isReported(report.kind)) return;
     const subject = subjectOf(report);
     let key = `${report.kind} ${subject}`;
     // Beyond the limit, events are counted by their kind alone.

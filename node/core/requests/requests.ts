@@ -16,8 +16,6 @@ import { lacksFirstNode } from '../placement/explanation.ts';
 import { delayAfter } from '../primitives/backoff.ts';
 import { KeyOrder } from '../primitives/key-order.ts';
 import { textHash } from '../primitives/text-hash.ts';
-import type { CrossingOperation } from '../sites/agent-calls.ts';
-import { type LinkNotice, noticeIn } from '../sites/link-notices.ts';
 import { whyPaused } from '../state-machine/pauses.ts';
 import type { AtSite } from '../state-machine/sites/site-names.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
@@ -41,7 +39,14 @@ import { outcomeUnknown, whyOverdue } from './overdue.ts';
 import { RequestRoom } from './request-room.ts';
 import { Routes, routedMessage } from './routes.ts';
 import { outcomeFromSite } from './sites/site-answers.ts';
-import { routeToSite, siteCallOf, whyNotAtSite } from './sites/site-route.ts';
+import {
+  type CrossingOperation,
+  type LinkNotice,
+  noticeIn,
+  routeToSite,
+  siteCallOf,
+  whyNotAtSite,
+} from './sites/site-route.ts';
 
 type OnProgress = (number: number, value: Uint8Array) => void;
 
@@ -180,13 +185,13 @@ const attemptRefused = (error: ErrorBody, mayHaveHappened: boolean): Outcome => 
  */
 export class Requests {
   readonly routes: Routes;
+  readonly entryNodes: EntryNodes;
   readonly operations: Operations;
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #peers: Peers;
   readonly #events: TaskEvents;
   readonly #receiverOf: RequestsInit['receiverOf'];
-  readonly #entryNodes: EntryNodes;
   /** The parts that carry out operations on this node. */
   readonly #parts: Parts;
   readonly #pendingOperations = new Map<string, PendingOperation>();
@@ -234,11 +239,11 @@ export class Requests {
       reachable: (): NodeId[] => init.peers.reachable().filter((node) => !isStranger(init.decisions, node)),
       isConnected: (node: NodeId): boolean => init.peers.isConnected(node),
     };
-    this.#entryNodes = new EntryNodes(init.context, { peers, routes: this.routes, alive, here: tasksHere });
+    this.entryNodes = new EntryNodes(init.context, { peers, routes: this.routes, alive, here: tasksHere });
     this.#parts = {
       ...init,
-      hostAsks: new HostAsks(init, this.#entryNodes),
-      entryNodes: this.#entryNodes,
+      hostAsks: new HostAsks(init, this.entryNodes),
+      entryNodes: this.entryNodes,
       tasksHere,
       refuseUnknown: (agent, done) => this.#refuseUnknown(agent, done),
       relayTask: (request, operation, done, trace) => this.#relayTask(request, operation, done as Done, trace),
@@ -759,7 +764,7 @@ export class Requests {
   onAnswer(from: NodeId, { request, body }: MessageOf<'answer'>): void {
     const outcome = decodeOutcome(body);
     const pending = this.#pendingOperations.get(request.split('@')[0] ?? '');
-    if (this.#entryNodes.onAnswer(from, request, outcome)) return;
+    if (this.entryNodes.onAnswer(from, request, outcome)) return;
     if (pending?.sentTo !== from || requestOf(pending) !== request) return;
     // An answer that cannot be decoded is ignored: the operation is sent again, or its time runs out.
     if (outcome === undefined) return;
@@ -830,7 +835,7 @@ export class Requests {
   onDisconnected(node: NodeId): void {
     for (const pending of this.#pendingOperations.values())
       if ((pending.via ?? pending.sentTo) === node) pending.sentTo = undefined;
-    this.#entryNodes.onDisconnected(node);
+    this.entryNodes.onDisconnected(node);
     this.#lineQueues.onDisconnected(node);
   }
 
@@ -903,7 +908,7 @@ export class Requests {
 
   tick(): void {
     const { nowMs } = this.#context;
-    this.#entryNodes.tick();
+    this.entryNodes.tick();
     for (const pending of this.#pendingOperations.values()) {
       for (const [request, { done, ttlMs, deadlineMs }] of pending.askers) {
         if (nowMs < deadlineMs) continue;

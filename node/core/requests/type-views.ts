@@ -4,7 +4,7 @@ import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../state-machine/cluster-state.ts';
 import { whyPaused } from '../state-machine/pauses.ts';
-import { isOrphaned } from '../state-machine/sites/move-apply.ts';
+import { isOrphaned } from '../state-machine/sites/site-names.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 
 const listedMax = 1_000;

@@ -28,6 +28,7 @@ import type { Migration, MigrationView } from '../model/migration.ts';
 import type { PlanAsked } from '../model/plan.ts';
 import type { RebalanceView } from '../model/rebalance.ts';
 import type { TypeView } from '../model/rollout.ts';
+import { isJoined } from '../model/sites/site.ts';
 import { engineDownText, explanationOf, whyOnHost } from '../placement/explanation.ts';
 import { lacksEngine } from '../placement/placement.ts';
 import { countWaitingForRoom } from '../placement/room-wait.ts';
@@ -37,15 +38,13 @@ import { offerOf } from '../state-machine/offer.ts';
 import { whyClusterPaused, whyPaused } from '../state-machine/pauses.ts';
 import { priorityOf } from '../state-machine/priority.ts';
 import { registrantName } from '../state-machine/remote-placement.ts';
-import { isJoined } from '../state-machine/sites/site-apply.ts';
 import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
 import { AgentOrder } from './agent-order.ts';
 import { isOrphan } from './hub/inboxes.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
-import { homeLine } from './sites/home-line.ts';
-import { moveFields } from './sites/site-agent-views.ts';
+import { homeLine, moveFields } from './sites/site-agent-views.ts';
 import { typeView, typeViews } from './type-views.ts';
 
 /** How much of an agent's state its host has copied to the target of a move. */

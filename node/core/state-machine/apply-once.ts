@@ -5,7 +5,6 @@ import { apply } from './apply.ts';
 import { unclearedBy } from './closures.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Command } from './command.ts';
-import { noteForHome } from './sites/home-notes.ts';
 
 /**
  * The result of a command at its log index. `news`: the event to report; undefined when the command changed nothing.
@@ -59,6 +58,6 @@ function decide(state: ClusterState, command: Command, index: number): Decided {
   const applied = apply(state, command, index);
   if (!applied.ok) return { result: refusal(applied.error) };
   if (applied === unreported) return { result: { ok: true, index, agents: [] } };
-  noteForHome(state, command, applied);
+  for (const module of state.modules.list) module.afterApply?.(state as never, command as never, applied);
   return { result: { ok: true, index, agents: applied.agents }, news: applied };
 }

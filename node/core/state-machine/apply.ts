@@ -3,12 +3,10 @@ import { offers } from '../../../strategies/capability.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import { type ModuleCommand } from '../../kernel/declared.ts';
-import { type SliceOwner } from '../../kernel/registry.ts';
 import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { epochHistoryAfter } from '../model/branch.ts';
 import { errors } from '../model/errors.ts';
-import { isEventCode, isReported } from '../model/event-codes.ts';
 import { blobsType } from '../model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../model/flows/node-code.ts';
 import { firstVersion } from '../model/mailbox.ts';
@@ -57,10 +55,7 @@ import { nameOf } from './member-name.ts';
 import { whyClusterPaused } from './pauses.ts';
 import { agentsToPreempt, preempt, withoutAll } from './preemption.ts';
 import { evicting, registrantName, whyNotRegistrant, whyNotRemote, withProtocol } from './remote-placement.ts';
-import { siteAccountAppliers } from './sites/account-apply.ts';
-import { homeAppliers } from './sites/home-apply.ts';
-import { isNeededByMove, moveAppliers } from './sites/move-apply.ts';
-import { siteAppliers } from './sites/site-apply.ts';
+import { isNeededByMove } from './sites/site-names.ts';
 import { topicsAppliers } from './topics.ts';
 import { oldestUnused, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
 import { asTarget } from './version-order.ts';
@@ -90,7 +85,7 @@ export function apply(state: ClusterState, command: Command, index: number): App
 function applyKind(state: ClusterState, command: Command, index: number): Applied | undefined {
   const module = state.modules.commands.get(command.kind);
   if (module === undefined) return appliers[command.kind as keyof Appliers]?.(state, command as never, index);
-  const slice = module.state && state.of(module as SliceOwner);
+  const slice = state.slices[module.name] ?? state;
   return module.apply?.[command.kind]?.(slice as never, command as never, index, state as never);
 }
 
@@ -117,10 +112,6 @@ const appliers: Appliers = {
   ...restoreAppliers,
   ...clusterRestoreAppliers,
   ...pauseAppliers,
-  ...siteAppliers,
-  ...moveAppliers,
-  ...siteAccountAppliers,
-  ...homeAppliers(apply),
   agentRecover: applyAcceptLoss,
   timeoutsSet: applyTimeoutsSet,
   memberJoin: applyJoin,
@@ -335,7 +326,7 @@ const appliers: Appliers = {
 
   eventReported(state, command) {
     const { event, text, details, firstMs, lastMs, count, by } = command;
-    if (!isEventCode(event) || !isReported(event)) return refuse(`"${event}" is no event that a node reports`);
+    if (!state.modules.isReported(event)) return refuse(`"${event}" is no event that a node reports`);
     const member = state.members.bySession().get(by?.session ?? '');
     const often = count > 1 ? { count, firstMs, lastMs } : {};
     return accepted(event, text, { ...details, ...often, seenBy: member?.profile.name ?? '' });

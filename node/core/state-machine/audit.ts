@@ -21,7 +21,6 @@ const rare: ReadonlySet<string> = new Set([
   'indexRaised',
   'restoreBegun',
   'clusterRestored',
-  'sitesRestored',
   'accessRestored',
   'restoreResumed',
   'restoreAbandoned',
@@ -29,13 +28,6 @@ const rare: ReadonlySet<string> = new Set([
   'timeoutsChanged',
   'keyRotated',
   'keysRetired',
-  'siteInvited',
-  'siteJoined',
-  'siteLeft',
-  'siteRemoved',
-  'homeJoined',
-  'homeAllowanceSet',
-  'homeLeft',
 ]);
 
 /**

@@ -3,7 +3,7 @@ import type { Order } from '../model/sites/intent.ts';
 import { type Applied, accepted, unreported } from './applied.ts';
 import type { AgentRecord, ClusterState } from './cluster-state.ts';
 import type { Draft } from './command.ts';
-import { isNeededByMove } from './sites/move-apply.ts';
+import { isNeededByMove } from './sites/site-names.ts';
 
 /** The agents that a smaller group loses. Those that are surplus already belong to an earlier deletion. */
 function beyond(state: ClusterState, group: string, replicas: number, ifReplicas: number | undefined): AgentRecord[] {

@@ -27,9 +27,6 @@ import type { RebalanceCommand } from '../model/rebalance.ts';
 import type { RegistrantCommand } from '../model/registrants/registrant.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
-import type { HomeCommand } from '../model/sites/home.ts';
-import type { MoveCommand } from '../model/sites/move.ts';
-import type { SiteCommand } from '../model/sites/site.ts';
 import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
@@ -137,9 +134,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand
   | RestoreCommand
-  | SiteCommand
-  | HomeCommand
-  | MoveCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | ModuleCommand

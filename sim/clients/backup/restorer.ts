@@ -7,10 +7,10 @@ import {
   type Declaration,
   declarationsOf,
   recordBatches,
-  tieBatches,
 } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import { tieBatches } from '../../../node/features/sites/log/ties.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 import { PatientClient } from '../patient-client.ts';

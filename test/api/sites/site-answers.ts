@@ -1,10 +1,11 @@
 import type { OperationOf } from '../../../node/core/interface/operation.ts';
-import type { SiteResults } from '../../../node/core/interface/site-operations.ts';
+import { type Results } from '../../../node/core/interface/operation.ts';
 import type { SiteTransport } from '../../../node/core/interface/site-transport.ts';
 import { allowanceDefault, changedAllowance } from '../../../node/core/model/sites/allowance.ts';
 import type { HomeView } from '../../../node/core/model/sites/home.ts';
 import { type IntentView, orderText } from '../../../node/core/model/sites/intent.ts';
 import type { SiteView } from '../../../node/core/model/sites/site.ts';
+import { type sites } from '../../../node/features/sites/module.ts';
 
 const sinceMs = Date.UTC(2026, 0, 2, 3, 4, 5);
 
@@ -58,7 +59,9 @@ export const homeView = (changes: Partial<HomeView> = {}): HomeView => ({
 });
 
 /** What a fake node answers to the operations about sites. */
-export const siteAnswers: { [T in keyof SiteResults]: (operation: OperationOf<T>) => SiteResults[T] } = {
+export const siteAnswers: {
+  [T in Exclude<keyof typeof sites.operations, 'siteMove' | 'restoreTies'>]: (operation: OperationOf<T>) => Results[T];
+} = {
   siteInvite: ({ invitation }) => siteView({ name: invitation.site, id: invitation.id, state: 'invited' }),
   siteKey: () => ({ cluster: 'c1', nowMs: sinceMs }),
   siteRedeem: () => ({ site: 'eu-1', cluster: 'c1' }),

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectEngine } from '../../../docker/engine.ts';
 import { ensureImage } from '../../../docker/image.ts';
-import type { SiteAnswer } from '../../../node/api/routes/sites/site-json.ts';
+import type { SiteAnswer } from '../../../node/features/sites/http/site-json.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
 import { freePorts } from '../../ports.ts';
 import { startProxy } from '../../runtime/sites/tunnel-proxy.ts';

@@ -9,6 +9,7 @@ import { Requests } from '../../../node/core/requests/requests.ts';
 import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
+import { RunningModules } from '../../../node/kernel/module.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
 const within = (_span: unknown, work: () => void): void => work();
@@ -27,6 +28,7 @@ function entryNodeThatMeets(refusals: ConclaveError[]) {
     context,
     decisions: { mayLead: () => true, within, leader: 'n1', state: memberState() },
     peers: { canReach: () => true },
+    features: new RunningModules(),
     operator: {
       delete(_: Operation, { serial }: { serial: number }, done: (outcome: Outcome) => void) {
         serials.push(serial);
@@ -134,6 +136,7 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
         requests.onTaskAnswer('n1', { agent, task, ok: true, value: new Uint8Array(), refusal: '' }),
       answered: () => {},
     },
+    features: new RunningModules(),
     operator: { delete: (_command: Operation, _by: unknown, done: (outcome: Outcome) => void) => done(refused) },
   };
   const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);

@@ -6,7 +6,7 @@ import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
 import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { encodeOutcome } from '../../../node/core/requests/outcome-codec.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
-import { type LinkNotice, withNotice } from '../../../node/core/sites/link-notices.ts';
+import { type LinkNotice, withNotice } from '../../../node/core/requests/sites/site-route.ts';
 import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { typeView } from '../../../node/core/requests/type-views.ts';
 import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
 import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { codeOf } from '../../../node/core/state-machine/type-version.ts';
+import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
 import { codeIn, Log } from './rollout-log.ts';
 
 describe('a rollout in the log', () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { nodeCodeSource } from '../../../node/core/model/flows/node-code.ts';
 import type { AgentRecord } from '../../../node/core/state-machine/cluster-state.ts';
-import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
+import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
 import { Log } from './rollout-log.ts';
 
 const flows = (version: number): string => nodeCodeSource('flows', { version });

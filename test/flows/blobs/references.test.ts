@@ -6,7 +6,7 @@ import { sourceIn } from '../../../node/core/model/flows/blob-references.ts';
 import { toBytes } from '../../../node/core/primitives/text.ts';
 import { codeBlobs } from '../../../node/core/requests/flows/code-blobs.ts';
 import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import { whyImmovable } from '../../../node/core/state-machine/sites/movable.ts';
+import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
 import { allReferences } from '../../../node/flows/blobs/references.ts';
 import { Journal } from '../../../node/flows/journal/journal.ts';
 import { Views } from '../../../node/flows/journal/views.ts';

@@ -2,12 +2,12 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { strangersMax } from '../../../node/runtime/sites/answerer.ts';
-import { byteStreamOf } from '../../../node/runtime/sites/byte-stream.ts';
-import { secure } from '../../../node/runtime/sites/channel.ts';
-import { readCredentials } from '../../../node/runtime/sites/home-record.ts';
-import { limits, linkPath } from '../../../node/runtime/sites/protocol.ts';
-import { startRelay } from '../../../node/runtime/sites/relay.ts';
+import { strangersMax } from '../../../node/features/sites/host/answerer.ts';
+import { byteStreamOf } from '../../../node/features/sites/host/byte-stream.ts';
+import { secure } from '../../../node/features/sites/host/channel.ts';
+import { readCredentials } from '../../../node/features/sites/host/home-record.ts';
+import { limits, linkPath } from '../../../node/features/sites/host/protocol.ts';
+import { startRelay } from '../../../node/features/sites/host/relay.ts';
 import { closedAddress, End, HomeLog, newSeed, patience, startSilence, startSite } from './stage.ts';
 import { startProxy } from './tunnel-proxy.ts';
 

@@ -4,9 +4,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished, vi } from 'vitest';
 import type { SiteInvitation } from '../../../node/core/primitives/site-invitation-text.ts';
-import { publicKeyOf } from '../../../node/runtime/sites/link-keys.ts';
-import type { Ask, LinkNode } from '../../../node/runtime/sites/link-node.ts';
-import { Links } from '../../../node/runtime/sites/links.ts';
+import { publicKeyOf } from '../../../node/features/sites/host/link-keys.ts';
+import type { Ask, LinkNode } from '../../../node/features/sites/host/link-node.ts';
+import { Links } from '../../../node/features/sites/host/links.ts';
 
 export const patience = { timeout: 60_000, interval: 5 };
 export const newSeed = (): string => randomBytes(32).toString('base64url');

@@ -6,10 +6,10 @@ import {
   parseSiteInvitation,
   toSiteAddress,
 } from '../../../node/core/primitives/site-invitation-text.ts';
+import { homeAddresses } from '../../../node/features/sites/host/home-addresses.ts';
+import { waysTo, wayText } from '../../../node/features/sites/host/ways.ts';
 import { gatewayIn } from '../../../node/outgoing/machine-hosts.ts';
 import { readProxy } from '../../../node/outgoing/proxy.ts';
-import { homeAddresses } from '../../../node/runtime/sites/home-addresses.ts';
-import { waysTo, wayText } from '../../../node/runtime/sites/ways.ts';
 import { readSiteLinks } from '../../../node/site-settings.ts';
 import { HomeLog } from './stage.ts';
 

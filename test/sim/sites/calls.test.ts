@@ -3,7 +3,7 @@ import type { Operation } from '../../../node/core/interface/operation.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { breakLink } from '../../../sim/checkers/eventually-bypassed.ts';
-import { needs } from '../../core/sites/pair.ts';
+import { needs } from '../../features/sites/pair.ts';
 import { deployAt, Roaming, roamer, said, task } from './roaming.ts';
 
 const ttlMs = 10_000;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { isRollback } from '../../../node/core/model/version-change.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
-import { needs } from '../../core/sites/pair.ts';
+import { needs } from '../../features/sites/pair.ts';
 import type { Place } from '../sites.ts';
 import { Roaming, roamer } from './roaming.ts';
 

@@ -5,7 +5,7 @@ import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
-import { needs } from '../../core/sites/pair.ts';
+import { needs } from '../../features/sites/pair.ts';
 import { Roaming, roamer, said, task } from './roaming.ts';
 
 const single = (seed: string, options: ConstructorParameters<typeof Roaming>[1] = {}) =>

@@ -3,7 +3,7 @@ import type { Results } from '../../../node/core/interface/operation.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
-import { needs } from '../../core/sites/pair.ts';
+import { needs } from '../../features/sites/pair.ts';
 import { deployment } from '../cluster.ts';
 import { deployAt, Roaming, roamer, task } from './roaming.ts';
 

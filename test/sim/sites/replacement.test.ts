@@ -6,7 +6,7 @@ import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import { backupOf } from '../../../sim/clients/backup/backup-operator.ts';
 import { Restorer } from '../../../sim/clients/backup/restorer.ts';
 import { takeBackup } from '../../../sim/clients/backup/taking.ts';
-import { needs } from '../../core/sites/pair.ts';
+import { needs } from '../../features/sites/pair.ts';
 import { deployAt, Roaming, roamer, said, task } from './roaming.ts';
 
 /** Takes a backup at the site. Returns the operation that replaces the agent by its copy there, and the checkpoint. */

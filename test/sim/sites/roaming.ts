@@ -2,7 +2,7 @@ import type { Operation, Outcome, TaskOperation } from '../../../node/core/inter
 import type { MovePhase } from '../../../node/core/model/sites/move.ts';
 import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { CounterState } from '../../../sim/agents/counter.ts';
-import { needs } from '../../core/sites/pair.ts';
+import { needs } from '../../features/sites/pair.ts';
 import { deployment } from '../cluster.ts';
 import { type Place, Sites } from '../sites.ts';
 

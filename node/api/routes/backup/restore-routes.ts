@@ -1,5 +1,6 @@
 import { type Static, Type } from 'typebox';
-import type { RestoreOperation, RestoreStatus } from '../../../core/interface/restore-operations.ts';
+import { type OperationOf } from '../../../core/interface/operation.ts';
+import type { RestoreStatus } from '../../../core/interface/restore-operations.ts';
 import { errors } from '../../../core/model/errors.ts';
 import { noBytes } from '../../../core/primitives/bytes.ts';
 import { fromJson } from '../../../core/primitives/text.ts';
@@ -76,7 +77,7 @@ const stepTypes = [
   'restoreAbandon',
   'restoreTies',
 ] as const;
-type StepOperation = Extract<RestoreOperation, { type: (typeof stepTypes)[number] }>;
+type StepOperation = OperationOf<(typeof stepTypes)[number]>;
 
 function stepIn(body: unknown): StepOperation {
   try {

@@ -1,13 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { FullAgent } from '../../../api/json/views.ts';
+import { siteAgentLines } from '../../../features/sites/cli/site-agent-text.ts';
+import { moveBetweenSites } from '../../../features/sites/cli/site-move.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { print } from '../../output/output.ts';
-import { siteAgentLines } from '../sites/site-agent-text.ts';
-import { moveBetweenSites } from '../sites/site-move.ts';
 import { agentsTable, migrationText } from '../status.ts';
 
 interface MigrateOptions {

@@ -7,9 +7,6 @@ import type { SecretName } from '../gateway/secret.ts';
 import type { UsageRow } from '../gateway/usage-ledger.ts';
 import type { GroupRecord } from '../group.ts';
 import { replicatedBytesMax, type TimeoutProfile } from '../settings.ts';
-import type { Home } from '../sites/home.ts';
-import type { PendingIntent } from '../sites/intent.ts';
-import type { RemovedSite, Site } from '../sites/site.ts';
 import type { RestoredAgent, RestoredCode } from './restored-agent.ts';
 
 export type { RestoredAgent, RestoredCode };
@@ -113,13 +110,6 @@ export type RestoredRecord =
   | { kind: 'usage'; row: UsageRow }
   | { kind: 'timeouts'; profile: TimeoutProfile };
 
-/** A piece of what a backup has about its cluster's sites, or about its home. */
-export type RestoredTie =
-  | { kind: 'site'; site: Omit<Site, 'link' | 'pending'> }
-  | { kind: 'intent'; siteId: string; intent: PendingIntent }
-  | { kind: 'removedSite'; site: RemovedSite }
-  | { kind: 'home'; record: Home; agents: string[]; groups: string[]; types: string[]; eventsFrom: number };
-
 /** The public keys that verified the tokens of a backup's cluster, and those that it had retired. */
 export interface RestoredKeys {
   verifying: string[];
@@ -165,5 +155,4 @@ export type RestoreCommand =
   | ({ kind: 'restoreResume' } & RestoreTarget)
   | ({ kind: 'restoreAbandon' } & RestoreTarget)
   /** Removes the rest of an abandoned restore, once its agents are deleted. */
-  | { kind: 'restoreForget'; id: string }
-  | { kind: 'restoreTies'; id: string; ties: RestoredTie[] };
+  | { kind: 'restoreForget'; id: string };

@@ -64,3 +64,7 @@ export const siteLimits = {
   silentMsMax: 60_000,
   dialMsMax: 15_000,
 } as const;
+
+/** Shortens a text about an agent of home, and leaves out the name of the owner's agent that has preempted it. */
+export const textForHome = (text: string): string =>
+  text.replaceAll(/(?<=preempted) by [\w.:-]+/g, '').slice(0, siteLimits.textLengthMax);

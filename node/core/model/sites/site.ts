@@ -120,3 +120,6 @@ export type SiteCommand =
   | ({ kind: 'siteEvent'; number: number; event: SiteEvent } & OfLink)
   | ({ kind: 'siteEventsLost'; through: number } & OfLink)
   | ({ kind: 'siteStatus'; serial: number; status: SiteStatus } & OfLink);
+
+/** Whether the site has used its invitation, and has not left since. */
+export const isJoined = ({ publicKey, hasLeft }: Site): boolean => publicKey !== undefined && hasLeft !== true;

@@ -19,10 +19,9 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
-import { whyNotTakeOver, withoutOwners } from '../../state-machine/backup/restored-ties.ts';
 import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
 import type { Draft } from '../../state-machine/command.ts';
-import { isNeededByMove } from '../../state-machine/sites/move-apply.ts';
+import { isNeededByMove } from '../../state-machine/sites/site-names.ts';
 import type { CodeProposals } from '../code-proposals.ts';
 import { conclude } from '../conclusion.ts';
 import { Uploads } from './uploads.ts';
@@ -33,9 +32,6 @@ type OnResult = (result: Result) => void;
 
 /** Maximum number of times that a step of a restore waits for proposed commands. */
 const waitsMax = 16;
-/** Commands that give the owner an agent, group, type or site whose name a take-over may claim. */
-const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
-
 /** The leader's part in restoring agents and whole clusters (ADR 66). */
 export class Restores {
   readonly uploads: Uploads;
@@ -165,19 +161,6 @@ export class Restores {
     this.#propose({ kind, id, name, created, by }, done);
   }
 
-  addTies(operation: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
-    const interferes = ({ kind }: Draft): boolean => takingNames.has(kind);
-    this.#afterProposed(interferes, by, this.#withStatus(done), () => this.#addTies(operation, by, done));
-  }
-
-  #addTies({ id, ties }: OperationOf<'restoreTies'>, by: Serial, done: StatusDone): void {
-    const reason = whyNotTakeOver(this.#decisions.state, ties);
-    if (reason !== undefined)
-      return conclude(this.#decisions, errors.restoreRefused({ reason }), by, this.#withStatus(done));
-    const left = ties.map((tie) => withoutOwners(this.#decisions.state, tie));
-    this.#propose({ kind: 'restoreTies', id, ties: left, by }, done);
-  }
-
   status(name?: string): RestoreStatus {
     const { state } = this.#decisions;
     const record = name === undefined ? undefined : state.agents.get(name);
@@ -195,7 +178,7 @@ export class Restores {
    * Runs `step` once no proposed command interferes with its checks, which read the applied state. Waits by committing an
    * empty entry, and refuses after `waitsMax` waits.
    */
-  #afterProposed(interferes: (draft: Draft) => boolean, by: Serial, done: OnResult, step: () => void): void {
+  afterProposed(interferes: (draft: Draft) => boolean, by: Serial, done: OnResult, step: () => void): void {
     const attempt = (waits: number): void => {
       if (!this.#decisions.proposedDrafts().some(interferes)) return step();
       const reason = 'other commands that change agents or their types arrive without a pause';

@@ -1,9 +1,10 @@
 import type { AgentView, ExplanationView } from '../../interface/operation.ts';
+import { type Decisions } from '../../log/decisions.ts';
+import { type HomeLine } from '../../model/sites/home.ts';
 import { originOf, type SiteMoveView } from '../../model/sites/move.ts';
 import { timeText } from '../../primitives/time-text.ts';
 import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
-import { isOrphaned } from '../../state-machine/sites/move-apply.ts';
-import { atSite } from '../../state-machine/sites/site-names.ts';
+import { atSite, isOrphaned } from '../../state-machine/sites/site-names.ts';
 
 /** The latest move of an agent between home and a site. */
 function siteMoveView({ siteMoves }: ClusterState, agent: string): SiteMoveView | undefined {
@@ -80,4 +81,14 @@ export function siteAgentExplanation(state: ClusterState, name: string): Explana
     isSiteCut: site.cutSinceMs !== undefined,
     ...undecided,
   };
+}
+
+/** Whether this site is in contact with its home; undefined in a cluster that is no site. */
+export function homeLine(decisions: Decisions): HomeLine | undefined {
+  const { record } = decisions.state.home;
+  if (record === undefined) return undefined;
+  const { site, cluster, isConnected, sinceMs } = record;
+  // Without a leader there is no link, and nobody who could write that into the log.
+  if (isConnected && !decisions.hearsQuorum()) return { site, cluster, state: 'autonomous', sinceMs: undefined };
+  return { site, cluster, state: isConnected ? 'connected' : 'autonomous', sinceMs };
 }

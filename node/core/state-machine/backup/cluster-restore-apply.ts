@@ -13,7 +13,6 @@ import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
 import { arrived, awaitsState, isHeld } from './restore-apply.ts';
 import { typeWithCode } from './restored-code.ts';
-import { applyRestoreTies } from './restored-ties.ts';
 
 const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
 const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
@@ -136,8 +135,6 @@ function restoreAll(state: ClusterState, records: readonly RestoredRecord[], ind
 
 /** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
 export const clusterRestoreAppliers = {
-  restoreTies: applyRestoreTies,
-
   restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
     const { id, cluster, takenMs } = source;
     const { restore } = state;

@@ -2,7 +2,6 @@ import type { RestoreOperation } from '../../interface/restore-operations.ts';
 import {
   type RestoredAgent,
   type RestoredRecord,
-  type RestoredTie,
   type RestoreSource,
   restoreLimits,
 } from '../../model/backup/restore.ts';
@@ -15,7 +14,6 @@ import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 import { capabilitiesAt, codeOf, versionOf } from '../type-version.ts';
 import { isLater } from '../version-order.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
-import { tiesOf } from './restored-ties.ts';
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
 const batchLengthMax = 128 * 1024;
@@ -88,8 +86,6 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
   for (const row of state.gateway.usage.rows()) yield { kind: 'usage', row };
 }
 
-export const tieBatches = ({ state }: BackupIndex): RestoredTie[][] => inBatches(tiesOf(state));
-
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
 export function declarationsOf(backup: BackupIndex): Declaration[] {
   const { source, state, steps } = backup;
@@ -160,7 +156,7 @@ function declaration(
   return { type: 'restoreAgents', id, above: source.index, code, agents };
 }
 
-function inBatches<T>(items: Iterable<T>): T[][] {
+export function inBatches<T>(items: Iterable<T>): T[][] {
   const batches: T[][] = [];
   let length = 0;
   for (const item of items) {

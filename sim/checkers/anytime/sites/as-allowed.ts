@@ -3,7 +3,7 @@ import type { Operation } from '../../../../node/core/interface/operation.ts';
 import type { CodeSpec } from '../../../../node/core/model/agent-spec.ts';
 import type { Allowance } from '../../../../node/core/model/sites/allowance.ts';
 import type { Order, OrderOf } from '../../../../node/core/model/sites/intent.ts';
-import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
+import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/features/sites/link/frames.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { builtinCodeOf, builtinType, home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
 

@@ -3,8 +3,8 @@ import type { Event } from '../../../../node/core/interface/event.ts';
 import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
 import { readInstanceName } from '../../../../node/core/model/branch.ts';
-import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/core/sites/frames.ts';
 import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/features/sites/link/frames.ts';
 import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 

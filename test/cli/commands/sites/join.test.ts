@@ -2,9 +2,9 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { JoinFailure } from '../../../../node/core/interface/site-transport.ts';
-import { errors } from '../../../../node/core/model/errors.ts';
 import { formatSiteInvitation, parseSiteInvitation } from '../../../../node/core/primitives/site-invitation-text.ts';
-import { publicKeyOf } from '../../../../node/runtime/sites/link-keys.ts';
+import { sitesErrors } from '../../../../node/features/sites/codes.ts';
+import { publicKeyOf } from '../../../../node/features/sites/host/link-keys.ts';
 import { fakeTransport, homeView } from '../../../api/sites/site-answers.ts';
 import { HomeLog } from '../../../runtime/sites/stage.ts';
 import { atNode } from '../../run.ts';
@@ -22,7 +22,7 @@ function spyOn<M extends 'redeem' | 'tryRelay'>(method: M) {
 
 function haveNoHome(): void {
   here.node.answers.home = () => {
-    throw errors.homeUnknown({});
+    throw sitesErrors.homeUnknown({});
   };
 }
 

@@ -9,7 +9,7 @@ test('a node that restarts without a majority still refuses a token that was rev
   const cluster = new Cluster('revoked', { nodes: 3 }, { agents: 1 }).begin();
   const { world } = cluster;
   const token = { id: 'one', name: 'feed', role: 'read', expiresMs: 2 ** 42, listedBy: 'anna' } as const;
-  const isRevokedAt = (node: string): boolean => (world.host(node).node as Node).stateOf(tokens).isRevoked(token.id);
+  const isRevokedAt = (node: string): boolean => (world.host(node).node as Node).state.of(tokens).isRevoked(token.id);
   expect(cluster.ask(cluster.leader, { type: 'listToken', token }).ok).toBe(true);
   expect(cluster.ask(cluster.leader, { type: 'revokeToken', token: 'feed', revokedBy: 'anna' }).ok).toBe(true);
   world.runUntil(() => world.nodes.every(isRevokedAt), 1_000, 'the revocation on every node');
@@ -58,15 +58,15 @@ describe('a command with a revoked token', () => {
     const { world, leader, follower, askWith } = begin();
     world.request(leader, revoke);
     // The leader applies the revocation first, and the follower hears of the commit only later.
-    world.runUntil(() => (world.host(leader).node as Node).stateOf(tokens).isRevoked('one'), 1_000, 'the revocation');
-    expect((world.host(follower).node as Node).stateOf(tokens).isRevoked('one')).toBe(false);
+    world.runUntil(() => (world.host(leader).node as Node).state.of(tokens).isRevoked('one'), 1_000, 'the revocation');
+    expect((world.host(follower).node as Node).state.of(tokens).isRevoked('one')).toBe(false);
     expect(askWith('one', follower, type === 'lead' ? { type, node: follower } : put)).toMatchObject(refused);
   });
 
   test('keeps its result if it took effect before the revocation and only its answer was lost', () => {
     const { world, leader, follower, askWith } = begin();
     const crashAtRevocation = (): void => {
-      if ((world.host(leader).node as Node).stateOf(tokens).isRevoked('one')) world.crash(leader);
+      if ((world.host(leader).node as Node).state.of(tokens).isRevoked('one')) world.crash(leader);
       else world.timeline.after(0.01, crashAtRevocation);
     };
     crashAtRevocation();

@@ -1,15 +1,16 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { indexAfterBackup, type RestoredTie, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
+import { indexAfterBackup, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../../node/core/model/errors.ts';
 import { limits } from '../../../../node/core/model/settings.ts';
 import { allowanceDefault } from '../../../../node/core/model/sites/allowance.ts';
 import { toBytes } from '../../../../node/core/primitives/text.ts';
-import { declarationOf, declarationsOf, tieBatches } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { declarationOf, declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { type AgentRecord, ClusterState, type TypeRecord } from '../../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
+import { type RestoredTie, tieBatches } from '../../../../node/features/sites/log/ties.ts';
 import { modules } from '../../../../node/modules.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';

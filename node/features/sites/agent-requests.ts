@@ -1,0 +1,132 @@
+import type { Serial } from '../../../consensus/sessions.ts';
+import type { Context } from '../../core/interface/context.ts';
+import type { AgentView, Done, OperationOf, Outcome } from '../../core/interface/operation.ts';
+import type { Decisions } from '../../core/log/decisions.ts';
+import { errors, refusal } from '../../core/model/errors.ts';
+import { hasEnded } from '../../core/model/sites/move.ts';
+import { lostIn } from '../../core/primitives/loss-text.ts';
+import { conclude } from '../../core/requests/conclusion.ts';
+import { siteAgentView } from '../../core/requests/sites/site-agent-views.ts';
+import type { Result } from '../../core/state-machine/applied.ts';
+import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
+import { atSite, isMoving } from '../../core/state-machine/sites/site-names.ts';
+import { siteToMove } from './log/move-apply.ts';
+import { intentsOf } from './log/site-apply.ts';
+
+/** Answers a request if it can, and says whether it has. `isLate`: it has to answer now. */
+type Waiter = (isLate: boolean) => boolean;
+
+const waitersMax = 1_000;
+
+/**
+ * Carries out on home's leader the commands about agents at sites: move, cancel a move, delete. Refusals are logged as
+ * those of `Operator` are, so that a repeated command gets the outcome of its first copy.
+ */
+export class SiteAgentRequests {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #state: ClusterState;
+  readonly #views: { agent(id: string): AgentView | undefined };
+  #waiters: { untilMs: number; answer: Waiter }[] = [];
+
+  constructor(context: Context, decisions: Decisions, views: { agent(id: string): AgentView | undefined }) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#state = decisions.state;
+    this.#views = views;
+  }
+
+  #viewOf(agent: string): Outcome<'siteMove'> {
+    const view = siteAgentView(this.#state, agent) ?? this.#views.agent(agent);
+    return view ? { ok: true, result: { agent: view } } : refusal(errors.outcomeUnknown({ what: 'migration' }));
+  }
+
+  /** Asking for a move that is under way, or for the place where the agent is, begins no move. */
+  move({ agent, site, wait = true }: Omit<OperationOf<'siteMove'>, 'type'>, by: Serial, done: Done<'siteMove'>): void {
+    const { siteMoves, agents } = this.#state;
+    const same = siteMoves
+      .openOf(agent)
+      .find((move) => move.phase !== 'aborting' && (move.direction === 'out' ? move.site : undefined) === site);
+    const onResult = (result: Result): void => {
+      if (!result.ok) return done(result);
+      this.#await((isLate) => {
+        const move = siteMoves.get(same?.id ?? result.index);
+        const reason = move?.reason;
+        if (reason !== undefined) done(refusal(errors.migrationFailed({ agent, reason })));
+        else if (move === undefined || hasEnded(move) || isLate || !wait) done(this.#viewOf(agent));
+        else return false;
+        return true;
+      });
+    };
+    const away = atSite(this.#state, agent);
+    const isAtHome = agents.has(agent) && agents.get(agent)?.sealedFor === undefined;
+    const isThere = site === undefined ? away === undefined && isAtHome : away?.site.name === site;
+    if (same !== undefined || (isThere && !isMoving(this.#state, agent)))
+      return conclude(this.#decisions, undefined, by, onResult);
+    const found = siteToMove(this.#state, agent, site);
+    if ('code' in found) return conclude(this.#decisions, found, by, onResult);
+    this.#decisions.propose({ kind: 'siteMoveBegin', agent, site, by }, onResult);
+  }
+
+  /** Cancels a move, or unseals a copy whose move can no longer end. Returns false if there is neither. */
+  cancel({ agent, unseal = true }: OperationOf<'cancelMigration'>, by: Serial, done: Done<'cancelMigration'>): boolean {
+    const onResult = (result: Result): void => done(result.ok ? this.#viewOf(agent) : result);
+    const move = this.#state.siteMoves.openOf(agent).find(({ phase }) => phase !== 'aborting');
+    const isSealed = this.#state.agents.get(agent)?.sealedFor !== undefined;
+    if (move !== undefined)
+      this.#decisions.propose(
+        { kind: 'siteMoveAbort', move: move.id, reason: 'an operator cancelled it', by },
+        onResult,
+      );
+    else if (isSealed && unseal) this.#decisions.propose({ kind: 'agentUnseal', agent, by }, onResult);
+    // A parting may have overtaken this request. Its sender has not made sure that the agent runs nowhere else.
+    else if (isSealed) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
+    else if (atSite(this.#state, agent) !== undefined)
+      conclude(this.#decisions, errors.migrationUnknown({ agent }), by, onResult);
+    else return false;
+    return true;
+  }
+
+  /** Deletes an agent at a site, by an intent. Returns false for any other agent. */
+  delete(agent: string, force: boolean | undefined, by: Serial, done: Done<'delete'>): boolean {
+    const away = atSite(this.#state, agent);
+    if (away === undefined) return false;
+    const { name: site, link, sinceMs } = away.site;
+    const onResult = (result: Result): void =>
+      result.ok ? this.#await((isLate) => this.#answerDelete(agent, site, result.index, isLate, done)) : done(result);
+    const order = { kind: 'delete', name: away.agent.id, isAgent: true, ...(force && { force }) } as const;
+    const isBusy = this.#state.siteMoves.openOf(away.agent.id).some((move) => move.site === site);
+    if (isBusy) conclude(this.#decisions, errors.agentSealed({ agent }), by, onResult);
+    else if (link === undefined) conclude(this.#decisions, errors.siteUnreachable({ site, sinceMs }), by, onResult);
+    else this.#decisions.propose({ kind: 'intentAccept', site, order, origin: this.#context.start, by }, onResult);
+    return true;
+  }
+
+  #answerDelete(agent: string, name: string, index: number, isLate: boolean, done: Done<'delete'>): boolean {
+    const site = this.#state.sites.get(name);
+    const { outcome = 'unknown', reason = '' } = (site && intentsOf(site).find((each) => each.index === index)) ?? {};
+    const lost = outcome === 'refused' ? lostIn(reason) : undefined;
+    if (outcome === 'applied') done({ ok: true, result: { agent } });
+    else if (lost !== undefined) done(refusal(errors.workUnfinished({ lost })));
+    else if (outcome === 'refused') done(refusal(errors.siteRefuses({ site: name, reason })));
+    else if (site !== undefined && site.link === undefined)
+      done(refusal(errors.siteUnreachable({ site: name, sinceMs: site.sinceMs, mayHaveHappened: true })));
+    else if (outcome === 'unknown' || isLate) done(refusal(errors.outcomeUnknown({ what: 'delete command' })));
+    else return false;
+    return true;
+  }
+
+  #await(answer: Waiter): void {
+    const { nowMs, settings } = this.#context;
+    // The node that asked gives up after its own time limit, which began with its first attempt.
+    const untilMs = nowMs + (2 * settings.operationTimeoutMs) / 3;
+    if (!answer(this.#waiters.length >= waitersMax)) this.#waiters.push({ untilMs, answer });
+  }
+
+  /** Answers the requests whose outcome the log has by now, or whose time is up. */
+  tick(): void {
+    if (this.#waiters.length === 0) return;
+    for (const waiter of this.#waiters.splice(0))
+      if (!waiter.answer(this.#context.nowMs >= waiter.untilMs)) this.#waiters.push(waiter);
+  }
+}

@@ -1,0 +1,304 @@
+import { mixOf } from '../../../../strategies/mix.ts';
+import { strategies } from '../../../../strategies/registry.ts';
+import type { DeletionGuard } from '../../../core/controllers/deletion-guard.ts';
+import type { Context } from '../../../core/interface/context.ts';
+import type { AgentView } from '../../../core/interface/operation.ts';
+import type { Decisions } from '../../../core/log/decisions.ts';
+import type { LoadBoard } from '../../../core/membership/load-board.ts';
+import { errors, refusal } from '../../../core/model/errors.ts';
+import { limits } from '../../../core/model/settings.ts';
+import type { Receipt, SiteCall, SiteStatus } from '../../../core/model/sites/account.ts';
+import type { Home } from '../../../core/model/sites/home.ts';
+import type { Intent } from '../../../core/model/sites/intent.ts';
+import { siteLimits } from '../../../core/model/sites/limits.ts';
+import { delayAfter } from '../../../core/primitives/backoff.ts';
+import { intentRefusalOf, lossesText } from '../../../core/primitives/loss-text.ts';
+import type { Draft } from '../../../core/state-machine/command.ts';
+import { checkOrder } from '../schemas.ts';
+import { AnswerWindow } from './answer-window.ts';
+import { answerCall } from './call-handlers.ts';
+import type { Ask, Preview } from './call-scope.ts';
+import { type CallOutcome, decodeFrame, encodeFrame, type HomeFrame, homeFrames, type SiteFrame } from './frames.ts';
+import { makeRoomForType, waitsForEarlierIntents } from './home-types.ts';
+import { Line, wallMsAt } from './line.ts';
+import { Pace } from './pace.ts';
+import { SiteLoadSum } from './site-load.ts';
+import { statusOfSite } from './site-status.ts';
+
+export interface HomeLinkInit {
+  context: Context;
+  decisions: Decisions;
+  loads: LoadBoard;
+  ask: Ask;
+  guard: DeletionGuard;
+  preview: Preview;
+  views: { agent(id: string): AgentView | undefined };
+  /** The code of the types that are built into this program, by name. */
+  builtinTypes: ReadonlyMap<string, string> | undefined;
+}
+
+/** A link from its dial on. Each link begins knowing nothing of home, which may have been restored meanwhile. */
+interface Session {
+  link: string;
+  siteId: string;
+  dialledMs: number;
+  /** Undefined until the dial has succeeded, and a majority has confirmed this leader since. */
+  line?: Line<SiteFrame>;
+  /** The last account: its serial number, its time, and what it said. */
+  told: { serial: number; atMs: number; cursor: number; index: number; status: string; allow?: Home['allow'] };
+  isAnswered: boolean;
+  /** When home was last told that the receipt is late, ms. */
+  remindedMs?: number;
+  isPoked: boolean;
+  receipt?: Receipt;
+  /** Number of calls that have no answer yet. */
+  calls: number;
+  answers: AnswerWindow;
+}
+
+const dialPauses = { msMin: 200, msMax: 5_000 };
+
+/**
+ * HomeLink keeps the link of a site to its home, on the site's leader. It sends one account at a time, and proposes the
+ * intents that come with the receipt. Nothing else at the site waits for it.
+ */
+export class HomeLink {
+  /** Why the last link ended; undefined while there is a link that home has answered. */
+  lastError: string | undefined;
+  readonly #init: HomeLinkInit;
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #pace: Pace;
+  readonly #load: SiteLoadSum;
+  #session: Session | undefined;
+  #dials = 0;
+  /** Dials since home last answered. */
+  #failures = 0;
+  #dialAtMs = 0;
+  /** When home was last heard, or this node began to lead, ms; undefined on other nodes. */
+  #heardMs: number | undefined;
+  /** `silentMs` of the link on which home was last heard. */
+  #silentMs = 0;
+
+  constructor(init: HomeLinkInit) {
+    this.#init = init;
+    this.#context = init.context;
+    this.#decisions = init.decisions;
+    this.#load = new SiteLoadSum(init.decisions.state.members, init.loads);
+    this.#pace = new Pace(init.context);
+  }
+
+  /** Does what follows from the state and the time. Called after every event. */
+  reconcile(): void {
+    const home = this.#decisions.state.home.record;
+    if (home === undefined && this.#heardMs === undefined) return;
+    const { nowMs } = this.#context;
+    const session = this.#session;
+    const hasLeft = session !== undefined && session.siteId !== home?.siteId;
+    if (hasLeft) session.line?.send({ type: 'left' });
+    if (home === undefined || hasLeft || !this.#decisions.mayLead()) return this.#stop();
+    this.#heardMs ??= nowMs;
+    this.#recordLine(home, this.#heardMs);
+    if (session?.line !== undefined) this.#serve(home, session, session.line);
+    else if (session === undefined && nowMs >= this.#dialAtMs) this.#dial(home);
+    else if (session && nowMs - session.dialledMs >= siteLimits.dialMsMax) this.#close('home did not answer the dial');
+  }
+
+  /** When the pause before the next dial ends, ms; infinite without one. */
+  get deadlineMs(): number {
+    return this.#heardMs === undefined || this.#session !== undefined ? Number.POSITIVE_INFINITY : this.#dialAtMs;
+  }
+
+  #stop(): void {
+    this.#close(undefined);
+    this.#heardMs = undefined;
+    this.#failures = 0;
+    this.#dialAtMs = 0;
+  }
+
+  /** A change of leader on either side takes less than `silentMs`, and so does not count as a cut. */
+  #recordLine({ siteId, isConnected }: Home, heardMs: number): void {
+    const { nowMs, settings } = this.#context;
+    const isSilent = nowMs - heardMs >= Math.max(settings.siteSilentMs, this.#silentMs);
+    if (isConnected ? !isSilent : isSilent || this.#session?.receipt === undefined) return;
+    const line = { siteId, isConnected: !isConnected, sinceMs: wallMsAt(this.#context, heardMs) };
+    this.#decisions.proposeOnce('home', 'line', { kind: 'homeLine', ...line });
+  }
+
+  #dial({ siteId, credentials, addresses }: Home): void {
+    const { start, nowMs, out } = this.#context;
+    const link = `${start}-home-${this.#dials}`;
+    const told = { serial: 0, atMs: Number.NEGATIVE_INFINITY, cursor: 0, index: -1, status: '' };
+    const answers = new AnswerWindow(this.#context, (bytes) => this.#session?.line?.sendBytes(bytes));
+    this.#session = { link, siteId, dialledMs: nowMs, told, isAnswered: true, isPoked: false, calls: 0, answers };
+    out.push({ type: 'dialHome', link, siteId, credentials, addresses });
+    this.#dials += 1;
+  }
+
+  #close(reason: string | undefined): void {
+    const link = this.#session?.link;
+    if (link === undefined) return;
+    this.#context.out.push({ type: 'closeLink', link });
+    this.onClosed(link, reason);
+  }
+
+  /** A new link replaces the present one at home, so a deposed leader must not send its stale status on one. */
+  onOpened(link: string): void {
+    const session = this.#session;
+    if (session?.link !== link) return this.#context.out.push({ type: 'closeLink', link });
+    this.#decisions.read((isLeader) => {
+      if (isLeader) session.line = new Line(this.#context, link);
+      else if (this.#session === session) this.#close(undefined);
+    });
+  }
+
+  onClosed(link: string, reason: string | undefined): void {
+    if (this.#session?.link !== link) return;
+    const { nowMs, random } = this.#context;
+    this.#session = undefined;
+    this.lastError = reason;
+    this.#failures += 1;
+    // With jitter, so that the sites of a home that comes back do not all dial at once.
+    this.#dialAtMs = nowMs + delayAfter(this.#failures, dialPauses) * (0.5 + random() / 2);
+  }
+
+  #serve(home: Home, session: Session, line: Line<SiteFrame>): void {
+    if (line.isSilent) return this.#close(`home was silent for ${line.silentMs / 1_000} s`);
+    // An intent on its way to the log would make the cursor in the account wrong.
+    const maySend = session.isAnswered && !this.#pace.isThrottled && this.#decisions.countProposed('homeIntent') === 0;
+    if (maySend && this.#hasNews(home, session, line)) this.#sendAccount(home, session, line);
+    if (!session.isAnswered) this.#remind(session, line);
+    line.pingIfQuiet();
+  }
+
+  /** While frames of home arrive, a late receipt is no sign of a cut. Only the site can know that they do. */
+  #remind(session: Session, line: Line<SiteFrame>): void {
+    const dueMs = Math.max(session.told.atMs, session.remindedMs ?? Number.NEGATIVE_INFINITY) + line.heartbeatMs;
+    if (line.heardMs < dueMs) return;
+    session.remindedMs = line.heardMs;
+    line.send({ type: 'waiting' });
+  }
+
+  #hasNews({ cursor, allow }: Home, { told, isPoked, receipt, answers }: Session, line: Line<SiteFrame>): boolean {
+    if (isPoked || answers.needsReceipt || allow !== told.allow) return true;
+    if (cursor !== told.cursor || this.#context.nowMs - told.atMs >= line.heartbeatMs) return true;
+    return this.#decisions.state.home.lastEvent > (receipt?.eventsSettled ?? 0);
+  }
+
+  #sendAccount(home: Home, session: Session, line: Line<SiteFrame>): void {
+    const { nowMs, out, settings } = this.#context;
+    const { state } = this.#decisions;
+    const { told, receipt } = session;
+    const { cursor, allow } = home;
+    const outcomesFrom = Math.max((receipt?.settled ?? 0) + 1, home.outcomes[0]?.number ?? 1);
+    const outcomes = home.outcomes.filter(({ number }) => number >= outcomesFrom);
+    const events = state.home.eventsAfter(receipt?.eventsSettled ?? 0);
+    const status = this.#changedStatus(home, told);
+    Object.assign(told, { serial: told.serial + 1, atMs: nowMs, cursor, allow });
+    session.isAnswered = false;
+    session.isPoked = false;
+    session.answers.onAccountSent();
+    const load = this.#load.read();
+    const { serial } = told;
+    line.send({
+      type: 'account',
+      silentMs: settings.siteSilentMs,
+      account: { serial, cluster: out.cluster, cursor, outcomes, outcomesFrom, ...events, status, load },
+    });
+  }
+
+  #changedStatus(home: Home, told: Session['told']): SiteStatus | undefined {
+    const { state, decidedIndex } = this.#decisions;
+    if (told.index === decidedIndex) return undefined;
+    const status = statusOfSite(state, home, (agent) => this.#init.views.agent(agent));
+    const before = told.status;
+    told.index = decidedIndex;
+    told.status = JSON.stringify(status);
+    return told.status === before ? undefined : status;
+  }
+
+  onFrame(link: string, bytes: Uint8Array): void {
+    const session = this.#session;
+    const home = this.#decisions.state.home.record;
+    if (session?.link !== link || session.line === undefined || home?.siteId !== session.siteId) return;
+    const frame = decodeFrame<HomeFrame>(bytes, homeFrames);
+    if (typeof frame === 'string') return this.#close(frame);
+    if (frame?.type === 'receipt') this.#onReceipt(session, frame.receipt, bytes.byteLength);
+    else if (frame?.type === 'poke') session.isPoked = true;
+    else if (frame?.type === 'call') this.#onCall(home, session, frame);
+    else if (frame?.type === 'removed')
+      this.#decisions.proposeOnce('home', 'removed', { kind: 'homeRemoved', siteId: home.siteId });
+    session.line.heardMs = this.#context.nowMs;
+    if (frame?.type === 'receipt') session.line.adopt(frame.silentMs);
+    if (session.receipt === undefined) return;
+    this.#heardMs = this.#context.nowMs;
+    this.#silentMs = session.line.silentMs;
+  }
+
+  #onReceipt(session: Session, receipt: Receipt, bytes: number): void {
+    if (session.isAnswered) return this.#close('home sent a receipt for no account');
+    const { siteId } = session;
+    const { settled, eventsSettled: through, intents } = receipt;
+    this.#pace.charge(intents.length, bytes);
+    session.isAnswered = true;
+    session.receipt = { ...receipt, intents: [] };
+    session.answers.onReceipt();
+    this.#failures = 0;
+    this.lastError = undefined;
+    if (through >= this.#decisions.state.home.eventsFrom)
+      this.#decisions.proposeOnce('home', 'acknowledged', { kind: 'homeAcknowledged', siteId, through });
+    // An intent that the log does not take comes again with the next receipt.
+    for (const intent of intents) {
+      if (this.#decisions.isProposed('homeIntent', intent.id)) continue;
+      const draft = { kind: 'homeIntent', siteId, settled, ...this.#vet(intent) } as const;
+      if (this.#decisions.state.home.record?.allow.code && waitsForEarlierIntents(this.#decisions, draft)) break;
+      this.#propose(draft);
+      // The log takes intents in their order, so the later ones wait for the end of a review.
+      if (this.#init.guard.isReviewing(draft)) break;
+    }
+  }
+
+  /** Proposes an intent, or its refusal if it would destroy unfinished work. */
+  #propose(draft: Extract<Draft, { kind: 'homeIntent' }>): void {
+    const { guard } = this.#init;
+    const { id, order } = draft.intent;
+    const log = this.#decisions;
+    guard.review(draft, { force: 'force' in order && order.force }, () => {}, {
+      commit(cleared, done) {
+        if (log.state.home.record?.allow.code) makeRoomForType(log, draft);
+        log.proposeOnce('homeIntent', id, { ...draft, cleared }, done);
+      },
+      callOff: (losses, done) =>
+        log.proposeOnce('homeIntent', id, { ...draft, refusal: intentRefusalOf(lossesText(losses)) }, done),
+    });
+  }
+
+  /** Checks what depends on this program. A malformed order stays out of the log; only its refusal goes in. */
+  #vet(intent: Intent): { intent: Intent; refusal?: string; builtin?: string | undefined } {
+    const { order } = intent;
+    const wrong = checkOrder(order);
+    if (wrong !== undefined) {
+      const refusal = `the site's program cannot read the order: it has a wrong ${wrong}`;
+      return { intent: { ...intent, order: { kind: 'delete', name: '' } }, refusal };
+    }
+    if (order.kind !== 'deploy' && order.kind !== 'moveArrive') return { intent };
+    const { strategy, agentType } = order.kind === 'deploy' ? order : { ...order.agent, agentType: order.code.type };
+    if (mixOf(strategy, strategies) === undefined) return { intent, refusal: `the site has no strategy ${strategy}` };
+    return { intent, builtin: this.#init.builtinTypes?.get(agentType) };
+  }
+
+  #onCall(home: Home, session: Session, { id, call }: { id: number; call: SiteCall }): void {
+    const { callsMax: max } = siteLimits;
+    const deadlineMs = this.#context.nowMs + (typeof call.ttlMs === 'number' ? call.ttlMs : Number.POSITIVE_INFINITY);
+    const answer = (outcome: CallOutcome): void => {
+      const bytes = encodeFrame({ type: 'answer', id, outcome });
+      const { answerBytesMax: bytesMax } = limits;
+      if (bytes.byteLength > bytesMax) return answer(refusal(errors.answerTooLarge({ bytesMax })));
+      session.calls -= 1;
+      if (this.#session === session) session.answers.add({ id, bytes, deadlineMs });
+    };
+    session.calls += 1;
+    if (session.calls > max) return answer(refusal(errors.backlogFull({ what: 'calls of home at the site', max })));
+    answerCall(call, { ...this.#init, home }, answer);
+  }
+}

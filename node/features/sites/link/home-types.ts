@@ -1,0 +1,40 @@
+import type { Decisions } from '../../../core/log/decisions.ts';
+import type { TypeRoom } from '../../../core/model/backup/restore.ts';
+import { hasCode } from '../../../core/model/type-capability.ts';
+import { codeIn, mayLackRoom, needsRoom } from '../../../core/placement/type-room.ts';
+import { refuse } from '../../../core/state-machine/applied.ts';
+import { whyNotGroup } from '../../../core/state-machine/appliers/group-apply.ts';
+import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
+import type { Draft } from '../../../core/state-machine/command.ts';
+import { applyOrder } from '../log/order-apply.ts';
+
+type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;
+
+/**
+ * Whether an intent is left for the next receipt. Whether a new type needs room, which type may go and whether the order
+ * is allowed all depend on the outcomes of the intents before it.
+ */
+export function waitsForEarlierIntents(log: Decisions, draft: IntentDraft): boolean {
+  const type = codeIn(draft)?.type;
+  return type !== undefined && log.countProposed('homeIntent') > 0 && mayLackRoom(log, [type]);
+}
+
+/** At the limit of types, a new one of home replaces an unused one of home, and never one of the owner. */
+export function makeRoomForType(log: Decisions, draft: IntentDraft): void {
+  const type = codeIn(draft)?.type;
+  if (type === undefined) return;
+  const room: TypeRoom = { wanted: [type], isOfHome: true };
+  if (!needsRoom(log, room) || !lacksOnlyRoom(log.state, draft)) return;
+  log.propose({ kind: 'typesForget', ...room });
+}
+
+/** Whether the order passes all checks of the site, apart from the limit of types. State unchanged. */
+function lacksOnlyRoom(state: ClusterState, { intent: { order }, refusal, builtin }: IntentDraft): boolean {
+  const home = state.home.record;
+  if (home === undefined || refusal !== undefined) return false;
+  if (order.kind === 'deploy' && !hasCode(order) && builtin === undefined) return false;
+  if (order.kind === 'deploy' && whyNotGroup(state, order) !== undefined) return false;
+  // A dry run: an order whose commands are refused changes nothing. The limit is the last check before those commands.
+  const atLimit = 'the site has reached its limit of agent types';
+  return applyOrder(order, { state, home, builtin, run: () => refuse(atLimit) }) === atLimit;
+}

@@ -1,0 +1,336 @@
+import type { Context } from '../../../core/interface/context.ts';
+import { isIndex } from '../../../core/interface/operation-check.ts';
+import type { Decisions } from '../../../core/log/decisions.ts';
+import { skippedIndexMax } from '../../../core/model/backup/restore.ts';
+import type { ErrorBody, ErrorCode } from '../../../core/model/errors.ts';
+import type { IntentView } from '../../../core/model/sites/intent.ts';
+import { siteLimits } from '../../../core/model/sites/limits.ts';
+import {
+  isUndecided,
+  type MoveOrder,
+  type MovePhase,
+  type Mover,
+  type MoveSource,
+  moveLimits,
+  originOf,
+  type SiteMove,
+} from '../../../core/model/sites/move.ts';
+import type { Site } from '../../../core/model/sites/site.ts';
+import { isSameCode } from '../../../core/model/type-capability.ts';
+import type { TypeCode } from '../../../core/model/version-change.ts';
+import { isObject } from '../../../core/primitives/plain-json.ts';
+import { restoredAgentOf, restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
+import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
+import type { Draft } from '../../../core/state-machine/command.ts';
+import { capabilitiesAt, versionOf, versionWith } from '../../../core/state-machine/type-version.ts';
+import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
+import { intentsOf } from '../log/site-apply.ts';
+import type { Ask, Preview } from './call-scope.ts';
+import { MoveEnds, type Reply } from './move-ends.ts';
+import { whyUnplaceable } from './move-room.ts';
+
+/** What this leader knows of a move in its present phase, beyond the log. */
+interface Work {
+  move: SiteMove;
+  ends: MoveEnds;
+  /** A question or a proposal is under way. */
+  isBusy: boolean;
+  notBeforeMs: number;
+  /** When the phase began here, or the copy last got further, ms. */
+  progressMs: number;
+  next: number;
+  furthest: number;
+  isStored: boolean;
+  /** The number of the site's last event when the site was asked for the landing. A later event ends the pause. */
+  askedAtEvent?: number | undefined;
+  /** What has become of the phase's intent; the site's history may drop it. */
+  intent?: IntentView | undefined;
+}
+
+/** Errors that another attempt would meet again. */
+const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'siteRefuses',
+  'siteAnswerInvalid',
+  'restoreRefused',
+  'bodyMalformed',
+  'commandInvalid',
+  'agentExists',
+  'agentsTooMany',
+]);
+
+const overdue: Partial<Record<MovePhase, string>> = {
+  asking: 'the site did not answer',
+  sealing: 'the agent did not stop in time: a task still runs, or it has no host',
+  copying: 'its copy did not become durable at the target in time',
+};
+
+const reasonOf = ({ details: { reason }, message }: ErrorBody): string =>
+  typeof reason === 'string' ? reason : (message.split('. Nothing was changed')[0] ?? message);
+
+/**
+ * Why an agent cannot take along its open messages to these names; undefined if it can. They are sent again after the
+ * move, and would take effect a second time at a namesake of the receiver. An agent at a site has one if
+ * it is a member of a group, or if home was restored with an older copy of it, which may have moved to another site.
+ */
+export function whyMisaddressed(
+  { sites, agents, siteMoves }: ClusterState,
+  { site }: SiteMove,
+  receivers: readonly string[],
+): string | undefined {
+  const names = new Set(receivers);
+  const runsAtHome = (id: string): boolean => agents.has(id) && agents.get(id)?.sealedFor === undefined;
+  const hasCopy = (id: string): boolean =>
+    (runsAtHome(id) || sites.ofAgent(id) !== undefined) && siteMoves.openOf(id).length === 0;
+  const namesake = sites
+    .get(site)
+    ?.status?.agents.find(
+      ({ id, group }) => names.has(id) && (group !== undefined || hasCopy(id)) && sites.ofAgent(id)?.site.name !== site,
+    );
+  if (namesake === undefined) return undefined;
+  const why = `which means different agents at home and at ${site}`;
+  return `it has an unanswered message to ${namesake.id}, ${why}; move it once that message has its outcome`;
+}
+
+/**
+ * MoveController takes each move between home and a site through its phases, on home's leader (ADR 70). Every step can
+ * be repeated, so the next leader goes on from the log alone.
+ */
+export class MoveController {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #state: ClusterState;
+  readonly #ask: Ask;
+  readonly #preview: Preview;
+  readonly #works = new Map<number, Work>();
+
+  constructor(init: { context: Context; decisions: Decisions; ask: Ask; preview: Preview }) {
+    this.#context = init.context;
+    this.#decisions = init.decisions;
+    this.#state = init.decisions.state;
+    this.#ask = init.ask;
+    this.#preview = init.preview;
+  }
+
+  /** Does what follows from the state and the time. Called after every event. */
+  reconcile(): void {
+    const { open } = this.#state.siteMoves;
+    if (open.length === 0 && this.#works.size === 0) return;
+    if (!this.#decisions.mayLead()) return this.#works.clear();
+    for (const [id, { move }] of this.#works) if (!open.includes(move)) this.#works.delete(id);
+    let undecided = 0;
+    for (const move of open) {
+      if (isUndecided(move)) undecided += 1;
+      if (!isUndecided(move) || undecided <= moveLimits.sealedMax) this.#advance(this.#workOf(move));
+    }
+  }
+
+  #workOf(move: SiteMove): Work {
+    let work = this.#works.get(move.id);
+    if (work !== undefined) return work;
+    const ends = new MoveEnds(this.#ask, move);
+    const progressMs = this.#context.nowMs;
+    work = { move, ends, isBusy: false, notBeforeMs: 0, progressMs, next: 0, furthest: 0, isStored: false };
+    this.#works.set(move.id, work);
+    return work;
+  }
+
+  #advance(work: Work): void {
+    const { move } = work;
+    const site = siteOfMove(this.#state, move);
+    const reason = isUndecided(move) ? this.#whyGivenUp(work, site) : undefined;
+    if (reason !== undefined) return this.#abort(work, reason);
+    const hasNews = work.askedAtEvent !== undefined && work.askedAtEvent !== site?.eventsSettled;
+    if (work.isBusy || (this.#context.nowMs < work.notBeforeMs && !hasNews)) return;
+    work.askedAtEvent = undefined;
+    if (site === undefined || !isUndecided(move)) return this.#end(work, site);
+    if (move.phase === 'asking') this.#askSite(work);
+    else if (move.source === undefined) this.#seal(work, site);
+    else if (move.direction === 'out') this.#copyOut(work, site, move.source);
+    else this.#copyIn(work, move.source);
+  }
+
+  #whyGivenUp({ move, progressMs, isStored }: Work, site: Site | undefined): string | undefined {
+    if (site === undefined) return 'the site has left, or was removed';
+    // Home needs nothing more of the site once it has the checkpoint.
+    const isAtHome = move.direction === 'in' && (isStored || sealedCopyOf(this.#state, move)?.active !== undefined);
+    if (site.link === undefined && !isAtHome) return 'the line to the site is cut';
+    const { nowMs, settings } = this.#context;
+    return nowMs - progressMs >= settings.migrationTimeoutMs ? overdue[move.phase] : undefined;
+  }
+
+  // ---- the phases ----
+
+  #askSite(work: Work): void {
+    const { move, ends } = work;
+    const seal = (): void => this.#propose(work, { kind: 'siteMoveSeal', move: move.id });
+    if (move.direction === 'out') {
+      const mover = this.#moverOut(work, undefined);
+      return mover && ends.call({ kind: 'mayArrive', ...mover }, isObject, this.#then(work, seal));
+    }
+    const onAgreed = this.#then<{ code?: unknown }>(work, ({ code }) => {
+      const versions = this.#versionsOf(work, code);
+      const mover = versions && this.#moverIn(work, versions);
+      const reason = mover && whyUnplaceable(this.#state, this.#preview, mover, 'home');
+      if (reason !== undefined) this.#abort(work, reason);
+      else if (mover !== undefined) seal();
+    });
+    ends.call({ kind: 'mayLeave' }, isObject, onAgreed);
+  }
+
+  #seal(work: Work, site: Site): void {
+    const { id: move, agent: name, direction } = work.move;
+    if (direction === 'in' && !this.#isApplied(work, site, () => ({ kind: 'moveSeal', name, move }))) return;
+    work.ends.readStep(
+      this.#then(work, ({ epoch, sequence, code, receivers }) => {
+        // A site could otherwise use up home's log indexes.
+        if (epoch >= skippedIndexMax(this.#context.wallMs)) return this.#abort(work, `epoch ${epoch} is too high`);
+        const reason = whyMisaddressed(this.#state, work.move, receivers);
+        if (reason !== undefined) return this.#abort(work, reason);
+        const version = versionOf(this.#state.agents.get(name) ?? {});
+        const versions = direction === 'out' ? { version, homeVersion: version } : this.#versionsOf(work, code);
+        const source = versions && { step: { epoch, sequence }, ...versions };
+        if (source !== undefined) this.#propose(work, { kind: 'siteMoveCopy', move, source });
+      }),
+    );
+  }
+
+  #copyOut(work: Work, site: Site, { step }: MoveSource): void {
+    const { id: move } = work.move;
+    const arrive = (): MoveOrder | undefined => {
+      const mover = this.#moverOut(work, step);
+      return mover && { kind: 'moveArrive', move, ...mover };
+    };
+    if (!this.#isApplied(work, site, arrive)) return;
+    if (!work.isStored) return this.#copy(work, step.epoch);
+    const onAnswer = this.#then<{ hasLanded?: unknown }>(work, (answer) => {
+      if (answer.hasLanded === true) this.#propose(work, { kind: 'siteMoveCommit', move });
+      else this.#pause(work);
+    });
+    work.askedAtEvent = site.eventsSettled;
+    work.ends.call({ kind: 'hasLanded' }, isObject, onAnswer);
+  }
+
+  #copyIn(work: Work, source: MoveSource): void {
+    const { id: move } = work.move;
+    const { step } = source;
+    const copy = sealedCopyOf(this.#state, work.move);
+    if (hasLanded(copy)) return this.#propose(work, { kind: 'siteMoveCommit', move });
+    if (copy?.arrival !== undefined) return this.#copy(work, step.epoch);
+    // The holders of an earlier copy, of an aborted move, are still being fenced.
+    if (copy !== undefined || this.#state.deletedAgents.has(work.move.agent)) return;
+    const mover = this.#moverIn(work, source);
+    if (mover === undefined) return;
+    const above = step.epoch;
+    if (above > this.#state.index) this.#decisions.propose({ kind: 'indexRaise', above });
+    const agents = [{ ...mover.agent, step, marks: { sealedFor: move } }];
+    this.#propose(work, { kind: 'agentsRestore', id: originOf(move), above, code: mover.code, agents });
+  }
+
+  #copy(work: Work, epoch: number): void {
+    const onStored = this.#then<{ next: number; isStored: boolean }>(work, ({ next, isStored }) => {
+      if (next > work.furthest || isStored) work.progressMs = this.#context.nowMs;
+      if (next === work.next) this.#pause(work);
+      Object.assign(work, { next, isStored, furthest: Math.max(next, work.furthest) });
+    });
+    work.ends.copyPiece(epoch, work.next, onStored);
+  }
+
+  /** Tells the site how the move was decided, and deletes home's copy if it is the spare one. */
+  #end(work: Work, site: Site | undefined): void {
+    const { id: move, agent: name, phase, direction } = work.move;
+    const runs = (phase === 'switching') === (direction === 'out');
+    const intent = site && this.#intentOf(work, site, () => ({ kind: 'moveEnd', name, move, runs }));
+    const isOpen = site !== undefined && (intent?.outcome ?? 'pending') === 'pending';
+    // After a commit, home's copy stays until the site confirms that the agent runs there.
+    const isSpare = phase === 'aborting' || intent?.outcome === 'applied';
+    if (work.isBusy) return;
+    if (isSpare && sealedCopyOf(this.#state, work.move) !== undefined)
+      return this.#propose(work, { kind: 'agentDelete', agent: name });
+    if (isOpen) return;
+    const doubt = intent?.outcome === 'applied' ? undefined : (intent?.reason ?? 'the site has left, or was removed');
+    this.#propose(work, { kind: 'siteMoveEnd', move, doubt });
+  }
+
+  // ---- what moves ----
+
+  /** Aborts the move if the agent is gone. */
+  #moverOut(work: Work, step: MoveSource['step'] | undefined): Mover | undefined {
+    const record = this.#state.agents.get(work.move.agent);
+    const code = record && restoredCodeOf(this.#state, record);
+    if (record === undefined || code === undefined) return void this.#abort(work, 'the agent is gone');
+    return { agent: { ...restoredAgentOf(record, step), together: undefined }, code };
+  }
+
+  /**
+   * The agent as it left home, with home's own code under the number that the checkpoint has for it. After an upgrade at
+   * the site, the agent requires the image of that code.
+   */
+  #moverIn(work: Work, { version, homeVersion }: Omit<MoveSource, 'step'>): Mover | undefined {
+    const { type: name = '', moved } = this.#state.sites.ofAgent(work.move.agent)?.agent ?? {};
+    const type = this.#state.types.get(name);
+    const code = restoredCodeOf(this.#state, { type: name, version: homeVersion });
+    if (moved === undefined || type === undefined || code === undefined)
+      return void this.#abort(work, 'home no longer has its code');
+    const left = { version: moved.version, capabilities: moved.agent.capabilities };
+    const capabilities = capabilitiesAt(type, left, homeVersion);
+    return { agent: { ...moved.agent, capabilities }, code: { ...code, version } };
+  }
+
+  /** Finds home's version of the code that the site reports. Home runs no code of a site, so it aborts without one. */
+  #versionsOf(work: Work, code: unknown): Omit<MoveSource, 'step'> | undefined {
+    const type = this.#state.types.get(this.#state.sites.ofAgent(work.move.agent)?.agent.type ?? '');
+    const theirs = code as TypeCode;
+    const isSame = (own: TypeCode): boolean => isSameCode(own, theirs) && own.interpreter === theirs.interpreter;
+    const version = isObject(code) && isIndex(code.version) ? Number(code.version) : 0;
+    const homeVersion = type !== undefined && version > 0 ? versionWith(type, isSame) : undefined;
+    if (homeVersion !== undefined) return { version, homeVersion };
+    return void this.#abort(work, 'it runs other code at the site than home has; upgrade its type at home first');
+  }
+
+  // ---- single steps ----
+
+  /** The intent of the present phase, which is queued if home's log does not have it yet. */
+  #intentOf(work: Work, site: Site, orderOf: () => MoveOrder | undefined): IntentView | undefined {
+    // No user's key has this form.
+    const request = `~move:${work.move.id}:${work.move.phase}`;
+    work.intent = intentsOf(site).find((intent) => intent.request === request) ?? work.intent;
+    // The log would refuse the intent again and again while the queue of a cut line is full.
+    const order = work.intent === undefined && site.pending.length < siteLimits.pendingMax ? orderOf() : undefined;
+    const origin = this.#context.start;
+    if (order !== undefined) this.#propose(work, { kind: 'intentAccept', site: site.name, order, origin, request });
+    return work.intent;
+  }
+
+  /** Aborts the move if the site has refused the intent. */
+  #isApplied(work: Work, site: Site, orderOf: () => MoveOrder | undefined): boolean {
+    const { outcome = 'pending', reason = '' } = this.#intentOf(work, site, orderOf) ?? {};
+    if (outcome !== 'pending' && outcome !== 'applied') this.#abort(work, reason);
+    return outcome === 'applied';
+  }
+
+  /** Makes the work wait for an outcome. An error aborts the move, or leads to another attempt. */
+  #then<T>(work: Work, onResult: (result: T) => void): Reply<T> {
+    work.isBusy = true;
+    return (outcome) => {
+      if (this.#works.get(work.move.id) !== work) return;
+      work.isBusy = false;
+      if (outcome.ok) return onResult(outcome.result);
+      this.#pause(work);
+      if (final.has(outcome.error.code)) this.#abort(work, reasonOf(outcome.error));
+    };
+  }
+
+  #pause(work: Work): void {
+    work.notBeforeMs = this.#context.nowMs + this.#context.settings.tickMs;
+  }
+
+  #propose(work: Work, draft: Draft): void {
+    const done = this.#then<undefined>(work, () => {});
+    this.#decisions.propose(draft, (result) => done(result.ok ? { ok: true, result: undefined } : result));
+  }
+
+  #abort({ move }: Work, reason: string): void {
+    if (!isUndecided(move)) return;
+    this.#decisions.proposeOnce('siteMoveAbort', String(move.id), { kind: 'siteMoveAbort', move: move.id, reason });
+  }
+}

@@ -1,0 +1,35 @@
+import { isInbox } from '../../../core/hub/inbox-name.ts';
+import { needsBlobs } from '../../../core/model/flows/blob-references.ts';
+import { isOfBlobs } from '../../../core/model/flows/blob-shards.ts';
+import { nodeCodeOf } from '../../../core/model/flows/node-code.ts';
+import { isAway } from '../../../core/state-machine/appliers/rollout-apply.ts';
+import type { AgentRecord, ClusterState } from '../../../core/state-machine/cluster-state.ts';
+import { isPaused } from '../../../core/state-machine/pauses.ts';
+
+export const ofGroup = (group: string): string =>
+  `it belongs to the group ${group}, which would replace it; scale groups on both sides instead`;
+
+/** Why an agent cannot move to another cluster; undefined when it can. */
+export function whyImmovable(state: ClusterState, agent: AgentRecord): string | undefined {
+  const { types } = state;
+  const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
+  if (isPaused(state, agent)) return 'it is paused after its restore; resume it first';
+  if (isInbox(id)) return "it is a container's inbox";
+  if (isOfBlobs(id)) return "it keeps this cluster's blobs";
+  if (nodeCodeOf(types.get(agent.type)?.source ?? '') === 'flows')
+    return 'it keeps runs of flows, whose code, values and callers stay in this cluster; deploy the flows on the other side';
+  if (remote !== undefined) return 'it is remote: its code is in a container that has registered with this cluster';
+  if (group !== undefined) return ofGroup(group.name);
+  const code = types.get(agent.type);
+  if ([code, ...(code?.others ?? [])].some((version) => needsBlobs(version?.source ?? '')))
+    return 'its code is kept as a blob, which another cluster cannot read';
+  if (partition === 'autonomous')
+    return 'it is autonomous: nodes that are cut off may run a branch of it, which no seal reaches';
+  if (topics.length > 0) return 'it subscribes to topics, which do not reach another cluster; remove them first';
+  if (active === undefined || arrival !== undefined) return 'it has not run yet';
+  const isUpgrading = types.get(agent.type)?.rollout !== undefined || upgrade?.settled === false;
+  if (isUpgrading) return 'its type is being upgraded; move it afterwards';
+  // An agent that answers has converted its state. A sealed one runs no code, so it could not do that later.
+  const mayNeedOtherCode = (writtenBy ?? agent.firstWrittenBy) !== undefined && isAway(state, agent);
+  return mayNeedOtherCode ? 'a rollout has ended without it; move it once it answers again' : undefined;
+}

@@ -1,0 +1,14 @@
+import type { Home } from '../../../core/model/sites/home.ts';
+import type { Applied } from '../../../core/state-machine/applied.ts';
+import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
+import type { Draft } from '../../../core/state-machine/command.ts';
+
+/** What an order is applied to. */
+export interface OrderScope {
+  state: ClusterState;
+  home: Home;
+  /** The site's built-in code of the type that the order names. */
+  builtin: string | undefined;
+  /** Applies an ordinary command within the intent's log entry. */
+  run(command: Draft): Applied;
+}

@@ -1,0 +1,120 @@
+import { Type } from 'typebox';
+import type { AgentView } from '../../core/interface/operation.ts';
+import type { RestoreStatus } from '../../core/interface/restore-operations.ts';
+import { invitationLimits } from '../../core/model/access/invitation.ts';
+import { restoreLimits } from '../../core/model/backup/restore.ts';
+import { limits } from '../../core/model/settings.ts';
+import type { Receipt } from '../../core/model/sites/account.ts';
+import type { HomeView } from '../../core/model/sites/home.ts';
+import type { IntentView } from '../../core/model/sites/intent.ts';
+import type { SiteKey, SiteView } from '../../core/model/sites/site.ts';
+import type { Fields } from '../../core/primitives/plain-json.ts';
+import { defineOperation } from '../../kernel/operation.ts';
+import { flag, Id, optional, text, textUpTo, typed, whole } from '../../kernel/schema.ts';
+import {
+  AccountSchema,
+  Addresses,
+  AllowanceChanges,
+  Call,
+  Credentials,
+  HomeContact,
+  Invitation,
+  Key,
+  Sha256,
+  SiteName,
+  Tie,
+  UserOrder,
+  upTo,
+  worded,
+} from './schemas.ts';
+
+const site = SiteName;
+const ttlMs = upTo(limits.taskTtlMsMax, 1);
+/** `agents`: those that stay at the site, as its owner's. */
+const Parted = Type.Object({ site: text(), agents: Type.Array(text()) });
+
+/** The routes are in `http/`, since their answers are computed from these outputs. */
+export const operations = {
+  // At home.
+  /** Replaces an unused invitation of the same name. `validMs` is a duration, so that only the leader's clock counts. */
+  siteInvite: defineOperation({
+    kind: 'command',
+    input: {
+      invitation: Invitation,
+      validMs: worded(upTo(invitationLimits.validMsMax, 1), 'duration: at most a year'),
+    },
+    output: typed<SiteView>(),
+  }),
+  siteKey: defineOperation({ kind: 'query', input: { id: Id }, output: typed<SiteKey>() }),
+  /** Pins the site to a key. The same key may repeat this. `checksOnly` changes nothing. */
+  siteRedeem: defineOperation({
+    kind: 'command',
+    input: { id: Id, secretHash: Sha256, publicKey: Key, checksOnly: optional(flag()) },
+    output: Type.Object({ site: text(), cluster: text() }),
+  }),
+  sites: defineOperation({ kind: 'query', input: {}, output: typed<SiteView[]>() }),
+  site: defineOperation({ kind: 'query', input: { site }, output: typed<SiteView>() }),
+  /** Answered once home's log has the intent, also while the line is cut. */
+  siteOrder: defineOperation({
+    kind: 'command',
+    input: { site, request: optional(textUpTo(256)), contentHash: optional(Type.Integer()), order: UserOrder },
+    output: typed<{ intent: IntentView }>(),
+  }),
+  /** Removes a site or its invitation. */
+  siteRemove: defineOperation({ kind: 'command', input: { site }, output: Parted }),
+  /**
+   * Moves an agent to a site or, without `site`, home. Answered when the move has ended, or within 10 s; with `wait`
+   * false, as soon as it has begun.
+   */
+  siteMove: defineOperation({
+    kind: 'command',
+    input: { agent: Id, site: optional(site), wait: optional(flag()) },
+    output: typed<{ agent: AgentView }>(),
+  }),
+  /**
+   * Sends a request to the site's leader, again if it may be lost. `attempt` counts from 1: the entry node wants to be
+   * told if this attempt does not leave home. `name`: the agent's name in the request. The caller has to check `value`,
+   * which is as the site sent it.
+   */
+  siteCall: defineOperation({
+    kind: 'call',
+    runsOn: 'target',
+    isUrgent: true,
+    input: { site, call: Call, ttlMs, attempt: optional(whole()), name: optional(text()) },
+    output: typed<{ value: Fields }>(),
+  }),
+  /**
+   * From the node that holds a link to the leader: what the site has sent. `replaces`: the site's `linkVersion` when that
+   * node accepted the link. The end `replaced` says that the link is not the site's present one.
+   */
+  siteAccount: defineOperation({
+    kind: 'call',
+    isUrgent: true,
+    input: { siteId: Id, node: Id, link: textUpTo(512), replaces: textUpTo(512), ttlMs, account: AccountSchema },
+    output: typed<{ receipt: Receipt } | { end: 'replaced' | 'removed' }>(),
+  }),
+  siteLeft: defineOperation({ kind: 'call', input: { siteId: Id }, output: Type.Object({}) }),
+
+  // At a site.
+  homeJoin: defineOperation({
+    kind: 'command',
+    input: { home: HomeContact, allow: optional(AllowanceChanges) },
+    output: typed<HomeView>(),
+  }),
+  /** With `siteId`, it is refused when the site has another home by then. */
+  homeAddresses: defineOperation({
+    kind: 'command',
+    input: { addresses: Addresses, credentials: optional(Credentials), siteId: optional(Id) },
+    output: typed<HomeView>(),
+  }),
+  home: defineOperation({ kind: 'query', input: {}, output: typed<HomeView>() }),
+  homeAllow: defineOperation({ kind: 'command', input: { allow: AllowanceChanges }, output: typed<HomeView>() }),
+  homeLeave: defineOperation({ kind: 'command', input: {}, output: Parted }),
+
+  /** Lets a restored cluster take over the sites of its backup, or its link to a home. */
+  restoreTies: defineOperation({
+    kind: 'command',
+    input: { id: Id, ties: Type.Array(Tie, { maxItems: restoreLimits.recordsMax }) },
+    output: typed<RestoreStatus>(),
+  }),
+};

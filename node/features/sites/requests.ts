@@ -1,0 +1,204 @@
+import type { Serial } from '../../../consensus/sessions.ts';
+import type { Context } from '../../core/interface/context.ts';
+import type { Done, OperationOf } from '../../core/interface/operation.ts';
+import { type OperationType } from '../../core/interface/operation.ts';
+import type { Decisions } from '../../core/log/decisions.ts';
+import { errors, refusal, toErrorBody } from '../../core/model/errors.ts';
+import { needsBlobs } from '../../core/model/flows/blob-references.ts';
+import { type HomeView } from '../../core/model/sites/home.ts';
+import type { Order } from '../../core/model/sites/intent.ts';
+import { isJoined, type Site, type SiteKey, type SiteView, stateOfSite } from '../../core/model/sites/site.ts';
+import { hasCode, runtimeOf } from '../../core/model/type-capability.ts';
+import { conclude, refuseInLog } from '../../core/requests/conclusion.ts';
+import { homeLine } from '../../core/requests/sites/site-agent-views.ts';
+import { withNotice } from '../../core/requests/sites/site-route.ts';
+import { type Result } from '../../core/state-machine/applied.ts';
+import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
+import type { Draft } from '../../core/state-machine/command.ts';
+import { nameOf } from '../../core/state-machine/member-name.ts';
+import { atSite } from '../../core/state-machine/sites/site-names.ts';
+import type { NodeId } from '../../core/wire/message.ts';
+import { type AgentServices } from '../../kernel/module.ts';
+import type { Sites } from './link/sites.ts';
+import { intentsOf, redeemable } from './log/site-apply.ts';
+import { whyNotTakeOver, withoutOwners } from './log/ties.ts';
+
+type Input<T extends OperationType> = Omit<OperationOf<T>, 'type'>;
+
+/** The parts of a node that the operations about sites need. */
+export interface SiteParts {
+  context: Context;
+  decisions: Decisions;
+  sites: Sites;
+}
+
+function siteView({ context, decisions, sites }: SiteParts, site: Site): SiteView {
+  const { name, id, cluster, invitedBy, expiresMs, sinceMs, link, status, pending } = site;
+  return {
+    name,
+    id,
+    cluster,
+    invitedBy,
+    expiresMs,
+    state: stateOfSite(site, context.wallMs),
+    sinceMs,
+    via: link && nameOf(decisions.state, link.node),
+    status,
+    load: link && sites.accounts.loadOf(site),
+    pending: pending.length,
+    intents: intentsOf(site),
+  };
+}
+
+/** The sites by name. Only the view of a single site has its intents. */
+export const siteViews = (at: SiteParts): SiteView[] =>
+  [...at.decisions.state.sites.values()]
+    .map((site) => ({ ...siteView(at, site), intents: [] }))
+    .sort((a, b) => (a.name < b.name ? -1 : 1));
+
+export function readSite(at: SiteParts, name: string): SiteView | undefined {
+  const site = at.decisions.state.sites.get(name);
+  return site && siteView(at, site);
+}
+
+export function siteKey({ context, decisions }: SiteParts, id: string): SiteKey {
+  const { sites } = decisions.state;
+  const site = sites.withId(id) ?? sites.removedWithId(id);
+  const keys = site && { site: site.name, homeKey: site.homeKey, relay: site.relay, publicKey: site.publicKey };
+  return { cluster: site?.homeCluster ?? context.out.cluster, nowMs: context.wallMs, ...keys };
+}
+
+/** Anybody who reaches a node can cause this, so only a valid first use writes to the log. */
+export function redeemSiteInvitation(
+  { context, decisions }: SiteParts,
+  { id, secretHash, publicKey, checksOnly }: Input<'siteRedeem'>,
+  by: Serial,
+  done: Done<'siteRedeem'>,
+): void {
+  const redemption = { id, secretHash, publicKey };
+  decisions.read((leads) => {
+    if (!leads) return done(refusal(errors.notLeader({ leader: '' })));
+    const site = redeemable(decisions.state, redemption, context.wallMs);
+    if ('code' in site) return done(refusal(site));
+    const joined = { ok: true as const, result: { site: site.name, cluster: context.out.cluster } };
+    if (checksOnly || site.publicKey !== undefined) return done(joined);
+    decisions.propose({ kind: 'siteRedeem', ...redemption, by }, (result) => done(result.ok ? joined : result));
+  });
+}
+
+/** An order that names a type without code gets home's code of it, if home has the type. */
+function withCode({ types }: ClusterState, order: Order): Order {
+  if ((order.kind !== 'deploy' && order.kind !== 'upgrade') || hasCode(order)) return order;
+  const type = types.get(order.agentType);
+  if (type === undefined) return order;
+  const code = { ...(type.source !== '' && { source: type.source }), ...runtimeOf(type) };
+  return { ...order, ...code, ...(order.kind === 'deploy' && { isFallback: true }) };
+}
+
+/**
+ * The moving agent that a new intent would delete. The site would drop its own copy alone: the agent would live on at
+ * home, or be left there sealed.
+ */
+function movingAgentOf({ sites, siteMoves }: ClusterState, { site: name, order, request }: Input<'siteOrder'>) {
+  const site = sites.get(name);
+  if (site === undefined || order.kind !== 'delete') return undefined;
+  const isRepeated = request !== undefined && intentsOf(site).some((intent) => intent.request === request);
+  const isGroup = order.isAgent !== true && site.status?.groups.some(({ group }) => group === order.name) === true;
+  return isRepeated || isGroup
+    ? undefined
+    : siteMoves.openOf(order.name).find(({ siteId }) => siteId === site.id)?.agent;
+}
+
+export function orderAtSite(
+  { context, decisions }: SiteParts,
+  operation: Input<'siteOrder'>,
+  by: Serial,
+  done: Done<'siteOrder'>,
+): void {
+  const { site, order: asked, request, contentHash } = operation;
+  const { state } = decisions;
+  const order = withCode(state, asked);
+  if ('source' in order && needsBlobs(order.source ?? '')) {
+    const reason =
+      'flows, and code above 256 KiB, are kept as blobs, which a site cannot read; deploy them at the site itself';
+    return refuseInLog(decisions, errors.commandInvalid({ reason }), by, done);
+  }
+  const agent = movingAgentOf(state, operation);
+  // The refusal is logged, so that a repeated command gets the outcome of its first copy.
+  const draft: Draft =
+    agent === undefined
+      ? { kind: 'intentAccept', site, order, origin: context.start, request, contentHash, by }
+      : { kind: 'outcome', error: toErrorBody(errors.agentSealed({ agent })), by };
+  decisions.propose(draft, (result) => {
+    if (!result.ok) return done(result);
+    const known = state.sites.get(site);
+    const intent = (known ? intentsOf(known) : []).find((each) =>
+      request === undefined ? each.index === result.index : each.request === request,
+    );
+    done(intent ? { ok: true, result: { intent } } : refusal(errors.outcomeUnknown({ what: 'intent' })));
+  });
+}
+
+/** A site that has left or was removed can still open links, and must not write to the log by them. */
+export function noteSiteLeft({ decisions }: SiteParts, siteId: string, done: Done<'siteLeft'>): void {
+  const site = decisions.state.sites.withId(siteId);
+  if (site === undefined || !isJoined(site)) return done({ ok: true, result: {} });
+  decisions.propose({ kind: 'siteLeft', siteId }, (result) => done(result.ok ? { ok: true, result: {} } : result));
+}
+
+/** The node that holds a site's link. A call that may have been sent waits for a link; a new one is refused here. */
+export function linkNodeOf({ context, decisions }: SiteParts, site: string, tries: number): NodeId | undefined {
+  return decisions.state.sites.get(site)?.link?.node ?? (tries === 0 ? context.self : undefined);
+}
+
+export function callSite(at: SiteParts, operation: OperationOf<'siteCall'>, request: string, done: Done<'siteCall'>) {
+  const { name, attempt } = operation;
+  // An entry node that lags behind the log may not know that the name means another agent now.
+  if (name !== undefined && attempt !== undefined && atSite(at.decisions.state, name)?.site.name !== operation.site)
+    return done(withNotice({ is: 'unlinked', attempt }));
+  const site = at.decisions.state.sites.get(operation.site);
+  // Only the entry node knows that no earlier attempt has reached the site.
+  const isEntryNode = request.startsWith(`${at.context.start}-`);
+  if (!isEntryNode || site?.link !== undefined) return at.sites.links.call(request, operation, done);
+  if (site === undefined) return done(refusal(errors.remoteSiteUnknown({ site: operation.site })));
+  done(refusal(errors.siteUnreachable({ site: site.name, sinceMs: site.sinceMs })));
+}
+
+/** Undefined in a cluster that is no site. */
+export function readHome({ decisions, sites }: SiteParts): HomeView | undefined {
+  const { record, agents, lastEvent, eventsFrom } = decisions.state.home;
+  const line = homeLine(decisions);
+  if (record === undefined || line === undefined) return undefined;
+  const { siteId, addresses, allow, cursor } = record;
+  const eventsWaiting = lastEvent + 1 - eventsFrom;
+  return {
+    ...line,
+    siteId,
+    addresses,
+    allow,
+    cursor,
+    agents: [...agents],
+    eventsWaiting,
+    lastError: sites.home.lastError,
+  };
+}
+
+/** The commands that may take a name which a tie needs. */
+const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
+
+export function takeOverTies(
+  { decisions }: SiteParts,
+  restores: AgentServices['restores'],
+  { id, ties }: Input<'restoreTies'>,
+  by: Serial,
+  done: Done<'restoreTies'>,
+): void {
+  const onResult = (result: Result): void => done(result.ok ? { ok: true, result: restores.status() } : result);
+  const interferes = ({ kind }: Draft): boolean => takingNames.has(kind);
+  restores.afterProposed(interferes, by, onResult, () => {
+    const reason = whyNotTakeOver(decisions.state, ties);
+    if (reason !== undefined) return conclude(decisions, errors.restoreRefused({ reason }), by, onResult);
+    const left = ties.map((tie) => withoutOwners(decisions.state, tie));
+    decisions.propose({ kind: 'restoreTies', id, ties: left, by }, onResult);
+  });
+}

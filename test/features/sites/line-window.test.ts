@@ -1,0 +1,21 @@
+import { expect, test } from 'vitest';
+import { siteLimits } from '../../../node/core/model/sites/limits.ts';
+import { LineWindow } from '../../../node/features/sites/link/line-window.ts';
+
+test('a window grows to a second of a fast line, and shrinks to a second of a slow one', () => {
+  const clock = { nowMs: 0 };
+  const window = new LineWindow(clock);
+  /** Fills the window three times, and returns what it took beyond its minimum the last time. */
+  const grownBytesAt = (bytesPerMs: number): number => {
+    let bytes = 0;
+    for (let round = 0; round < 3; round++) {
+      for (bytes = 0; window.isOpen; bytes += 1_000) window.onSent(1_000);
+      window.onProbeSent();
+      clock.nowMs += bytes / bytesPerMs;
+      window.onReply();
+    }
+    return bytes - siteLimits.windowBytesMin;
+  };
+  expect(grownBytesAt(5_000) / 1e6).toBeCloseTo(5);
+  expect(grownBytesAt(250) / 1e6).toBeCloseTo(0.25);
+});

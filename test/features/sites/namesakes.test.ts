@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest';
+import type { SiteMove } from '../../../node/core/model/sites/move.ts';
+import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import { whyMisaddressed } from '../../../node/features/sites/link/move-controller.ts';
+
+test.each([
+  ['an older copy, as after a restore', true, {}, []],
+  ['a sealed copy', false, { sealedFor: 1 }, []],
+  ['an agent whose move has not ended', false, {}, [{}]],
+  ['no record', false, undefined, []],
+])("home has %s under the name of a site's agent, which is a namesake: %s", (_, isNamesake, record, moves) => {
+  const state = {
+    sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => undefined },
+    agents: new Map(record && [['x', record]]),
+    siteMoves: { openOf: () => moves },
+  } as unknown as ClusterState;
+  expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
+});
+
+test.each([
+  ['us-1', true],
+  ['eu-1', false],
+])('an agent at eu-1 whose name at home means an agent at %s has a namesake: %s', (name, isNamesake) => {
+  const state = {
+    sites: { get: () => ({ status: { agents: [{ id: 'x' }] } }), ofAgent: () => ({ site: { name } }) },
+    agents: new Map(),
+    siteMoves: { openOf: () => [] },
+  } as unknown as ClusterState;
+  expect(whyMisaddressed(state, { site: 'eu-1' } as SiteMove, ['x']) !== undefined).toBe(isNamesake);
+});
