@@ -16,7 +16,7 @@ const kernel = '^node/(core|kernel)/';
 const outerParts = '^node/features/[^/]+/(cli|host|http)(\\.ts$|/)';
 const featureModules = { path: '^node/features/', pathNot: outerParts };
 const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
-const hostParts = '^node/(runtime/|features/[^/]+/host[./])';
+const hostParts = '^node/(runtime/|host/|features/[^/]+/host[./])';
 const httpParts = '^node/(api/|http/|features/[^/]+/http[./])';
 /** What every host of the core may know. */
 const pure = '^node/(kernel/|modules\\.ts$|features/[^/]+/(?!(cli|host|http)[./]))';
@@ -193,8 +193,11 @@ module.exports = {
     {
       name: 'effects-know-no-other-host',
       severity: 'error',
-      from: { path: '^node/features/[^/]+/host[./]' },
-      to: { path: ours, pathNot: [hostParts, pure, '^node/(core|lib|outgoing)/'] },
+      from: { path: '^node/(host/|features/[^/]+/host[./])' },
+      to: {
+        path: ours,
+        pathNot: [hostParts, pure, '^node/(environment|[^/]+-settings)\\.ts$', '^node/(core|lib|outgoing)/'],
+      },
     },
     {
       name: 'routes-know-no-other-host',

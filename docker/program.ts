@@ -45,7 +45,7 @@ const notForNodes: ReadonlySet<string> = new Set([
  */
 function isForNodes(path: string): boolean {
   if (path.startsWith('native/')) return path.startsWith('native/linux-');
-  return !path.endsWith('.map') && !/^(types|python)\//.test(path) && !notForNodes.has(path);
+  return !path.endsWith('.map') && !/^(chunks|types|python)\//.test(path) && !notForNodes.has(path);
 }
 
 /** Lists the program's files and finds its hash: the one that the build recorded, else a hash of all contents. */

@@ -31,10 +31,10 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
-import { LinksOnDemand } from './features/sites/host/links-on-demand.ts';
 import { tokens } from './features/tokens/module.ts';
 import { gatewayBypassIn } from './flows/model/gateway-bypass.ts';
 import type { BlobStore } from './flows/model/value.ts';
+import { createHostParts } from './host/features.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { modules } from './modules.ts';
@@ -89,7 +89,6 @@ import { answerWithinMs, cloudEventOf, deliver, type Receiver } from './runtime/
 import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import type { WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { TypeProcesses } from './runtime/worker-process/type-processes.ts';
-import { sitePortRefused } from './site-settings.ts';
 import type { Loader } from './start/loader.ts';
 import { extraStopMs, stopSettingsOf } from './stop-settings.ts';
 import { loadStrategies } from './strategy-modules.ts';
@@ -135,7 +134,7 @@ let isStarted = false;
 let endCode: number | undefined;
 let runner: Runner | undefined;
 let registrantCalls: RegistrantCalls;
-let links: LinksOnDemand;
+let features: ReturnType<typeof createHostParts>;
 let discovery: Discovery | undefined;
 let api: ApiListener;
 let tracing: Tracing | undefined;
@@ -472,7 +471,7 @@ function createHost(
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),
     serveCall: (call, ttlMs) => serveCall(api.routes(), call, ttlMs),
-    runLinkEffect: (effect) => links.run(effect),
+    moduleEffects: features.effects,
     spans: tracing?.spans,
     onExit: exit,
     onStoreFailure: (error) => fail(error, log),
@@ -494,27 +493,11 @@ function createRegistrantCalls(environment: Environment, { transport }: Parts, h
   });
 }
 
-function createLinks(
-  { siteLinks, dnsServers, outgoingVariables }: Environment,
-  host: () => LiveHost,
-  log: Logger,
-): LinksOnDemand {
-  return new LinksOnDemand({
-    load: () => loader.importModule('./links.mjs'),
-    host,
-    proxyVariables: outgoingVariables,
-    isInContainer: siteLinks.isInContainer,
-    lookup: dnsServers.length > 0 ? namesAt(dnsServers).lookup : undefined,
-    log: (level, text) => log[level](text),
-  });
-}
-
-/** Listens on the port of the API, and on that for sites. */
-async function listen({ adminHost, adminPort, siteLinks }: Environment): Promise<void> {
-  links.shareWith(api.server);
+/** Listens on the port of the API, and on those of features. */
+async function listen({ adminHost, adminPort }: Environment): Promise<void> {
+  for (const part of features.parts) part.attach?.(api.server);
   await api.listen(adminHost, adminPort);
-  if (siteLinks.listen === undefined) return;
-  await links.listen(siteLinks.listen).catch((error: Error) => Promise.reject(sitePortRefused(error)));
+  for (const part of features.parts) await part.listen?.();
 }
 
 function createDiscovery({ discovery: settings }: Environment, host: LiveHost): Discovery | undefined {
@@ -624,7 +607,7 @@ function warnOfEvenVoters({ voters }: Environment, log: Logger): void {
   );
 }
 
-/** Measures each second what the node uses, for the node itself and for V8. The same timer serves the log of waits, and links. */
+/** Measures each second what the node uses, for the node itself and for V8. The same timer serves the log of waits, and features. */
 function watchLoad(host: LiveHost): void {
   const probe = new LoadProbe();
   const memory = new MemoryReturn();
@@ -634,7 +617,7 @@ function watchLoad(host: LiveHost): void {
     host.dispatch({ type: 'load', sample: { ...probe.sample(agentsUse), loopDelayMs, engineDown: isEngineDown } });
     // A node that is starved of processor time also shows little use of it, but must not count as idle.
     memory.sample(loopDelayMs > starvedMs ? 1 : probe.ownCpu);
-    void links.follow();
+    for (const part of features.parts) part.everySecond?.();
     flows.follow();
     gateway.follow(flows.isInUse);
     prefetchCode(host.node);
@@ -688,7 +671,7 @@ function servicesForApi(
     blobs,
     schedules: () => loader.importModule('./schedules.mjs'),
     discovery,
-    siteTransport: links,
+    ...features.services,
     callContainer: (url, call) => registrantCalls.client.request(url, call),
     startSpan: tracing?.startRequest,
     reports,
@@ -749,7 +732,7 @@ function shutDown({ dataDirectory }: Environment, host: LiveHost, code: number, 
   endCode ??= code;
   const over = [host.stop(), api.close().finally(tracing?.stop), removeRunningNote(dataDirectory)];
   if (code === exitCodes.damaged) over.push(noteRefusal(dataDirectory, reason));
-  void Promise.allSettled([links.stop(), ...over]).then(() => process.exit(endCode));
+  void Promise.allSettled([...features.parts.map((part) => part.stop?.()), ...over]).then(() => process.exit(endCode));
 }
 
 async function run(environment: Environment, log: Logger): Promise<void> {
@@ -779,7 +762,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   const exit: Exit = (code, reason) => shutDown(environment, host, code, reason);
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
-  links = createLinks(environment, () => host, log);
+  features = createHostParts({ environment, host: () => host, log, importModule: loader.importModule });
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
   gateway = createGateway(environment, parts, () => host, log);
   codeFiles = new CodeFiles(join(environment.dataDirectory, 'blobs', 'code'), blobs);

@@ -186,6 +186,7 @@ async function extend(server: FastifyInstance, extension: Extension, api: Api, l
   await server.register((scope) =>
     extension(scope, {
       apiFor: (request, reply) => apiFor(api, request, reply),
+      problemOf,
       isNative: (method, path) => methods.at(path).includes(method),
       log,
     }),

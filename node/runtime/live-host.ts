@@ -4,6 +4,7 @@ import { decode, encode, wireVersion, wireVersionOf } from '../core/interface/co
 import {
   type Effect,
   type EffectOf,
+  type ModuleEffectType,
   passesWrites,
   precedenceOf,
   type Report,
@@ -37,8 +38,8 @@ export interface LiveHostInit {
   probeRegistrant?(registrant: Registrant): Promise<ReachFailure | undefined>;
   /** Answers another node's request from this node's HTTP API, within the time; never rejects. */
   serveCall?(call: CallRequest, ttlMs: number): Promise<Outcome<'nodeCall'>>;
-  /** Carries out an effect on a link between home and a site. */
-  runLinkEffect?(effect: EffectOf<'dialHome' | 'sendFrame' | 'closeLink'>): void;
+  /** Carry out the effects of modules. */
+  moduleEffects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** Records the spans of traced work; undefined while tracing is off. */
   spans?: Pick<NodeSpans, 'onEvent' | 'onEffect'> | undefined;
   /** The node has ended or cannot go on. No other callback follows. */
@@ -385,10 +386,6 @@ export class LiveHost {
         return void this.#probe(effect.registrant);
       case 'serveCall':
         return void this.#serve(effect);
-      case 'dialHome':
-      case 'sendFrame':
-      case 'closeLink':
-        return this.#init.runLinkEffect?.(effect);
       case 'exit':
         return this.#exit(effect.code, effect.reason);
       case 'persist':
@@ -396,6 +393,8 @@ export class LiveHost {
       case 'startSpan':
       case 'endSpan':
         return;
+      default:
+        return this.#init.moduleEffects?.[effect.type]?.(effect as never);
     }
   }
 

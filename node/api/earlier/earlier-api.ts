@@ -1,7 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import project from '../../../package.json' with { type: 'json' };
-import { problemOf } from '../json/problem.ts';
 import { type Caller, isAllowed, roleOf } from '../routes/access.ts';
 import { type Api, base } from '../routes/route.ts';
 import { checkToken, tokenIn } from './account-token.ts';
@@ -74,7 +73,7 @@ function register(server: FastifyInstance, route: EarlierRoute, { apiFor }: Exte
 }
 
 /** Converts any error. The earlier system had no statuses for conflicts and unfit places, and answered 400. */
-function refusalOf(error: unknown): Refusal {
+function refusalOf(error: unknown, { problemOf }: ExtensionServices): Refusal {
   if (error instanceof Refusal) return error;
   const { status, headers, body } = problemOf(error);
   const retryAfterS = headers['retry-after'] === undefined ? undefined : Number(headers['retry-after']);
@@ -90,7 +89,7 @@ export const earlierApi: Extension = async (server, services) => {
     isUtf8(bytes) ? done(null, bytes.toString()) : done(new Refusal(400, 'The body is not valid UTF-8.')),
   );
   server.setErrorHandler((error, { method, routeOptions }, reply) => {
-    const { status, body, message, retryAfterS } = refusalOf(error);
+    const { status, body, message, retryAfterS } = refusalOf(error, services);
     if (status === 500 && !(error instanceof Refusal))
       services.log('a request failed', { method, path: routeOptions.url, message });
     if (status === 401) reply.header('www-authenticate', 'Bearer');

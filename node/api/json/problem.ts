@@ -1,6 +1,6 @@
 import { STATUS_CODES } from 'node:http';
 import type { Static } from 'typebox';
-import { ConclaveError, type ErrorBody, errors, toErrorBody } from '../../core/model/errors.ts';
+import { type ConclaveError, type ErrorBody, errors } from '../../core/model/errors.ts';
 import { modules } from '../../modules.ts';
 import type { ProblemAnswer } from './answers.ts';
 import { snakeKeys } from './report-json.ts';
@@ -28,8 +28,9 @@ export interface Problem {
 
 /** Returns the response for any thrown error. Errors that are missing in the table of errors become `internal`. */
 export function problemOf(error: unknown, bytesMax = bodyBytesMax): Problem {
-  const known = error instanceof ConclaveError ? error : fromFramework(error as FrameworkError, bytesMax);
-  return asProblem(toErrorBody(known));
+  // Each bundle has a class of its own, so `instanceof` would miss the errors of an extension.
+  const isKnown = (error as Error | undefined)?.name === 'ConclaveError';
+  return asProblem(isKnown ? (error as ConclaveError) : fromFramework(error as FrameworkError, bytesMax));
 }
 
 /** The error in the format of RFC 9457, for clients that accept `application/problem+json`. */

@@ -187,3 +187,6 @@ export function precedenceOf(message: Message): Precedence {
     ? 'passing'
     : 'normal';
 }
+
+/** The effects that the host's part of a feature carries out. */
+export type ModuleEffectType = 'dialHome' | 'sendFrame' | 'closeLink';

@@ -1,0 +1,29 @@
+import type { Server } from 'node:http';
+import type { Logger } from 'pino';
+import type { EffectOf, ModuleEffectType } from '../core/interface/effect.ts';
+import type { Environment } from '../environment.ts';
+import type { LiveHost } from '../runtime/live-host.ts';
+
+/** What the effects of a feature get of a live node. */
+export interface HostKernel {
+  environment: Environment;
+  /** There is none yet while the parts are created. */
+  host(): LiveHost;
+  log: Logger;
+  /** Loads a bundle beside the program, so that a node without the feature spends neither time nor memory on it. */
+  importModule<T>(url: string): Promise<T>;
+}
+
+/** The part of a feature that has sockets, files or clocks. The simulator has its own counterpart of each. */
+export interface HostPart {
+  /** Carries out the effects of the feature's module. Each type has one owner. */
+  effects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
+  /** What the feature's routes find in their `Api`. */
+  services?: object;
+  /** Called before the API listens. */
+  attach?(server: Server): void;
+  /** Opens the feature's own ports, before the node starts. */
+  listen?(): Promise<void>;
+  everySecond?(): void;
+  stop?(): Promise<void>;
+}
