@@ -43,7 +43,7 @@ const orders = {
     'requests',
   ],
   'node/flows': ['model', 'blobs', 'journal', 'hosting', 'service'],
-  'node/api': ['json', 'streams', 'metrics', 'routes', 'protocols', 'earlier'],
+  'node/api': ['json', 'streams', 'metrics', 'routes', 'protocols'],
   'node/cli': [
     'local-cluster',
     'output',

@@ -46,6 +46,8 @@ function machineName(): string {
 
 /** The settings of this node, read from the environment and checked. */
 export interface Environment extends AdminSettings {
+  /** For the variables of features, which their host parts read. */
+  read: VariableReader;
   dataDirectory: string;
   name: string;
   listen: string[];
@@ -63,8 +65,6 @@ export interface Environment extends AdminSettings {
   timeoutProfile: TimeoutProfile;
   /** Origins whose pages may use the HTTP API from a browser. */
   corsOrigins: string[];
-  /** Whether the HTTP API also has the routes of the earlier system. */
-  earlierApi: boolean;
   networkKeyFile: string | undefined;
   tokenPublicKeyFile: string;
   joinKeyFile: string | undefined;
@@ -258,9 +258,8 @@ function readCapabilities(
   return { capabilities: [...named].slice(0, capabilitiesMax - added), interpreters, containers, discovery };
 }
 
-/** Reads and checks the CONCLAVE_ variables. Throws `EnvironmentError` for the first invalid one. */
-export function readEnvironment(given: Variables): Environment {
-  const variables = plainValues(given);
+/** Functions that read one variable each. They throw `EnvironmentError` for an invalid value. */
+function readerOf(variables: Variables) {
   /** An empty variable, such as one without a value in a compose file, counts as not set. */
   const text = (name: string, otherwise: string): string => variables[name]?.trim() || otherwise;
   const list = (name: string, otherwise = ''): string[] =>
@@ -289,10 +288,21 @@ export function readEnvironment(given: Variables): Environment {
     throw new EnvironmentError(name, `is ${quoted(value)}, not one of ${known.join(', ')}`, otherwise);
   };
   const isOn = (name: string): boolean => oneOf(name, ['off', 'on'], 'off') === 'on';
+  return { text, list, needed, whole, oneOf, isOn };
+}
+
+export type VariableReader = ReturnType<typeof readerOf>;
+
+/** Reads and checks the CONCLAVE_ variables. Throws `EnvironmentError` for the first invalid one. */
+export function readEnvironment(given: Variables): Environment {
+  const variables = plainValues(given);
+  const read = readerOf(variables);
+  const { text, list, needed, whole, oneOf, isOn } = read;
   const addresses = (name: string, otherwise: string, kind: AddressKind): string[] =>
     readAddresses(name, list(name, otherwise), kind);
   const name = checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname())));
   return {
+    read,
     dataDirectory: needed('CONCLAVE_DATA', '/data'),
     name,
     listen: addresses('CONCLAVE_LISTEN', '/ip4/0.0.0.0/tcp/7000', listened),
@@ -306,7 +316,6 @@ export function readEnvironment(given: Variables): Environment {
     timeoutProfile: oneOf('CONCLAVE_TIMEOUTS', timeoutProfileNames, 'lan'),
     ...readAdmin(text, whole('CONCLAVE_ADMIN_PORT', 8000, 0, 65_535)),
     corsOrigins: readOrigins(list('CONCLAVE_CORS_ORIGINS')),
-    earlierApi: isOn('CONCLAVE_EARLIER_API'),
     ...readKeyFiles(variables, text, needed),
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),

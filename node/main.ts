@@ -5,8 +5,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type Logger, pino } from 'pino';
 import { readAgentVariables } from './agent-variables.ts';
-import type { earlierApi } from './api/earlier/earlier-api.ts';
-import type { Extension } from './api/earlier/extension.ts';
 import { reportJson } from './api/json/report-json.ts';
 import { answerLastRequests } from './api/last-requests.ts';
 import { ApiListener } from './api/listener.ts';
@@ -263,7 +261,6 @@ async function openParts(environment: Environment) {
     proofs: await proofsOf(transport.self, hostKey, joinKey),
     builtinTypes,
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
-    extension: await loadEarlierApi(environment),
     agentVariables,
     confinement,
     receiver,
@@ -286,24 +283,16 @@ async function loadTracing(environment: Environment, id: string, log: Logger): P
   });
 }
 
-/** Loads the bundle with the API of the earlier system, if it is switched on. */
-async function loadEarlierApi(environment: Environment): Promise<Extension | undefined> {
-  if (!environment.earlierApi) return undefined;
-  const bundle: { earlierApi: typeof earlierApi } = await loader.importModule('./earlier.mjs');
-  return bundle.earlierApi;
-}
-
 interface RunnerHooks {
   onReport: OnReport;
   printed(agent: string, line: string): void;
-  node(): Node | undefined;
   ask: LiveHost['ask'];
 }
 
 function createRunner(
   environment: Environment,
   parts: Parts,
-  { onReport, printed, node, ask }: RunnerHooks,
+  { onReport, printed, ask }: RunnerHooks,
   logger: Logger,
   reportEvent: ReportEvent,
 ): Runner {
@@ -352,7 +341,7 @@ function createRunner(
     remote: createRemoteRunner({
       client: registrantCalls.client,
       onReport,
-      isNeededAt: (agent, url) => node()?.isPlacedAt(agent, url) === true,
+      dialects: Object.assign({}, ...features.parts.map((part) => part.dialects?.(registrantCalls.client))),
     }),
     containers:
       containers &&
@@ -432,7 +421,7 @@ function createHost(
     store,
     keys,
     createRunner: (onReport, printed) => {
-      const hooks = { printed, node: () => host.node, ask: (operation: Operation) => host.ask(operation) };
+      const hooks = { printed, ask: (operation: Operation) => host.ask(operation) };
       const byKind = (onReport: OnReport) => createRunner(environment, parts, { ...hooks, onReport }, log, reportEvent);
       const create = (onReport: OnReport) => gateway.agents.around(byKind, onReport);
       const isOfHome = (agent: string): boolean => host.node?.isOfHome(agent) === true;
@@ -651,7 +640,7 @@ function readinessOf(host: LiveHost, rejoin: Rejoin | undefined): { ready: boole
 /** What the HTTP API needs of the node. */
 function servicesForApi(
   { name, corsOrigins }: Environment,
-  { transport, rejoin, keys, builtinTypes, certificate, extension }: Parts,
+  { transport, rejoin, keys, builtinTypes, certificate }: Parts,
   host: LiveHost,
   reports: ReportLog,
   log: Logger,
@@ -691,7 +680,6 @@ function servicesForApi(
     keys,
     corsOrigins,
     builtinTypes,
-    extension,
     pageDirectory: new URL('./web/', import.meta.url),
     log: (text, details) => log.info(details, text),
   };
@@ -744,6 +732,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   // The handlers are set before any slow step, because the first process of a container has no default handlers for
   // signals.
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => leave());
+  features = createHostParts({ environment, host: () => host, log, importModule: loader.importModule });
   warnOfEvenVoters(environment, log);
   await checkInterpreters(environment.interpreters);
   environment.join.push(...(await redeemInvitation(environment, log)));
@@ -762,7 +751,6 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   };
   const exit: Exit = (code, reason) => shutDown(environment, host, code, reason);
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
-  features = createHostParts({ environment, host: () => host, log, importModule: loader.importModule });
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
   gateway = createGateway(environment, parts, () => host, log);
   codeFiles = new CodeFiles(join(environment.dataDirectory, 'blobs', 'code'), blobs);

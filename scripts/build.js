@@ -165,7 +165,7 @@ function bundles() {
     { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...smallest },
     {
       ...program,
-      entryPoints: ['node/api/earlier/earlier-api.ts'],
+      entryPoints: ['node/features/earlier/http.ts'],
       outfile: 'dist/earlier.mjs',
       ...smallest,
     },

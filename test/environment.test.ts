@@ -1,13 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { readEnvironment } from '../node/environment.ts';
 import { EnvironmentError } from '../node/environment-error.ts';
+import { createHostParts } from '../node/host/features.ts';
+import type { HostKernel } from '../node/host/host-part.ts';
 
 const needed = { CONCLAVE_DATA: 'data', CONCLAVE_NAME: 'n', CONCLAVE_TOKEN_PUBLIC_KEY_FILE: 'key.pem' };
 const peer = '12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN';
 
 function problemWith(variables: Record<string, string>): string {
   try {
-    readEnvironment({ ...needed, ...variables });
+    createHostParts({ environment: readEnvironment({ ...needed, ...variables }) } as HostKernel);
   } catch (error) {
     expect(error).toBeInstanceOf(EnvironmentError);
     return (error as Error).message;

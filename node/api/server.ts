@@ -11,7 +11,6 @@ import { BearerCheck } from './bearer.ts';
 import { answerClientError } from './client-error.ts';
 import { commonHeaders, jsonType, type Responder } from './common-headers.ts';
 import { corsHeaders, preflightHeaders } from './cors.ts';
-import type { Extension } from './earlier/extension.ts';
 import { guard } from './guard.ts';
 import { type Credentials, createHttpServer, receiveTimeoutMs } from './http-server.ts';
 import { contentHash } from './json/content-hash.ts';
@@ -61,11 +60,24 @@ export interface ServerInit extends Responder, Pick<Api, 'ask' | 'nodeName' | 'r
   startSpan?: StartRequestSpan | undefined;
   /** The guarded client, through which the proxy calls containers. */
   callContainer: CallContainer;
-  /** The API of the earlier system, if it is switched on. */
-  extension?: Extension | undefined;
+  /** Loads the bundle with a feature's routes that bypass `allRoutes`, if one is switched on. */
+  loadExtension?: (() => Promise<{ extension: Extension }>) | undefined;
   eventStream?: Partial<EventStreamLimits>;
   taskStreams?: Partial<TaskStreamLimits>;
   runStreams?: Partial<RunStreamLimits>;
+}
+
+/** Adds routes that are not part of the node's main bundle. It runs in a scope of its own, before all other routes. */
+export type Extension = (server: FastifyInstance, services: ExtensionServices) => Promise<void>;
+
+export interface ExtensionServices {
+  log(text: string, details: Record<string, unknown>): void;
+  /** The services for one request. */
+  apiFor(request: FastifyRequest, reply: FastifyReply): Api;
+  /** The response to an error. The extension's bundle lacks the modules, which know the status of theirs. */
+  problemOf(error: unknown): Problem;
+  /** Whether the server has such a route without the extension. */
+  isNative(method: string, path: string): boolean;
 }
 
 /**
@@ -120,7 +132,7 @@ export async function createServer(init: ServerInit, httpServer?: Server): Promi
     }
     send(reply, problem);
   });
-  if (init.extension !== undefined) await extend(server, init.extension, api, init.log);
+  if (init.loadExtension !== undefined) await extend(server, await init.loadExtension(), api, init.log);
   const rawRoutes = allRoutes.filter((route) => route.takesBytes || route.ignoresBody || proxyRoutes.includes(route));
   for (const route of allRoutes) if (!rawRoutes.includes(route)) register(server, route, api, bearer);
   if (init.pageDirectory !== undefined) servePage(server, init.pageDirectory);
@@ -181,7 +193,12 @@ function servicesOf(init: ServerInit, bearer: BearerCheck): Api {
   };
 }
 
-async function extend(server: FastifyInstance, extension: Extension, api: Api, log: ServerInit['log']): Promise<void> {
+async function extend(
+  server: FastifyInstance,
+  { extension }: { extension: Extension },
+  api: Api,
+  log: ServerInit['log'],
+): Promise<void> {
   const methods = new AllowedMethods(allRoutes);
   await server.register((scope) =>
     extension(scope, {

@@ -3,11 +3,13 @@ import type { Logger } from 'pino';
 import type { EffectOf, ModuleEffectType } from '../core/interface/effect.ts';
 import type { Environment } from '../environment.ts';
 import type { LiveHost } from '../runtime/live-host.ts';
+import type { GuardedClient } from '../runtime/registrants/guarded-client.ts';
+import type { Dialects } from '../runtime/remote/dialect.ts';
 
 /** What the effects of a feature get of a live node. */
 export interface HostKernel {
   environment: Environment;
-  /** There is none yet while the parts are created. */
+  /** There is none yet while the parts are created, which is when they read and check their variables. */
   host(): LiveHost;
   log: Logger;
   /** Loads a bundle beside the program, so that a node without the feature spends neither time nor memory on it. */
@@ -20,6 +22,8 @@ export interface HostPart {
   effects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** What the feature's routes find in their `Api`. */
   services?: object;
+  /** How the runner of `remote` agents calls the registrants of the feature's protocols. */
+  dialects?(client: GuardedClient): Dialects;
   /** Called before the API listens. */
   attach?(server: Server): void;
   /** Opens the feature's own ports, before the node starts. */

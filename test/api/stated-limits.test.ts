@@ -3,9 +3,9 @@ import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
-import { objectIn } from '../../node/api/earlier/fields.ts';
 import { createHttpServer } from '../../node/api/http-server.ts';
 import { isNestedTooDeeply } from '../../node/core/primitives/plain-json.ts';
+import { objectIn } from '../../node/features/earlier/http/request.ts';
 import { readRequest } from '../../node/runtime/gateway/model-request.ts';
 import { Served } from './served.ts';
 

@@ -4,8 +4,8 @@ import type { NodeProfile } from '../../../strategies/planner/slot.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Usage } from '../../../strategies/usage.ts';
 import type { AgentSpec } from '../model/agent-spec.ts';
-import { sizeCapabilities } from '../model/registrants/earlier-agent.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
+import { sizeCapabilities } from '../model/registrants/registrant.ts';
 import {
   protocolCapability,
   type RemoteSpec,

@@ -1,3 +1,4 @@
+import type { Registrant } from '../../core/model/registrants/registrant.ts';
 import type { RemoteTarget } from '../../core/model/registrants/remote-spec.ts';
 import type { LineChannel, LineChannelEvents } from '../json-rpc/line-channel.ts';
 import type { StartedInstance } from '../runner/ports.ts';
@@ -12,3 +13,5 @@ export interface Dialect {
    */
   open(order: RemoteOrder, events: LineChannelEvents): LineChannel;
 }
+
+export type Dialects = { [_ in Registrant['protocol']]?: Dialect };

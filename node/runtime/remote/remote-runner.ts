@@ -1,11 +1,9 @@
-import type { Registrant } from '../../core/model/registrants/registrant.ts';
 import { remoteStartMsMax } from '../../core/model/type-capability.ts';
 import { LineRunner } from '../json-rpc/line-runner.ts';
 import type { GuardedClient } from '../registrants/guarded-client.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
 import type { OnReport, Runner } from '../runner/ports.ts';
-import type { Dialect } from './dialect.ts';
-import { earlierDialect, type IsNeededAt } from './earlier-dialect.ts';
+import type { Dialect, Dialects } from './dialect.ts';
 import { HttpChannel } from './http-channel.ts';
 import { Session } from './session.ts';
 import { SocketChannel } from './socket-channel.ts';
@@ -13,7 +11,8 @@ import { SocketChannel } from './socket-channel.ts';
 export interface RemoteRunnerInit {
   client: GuardedClient;
   onReport: OnReport;
-  isNeededAt?: IsNeededAt;
+  /** The protocols that features add to Conclave's own. */
+  dialects?: Dialects;
   limits?: Partial<LineLimits>;
 }
 
@@ -30,18 +29,16 @@ function conclaveDialect(client: GuardedClient, { lineBytesMax }: LineLimits): D
 }
 
 /** Creates the runner of `remote` agents. It has no timer and no connection until it starts an agent. */
-export function createRemoteRunner({ client, onReport, isNeededAt = () => false, ...init }: RemoteRunnerInit): Runner {
+export function createRemoteRunner({ client, onReport, ...init }: RemoteRunnerInit): Runner {
   const limits = { ...defaultLineLimits, startTimeoutMs: remoteStartMsMax, ...init.limits };
-  const dialects: Record<Registrant['protocol'], Dialect> = {
-    conclave: conclaveDialect(client, limits),
-    earlier: earlierDialect(client, isNeededAt),
-  };
+  const dialects: Dialects = { conclave: conclaveDialect(client, limits), ...init.dialects };
   return new LineRunner({
     limits,
     onReport,
     open({ target, ...order }, channelEvents) {
-      if (target === undefined) throw new Error('this node cannot call its container');
-      return dialects[target.registrant.protocol].open({ ...order, target }, channelEvents);
+      const dialect = target && dialects[target.registrant.protocol];
+      if (target === undefined || dialect === undefined) throw new Error('this node cannot call its container');
+      return dialect.open({ ...order, target }, channelEvents);
     },
   });
 }

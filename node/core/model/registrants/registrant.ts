@@ -113,3 +113,12 @@ export const registrantLimits = {
 
 export const mayActFor = (registrant: Registrant, { owner, asAdmin }: Ownership): boolean =>
   asAdmin === true || (registrant.source === 'registered' && belongsTo(registrant.owner, owner));
+
+/**
+ * The size of a container as capabilities with versions; with `>=`, the requirement of that size. The earlier system's
+ * minimums compare with a container's whole size, and reserve nothing.
+ */
+export const sizeCapabilities = (relation: '=' | '>=', cores: number | undefined, bytes: number | undefined) => [
+  ...(cores ? [`millicores${relation}${Math.round(cores * 1_000)}`] : []),
+  ...(bytes ? [`memory_bytes${relation}${Math.round(bytes)}`] : []),
+];

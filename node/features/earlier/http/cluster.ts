@@ -1,11 +1,65 @@
-import type { RegistrantView } from '../../core/model/registrants/registrant.ts';
-import { type Api, base, perform } from '../routes/route.ts';
-import { move } from './agent-routes.ts';
-import { communicationJson } from './communication-routes.ts';
-import { containersOf, isActive, resourcesOf, scoreOf } from './containers.ts';
-import { discoveryJson } from './discovery-routes.ts';
-import { type Call, type EarlierRoute, Refusal, timeText } from './earlier-route.ts';
-import { flag, object, optional, readBody, readFields, text, withDefault } from './fields.ts';
+import { addressOf, sendMessage } from '../../../api/routes/hub/messages.ts';
+import { messageStatistics } from '../../../api/routes/hub/statistics.ts';
+import { type Api, base, perform } from '../../../api/routes/route.ts';
+import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
+import { parseExactly } from '../../../core/primitives/exact-json.ts';
+import { move } from './agents.ts';
+import { containersOf, discoveryJson, isActive, resourcesOf, scoreOf } from './containers.ts';
+import {
+  type Call,
+  type EarlierRoute,
+  flag,
+  object,
+  objectIn,
+  optional,
+  Refusal,
+  readBody,
+  readFields,
+  text,
+  timeText,
+  withDefault,
+} from './request.ts';
+
+/** With `validates`, only the subscriptions of active containers are listed. */
+async function communicationJson(api: Api, containers: readonly RegistrantView[], validates: boolean) {
+  const { sent, received, routed, failed, subscriptions } = await messageStatistics(api);
+  const active = new Set(containers.filter(isActive).map(({ id }) => id));
+  const listed = Object.entries(subscriptions).filter(([container]) => !validates || active.has(container));
+  return {
+    active_containers: active.size,
+    message_stats: { sent, received, routed, failed },
+    subscriptions: Object.fromEntries(listed),
+    // These routes have no way to ask for encryption.
+    encryption_enabled: false,
+    timestamp: timeText(),
+    ...(validates && { validated_clusters: listed.length, validation_timestamp: timeText() }),
+  };
+}
+
+const messageQuery = { source_container: text, target_container: text, message_type: text };
+
+async function send({ api, caller, query, body }: Call) {
+  const {
+    source_container: from,
+    target_container: target,
+    message_type: type,
+  } = readFields(query, messageQuery, 'query');
+  const payload = objectIn(body, parseExactly);
+  const to = target === '' ? { broadcast: true as const } : await addressOf(api, target);
+  const { id } = await sendMessage(api, caller, { from, to, type, payload });
+  // The hub's id is a time and a UUID.
+  return { message_id: type === 'event' ? 'event_broadcast' : id.slice(id.indexOf('-') + 1) };
+}
+
+/** The routes of the hub. */
+export const communicationRoutes: readonly EarlierRoute[] = [
+  {
+    method: 'GET',
+    url: `${base}/communication/stats`,
+    handle: async ({ api }) => communicationJson(api, await containersOf(api), false),
+  },
+  { method: 'POST', url: `${base}/communication/message`, role: 'task', handle: send },
+];
 
 const sum = (amounts: readonly number[]): number => amounts.reduce((all, one) => all + one, 0);
 const agentCount = (containers: readonly RegistrantView[]): number =>

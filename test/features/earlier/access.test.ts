@@ -1,12 +1,11 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { decodeJwt } from 'jose';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { signToken } from '../../node/api/earlier/account-token.ts';
-import { clusterRoutes } from '../../node/api/earlier/earlier-api.ts';
-import { MinuteLimit } from '../../node/api/earlier/minute-limit.ts';
-import { errors } from '../../node/core/model/errors.ts';
-import { verifierOf } from '../../node/features/accounts/http/password-key.ts';
-import { FakeNode, makeToken } from '../api/fake-node.ts';
+import { errors } from '../../../node/core/model/errors.ts';
+import { verifierOf } from '../../../node/features/accounts/http/password-key.ts';
+import { MinuteLimit, signToken } from '../../../node/features/earlier/http/login.ts';
+import { clusterRoutes } from '../../../node/features/earlier/http.ts';
+import { FakeNode, makeToken } from '../../api/fake-node.ts';
 import { accountOf, EarlierNode, password, tokenOf } from './earlier-node.ts';
 
 const at = new EarlierNode();

@@ -1,18 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  checkpointTasks,
-  type EarlierConfig,
-  type EarlierState,
-  earlierTypePrefix,
-} from '../../core/model/registrants/earlier-agent.ts';
-import { parseExactly } from '../../core/primitives/exact-json.ts';
-import { type Fields, isObject } from '../../core/primitives/plain-json.ts';
-import type { LineChannel, LineChannelEvents } from '../json-rpc/line-channel.ts';
-import { protocolVersion } from '../json-rpc/process-protocol.ts';
-import { type GuardedClient, objectIn } from '../registrants/guarded-client.ts';
-import { defaultLineLimits } from '../runner/line-limits.ts';
-import type { Dialect, RemoteOrder } from './dialect.ts';
-import { Session } from './session.ts';
+import { parseExactly } from '../../../core/primitives/exact-json.ts';
+import { type Fields, isObject } from '../../../core/primitives/plain-json.ts';
+import type { LineChannel, LineChannelEvents } from '../../../runtime/json-rpc/line-channel.ts';
+import { protocolVersion } from '../../../runtime/json-rpc/process-protocol.ts';
+import { type GuardedClient, objectIn } from '../../../runtime/registrants/guarded-client.ts';
+import type { Dialect, RemoteOrder } from '../../../runtime/remote/dialect.ts';
+import { Session } from '../../../runtime/remote/session.ts';
+import { defaultLineLimits } from '../../../runtime/runner/line-limits.ts';
+import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePrefix } from '../agent.ts';
 
 /** The runner has a shorter limit for every request, and ends the channel then. */
 const callTimeoutMs = 3_600_000;

@@ -3,10 +3,10 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { checkpointTasks } from '../../node/core/model/registrants/earlier-agent.ts';
-import { AddressGuard } from '../../node/runtime/registrants/address-guard.ts';
-import { GuardedClient } from '../../node/runtime/registrants/guarded-client.ts';
-import { earlierDialect } from '../../node/runtime/remote/earlier-dialect.ts';
+import { checkpointTasks } from '../../../node/features/earlier/agent.ts';
+import { earlierDialect } from '../../../node/features/earlier/host/dialect.ts';
+import { AddressGuard } from '../../../node/runtime/registrants/address-guard.ts';
+import { GuardedClient } from '../../../node/runtime/registrants/guarded-client.ts';
 
 let container: Server;
 type Answer = object | number;

@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { readPassword } from '../../node/cli/options/password-file.ts';
-import { keyOfPassword } from '../../node/features/accounts/http/password-key.ts';
-import { atNode } from '../cli/run.ts';
+import { readPassword } from '../../../node/cli/options/password-file.ts';
+import { keyOfPassword } from '../../../node/features/accounts/http/password-key.ts';
+import { atNode } from '../../cli/run.ts';
 
 const here = atNode();
 

@@ -1,19 +1,52 @@
 import { isUtf8 } from 'node:buffer';
+import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import project from '../../../package.json' with { type: 'json' };
-import { type Caller, isAllowed, roleOf } from '../routes/access.ts';
-import { type Api, base } from '../routes/route.ts';
-import { checkToken, tokenIn } from './account-token.ts';
-import { agentRoutes } from './agent-routes.ts';
-import { communicationRoutes } from './communication-routes.ts';
-import { containerRoutes } from './container-routes.ts';
-import { discoveryRoutes } from './discovery-routes.ts';
-import { constraints, dispatch } from './dispatch.ts';
-import { type EarlierRoute, Refusal, timeText } from './earlier-route.ts';
-import type { Extension, ExtensionServices } from './extension.ts';
-import { loginRoutes } from './login-routes.ts';
-import { MinuteLimit } from './minute-limit.ts';
-import { statusRoutes } from './status-routes.ts';
+import { type Caller, isAllowed, roleOf } from '../../api/routes/access.ts';
+import { type Api, base } from '../../api/routes/route.ts';
+import type { Extension, ExtensionServices } from '../../api/server.ts';
+import { agentRoutes } from './http/agents.ts';
+import { communicationRoutes, statusRoutes } from './http/cluster.ts';
+import { containerRoutes, discoveryRoutes } from './http/containers.ts';
+import { checkToken, kindOf, loginRoutes, MinuteLimit, tokenIn } from './http/login.ts';
+import { type EarlierRoute, Refusal, timeText } from './http/request.ts';
+
+/** The constraint of the earlier system's routes. A request matches either these routes or the others, never both. */
+const constraints = { dialect: 'earlier' };
+
+/**
+ * Makes the router give a request to the earlier system's routes only if
+ *
+ * - its path is one of theirs that needs no token,
+ * - it has the token of a login and a path below `/api/v1/cluster`, or
+ * - its path exists only there and it has no token of `conclave token`, so that it gets their 401 or 403.
+ *
+ * It has to be called before any route is added.
+ */
+function dispatch(
+  server: FastifyInstance,
+  routes: readonly EarlierRoute[],
+  isNative: (method: string, path: string) => boolean,
+): void {
+  const patterns = routes.map((route) => ({ route, pattern: new RegExp(`^${route.url.replace(':id', '[^/]+')}$`) }));
+  const isEarlier = ({ method = '', url = '', headers }: IncomingMessage): boolean => {
+    const [path = ''] = url.split('?', 1);
+    const { route } = patterns.find((one) => one.route.method === method && one.pattern.test(path)) ?? {};
+    if (route?.open) return true;
+    const kind = kindOf(tokenIn(headers.authorization));
+    if (kind === 'login') return path.startsWith(`${base}/`);
+    return kind === 'other' && route !== undefined && !isNative(method, path);
+  };
+  server.addConstraintStrategy({
+    name: 'dialect',
+    mustMatchWhenDerived: true,
+    storage() {
+      const handlers = new Map();
+      return { get: (value) => handlers.get(value) ?? null, set: (value, found) => void handlers.set(value, found) };
+    },
+    deriveConstraint: (request) => (isEarlier(request) ? constraints.dialect : undefined) as string,
+  });
+}
 
 const changesMax = 60;
 
@@ -80,8 +113,8 @@ function refusalOf(error: unknown, { problemOf }: ExtensionServices): Refusal {
   return new Refusal([409, 422].includes(status) ? 400 : status, body.error.message, retryAfterS);
 }
 
-/** The HTTP API of the earlier system. This file is the entry of dist/earlier.mjs. */
-export const earlierApi: Extension = async (server, services) => {
+/** The HTTP API of the earlier system. This file is the entry of dist/earlier.mjs, so the node imports none of it. */
+export const extension: Extension = async (server, services) => {
   const routes = [health, ...loginRoutes(), ...clusterRoutes];
   dispatch(server, routes, services.isNative);
   server.removeAllContentTypeParsers();

@@ -1,4 +1,4 @@
-import type { Fields } from '../../primitives/plain-json.ts';
+import type { Fields } from '../../core/primitives/plain-json.ts';
 
 /**
  * Begins the types of the agents that the earlier system's API deploys. A type has one runtime, and the earlier type
@@ -24,12 +24,3 @@ export interface EarlierState {
 
 /** Tasks that only change the checkpoint, and that the container does not get. One of them precedes a migration. */
 export const checkpointTasks = { fetch: 'conclave:fetch-state', drop: 'conclave:drop-state' } as const;
-
-/**
- * The size of a container as capabilities with versions; with `>=`, the requirement of that size. The earlier system's
- * minimums compare with a container's whole size, and reserve nothing.
- */
-export const sizeCapabilities = (relation: '=' | '>=', cores: number | undefined, bytes: number | undefined) => [
-  ...(cores ? [`millicores${relation}${Math.round(cores * 1_000)}`] : []),
-  ...(bytes ? [`memory_bytes${relation}${Math.round(bytes)}`] : []),
-];

@@ -1,12 +1,12 @@
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach } from 'vitest';
-import { signToken } from '../../node/api/earlier/account-token.ts';
-import { earlierApi } from '../../node/api/earlier/earlier-api.ts';
-import type { ServerInit } from '../../node/api/server.ts';
-import type { Role } from '../../node/core/model/access/roles.ts';
-import { keyOfPassword, randomSalt } from '../../node/features/accounts/http/password-key.ts';
-import type { Account } from '../../node/features/accounts/module.ts';
-import { FakeNode } from '../api/fake-node.ts';
+import type { ServerInit } from '../../../node/api/server.ts';
+import type { Role } from '../../../node/core/model/access/roles.ts';
+import { keyOfPassword, randomSalt } from '../../../node/features/accounts/http/password-key.ts';
+import type { Account } from '../../../node/features/accounts/module.ts';
+import { signToken } from '../../../node/features/earlier/http/login.ts';
+import { extension } from '../../../node/features/earlier/http.ts';
+import { FakeNode } from '../../api/fake-node.ts';
 
 export const password = 'correct horse';
 const salt = randomSalt();
@@ -34,7 +34,7 @@ export class EarlierNode {
       this.node = new FakeNode();
       this.accounts = (['read', 'task', 'operate', 'admin'] as const).map((role) => accountOf(role));
       this.node.answers.accounts = ({ name }) => this.accounts.filter((one) => name === undefined || one.name === name);
-      this.server = await this.node.serve({ extension: earlierApi, ...changes });
+      this.server = await this.node.serve({ loadExtension: async () => ({ extension }), ...changes });
     });
     afterEach(() => this.server.close());
   }
