@@ -25,8 +25,8 @@ import { type Change, type Goal, Roll, RollStopped } from '../../cli/rolling/rol
 import { watch } from '../../cli/rolling/watch.ts';
 import { isOut, type Status, wellnessCheck, whyNotThere } from '../../cli/rolling/wellness.ts';
 
-/** Parts of the estimated downtime, s, as measured on two cores. */
-const downtimeS = { stop: 5, perProcess: 2, perContainer: 4, perAgent: 0.02 };
+/** Parts of the estimated downtime, s, on two busy cores. `stop` includes the election after the start. */
+const downtimeS = { stop: 10, perProcess: 2, perContainer: 5, perAgent: 0.02 };
 const exitCodeTimedOut = 124;
 
 export interface MigrationOptions extends UpgradeOptions {
