@@ -144,3 +144,7 @@ test.each([
 ])('"%s" in "%s" is refused in plain words', (cron, timeZone, message) => {
   expect(whatIsWrongWithSchedule({ cron, timeZone }, Date.UTC(2027, 0))).toContain(message);
 });
+
+test('an alias that only Intl knows has the times of its zone', () => {
+  expect(timesAfter('0 7 * * *', 'PST', '2027-07-01T00:00Z', 1)).toEqual([Date.parse('2027-07-01T07:00-07:00')]);
+});
