@@ -359,16 +359,12 @@ const missingText = (node: string): string =>
 /** Ctrl-C ends the work, and so does a closed pipe, which is no failure. */
 async function untilInterrupted(session: Session, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const abort = new AbortController();
-  const stopListening = onInterrupt(() => {
+  using listening = onInterrupt(() => {
     session.exitCode = exitCodes.interrupted;
     abort.abort();
   });
   const end = (): void => abort.abort();
   session.console.out.on('error', end);
-  try {
-    await work(abort.signal);
-  } finally {
-    stopListening();
-    session.console.out.off('error', end);
-  }
+  listening.defer(() => void session.console.out.off('error', end));
+  await work(abort.signal);
 }

@@ -63,9 +63,9 @@ async function showThroughTunnel(client: Client, token: string, onShown: (page: 
   const page = `${tunnel.origin}${URL.parse(`${address}/`)?.pathname}`;
   if (!(await showInBrowser(`${page}#token=${token}`))) return false;
   const interrupted = Promise.withResolvers<void>();
-  const stopListening = onInterrupt(interrupted.resolve);
+  using _listening = onInterrupt(interrupted.resolve);
   onShown(page);
-  await interrupted.promise.finally(stopListening);
+  await interrupted.promise;
   return true;
 }
 

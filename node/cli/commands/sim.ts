@@ -54,7 +54,7 @@ class SimCommand {
   }
 
   async run(): Promise<number> {
-    const stopListening = onInterrupt(() => {
+    const listening = onInterrupt(() => {
       this.#isInterrupted = true;
       void this.#pool.close();
     });
@@ -68,7 +68,7 @@ class SimCommand {
       if (!this.#isInterrupted) throw error;
       return this.#sayInterrupted();
     } finally {
-      stopListening();
+      listening.dispose();
       this.#status.clear();
       await this.#pool.close();
     }

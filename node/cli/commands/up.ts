@@ -201,7 +201,7 @@ async function showing<T>(
   const { fleet, home } = chosen;
   const view = progressOn(console, json);
   const abort = new AbortController();
-  const stopListening = onInterrupt(() => abort.abort());
+  using _listening = onInterrupt(() => abort.abort());
   try {
     const { signal } = abort;
     const result = await withHttps(chosen, options, (https) =>
@@ -222,8 +222,6 @@ async function showing<T>(
     if (!abort.signal.aborted || error instanceof RollStopped) throw error;
     const again = joins ? 'The same command' : '"conclave up" with the same number';
     throw interrupted(fleet.name, again, await fleet.list().catch(() => []));
-  } finally {
-    stopListening();
   }
 }
 

@@ -51,23 +51,19 @@ async function verify(session: Session, options: Globals & { withFailures: boole
     const left = leftovers(trial);
     if (left !== '') console.err.write(`\nCleaning up. If a second Ctrl-C prevents that: ${left}\n`);
   };
-  const stopListening = onInterrupt(interrupt);
+  using listening = onInterrupt(interrupt);
   const end = (): void => abort.abort();
   process.on('SIGTERM', end).on('SIGHUP', end);
-  try {
-    const { report, exitCode } = await runPhases(trial, {
-      onStart: (name) => status.show(() => `${name} …`),
-      onEnd(phase) {
-        status.clear();
-        if (isLive) console.out.write(`${phaseText(phase, columns)}\n`);
-      },
-    });
-    const phases = isLive ? [] : report.phases.map((phase) => phaseText(phase, columns));
-    console.out.write(`${json ? printableJson(report) : [...phases, outcomeText(report)].join('\n')}\n`);
-    session.exitCode = exitCode;
-  } finally {
-    status.clear();
-    stopListening();
-    process.off('SIGTERM', end).off('SIGHUP', end);
-  }
+  listening.defer(() => void process.off('SIGTERM', end).off('SIGHUP', end));
+  listening.defer(() => status.clear());
+  const { report, exitCode } = await runPhases(trial, {
+    onStart: (name) => status.show(() => `${name} …`),
+    onEnd(phase) {
+      status.clear();
+      if (isLive) console.out.write(`${phaseText(phase, columns)}\n`);
+    },
+  });
+  const phases = isLive ? [] : report.phases.map((phase) => phaseText(phase, columns));
+  console.out.write(`${json ? printableJson(report) : [...phases, outcomeText(report)].join('\n')}\n`);
+  session.exitCode = exitCode;
 }

@@ -382,25 +382,21 @@ class ProcessFleet implements Fleet {
       ...(await this.#meeting(record)),
       ...more,
     };
-    const log = await open(join(directory, 'node.log'), 'a', 0o600);
-    try {
-      const child = spawn(process.execPath, [...nodeFlags, join(this.#programOf(record), 'node.mjs')], {
-        cwd: directory,
-        detached: true,
-        stdio: ['ignore', log.fd, log.fd],
-        env: withInvitation(variables, record.hostSettings, invitationFileOf(home)),
-      });
-      child.on('exit', (code) => this.#exitCodes.set(record.name, code ?? 137));
-      await new Promise<void>((resolve, reject) => child.once('spawn', resolve).once('error', reject));
-      child.unref();
-      this.#exitCodes.delete(record.name);
-      // A process that ended at once has no identity to record; its log says why it ended.
-      const seen = await lookAtProcess(child.pid as number);
-      record.process = seen && { pid: seen.pid, started: seen.started, command: seen.command };
-      await this.#records.write(record);
-    } finally {
-      await log.close();
-    }
+    await using log = await open(join(directory, 'node.log'), 'a', 0o600);
+    const child = spawn(process.execPath, [...nodeFlags, join(this.#programOf(record), 'node.mjs')], {
+      cwd: directory,
+      detached: true,
+      stdio: ['ignore', log.fd, log.fd],
+      env: withInvitation(variables, record.hostSettings, invitationFileOf(home)),
+    });
+    child.on('exit', (code) => this.#exitCodes.set(record.name, code ?? 137));
+    await new Promise<void>((resolve, reject) => child.once('spawn', resolve).once('error', reject));
+    child.unref();
+    this.#exitCodes.delete(record.name);
+    // A process that ended at once has no identity to record; its log says why it ended.
+    const seen = await lookAtProcess(child.pid as number);
+    record.process = seen && { pid: seen.pid, started: seen.started, command: seen.command };
+    await this.#records.write(record);
   }
 
   /**
@@ -588,17 +584,13 @@ async function waitForExit({ process }: ProcessRecord, timeoutMs: number): Promi
 
 /** Returns the last complete lines of a log; empty when there is no log. */
 async function endOf(path: string): Promise<string> {
-  const log = await open(path).catch(() => undefined);
+  await using log = await open(path).catch(() => undefined);
   if (log === undefined) return '';
-  try {
-    const { size } = await log.stat();
-    const from = Math.max(0, size - logTailBytesMax);
-    const { buffer, bytesRead } = await log.read(Buffer.alloc(size - from), 0, size - from, from);
-    const text = buffer.toString('utf8', 0, bytesRead);
-    return from === 0 ? text : text.slice(text.indexOf('\n') + 1);
-  } finally {
-    await log.close();
-  }
+  const { size } = await log.stat();
+  const from = Math.max(0, size - logTailBytesMax);
+  const { buffer, bytesRead } = await log.read(Buffer.alloc(size - from), 0, size - from, from);
+  const text = buffer.toString('utf8', 0, bytesRead);
+  return from === 0 ? text : text.slice(text.indexOf('\n') + 1);
 }
 
 /** Whether the node in a directory has ended because it was removed, and its data directory was not emptied since. */

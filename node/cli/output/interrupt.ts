@@ -8,9 +8,9 @@ const exitCode = 130;
 
 /**
  * Calls `interrupt` on Ctrl-C instead of ending the process; a second Ctrl-C ends it at once. Applies until the
- * returned function is called.
+ * result is disposed.
  */
-export function onInterrupt(interrupt: () => void): () => void {
+export function onInterrupt(interrupt: () => void): DisposableStack {
   let echoUntilMs: number | undefined;
   const hear = (): void => {
     const nowMs = performance.now();
@@ -21,9 +21,11 @@ export function onInterrupt(interrupt: () => void): () => void {
   };
   const remove = (): void => void process.removeListener('SIGINT', hear);
   process.on('SIGINT', hear);
-  return () => {
+  const listening = new DisposableStack();
+  listening.defer(() => {
     // The work may end before npm forwards the signal, which would then end the process before its last output.
     if (echoUntilMs === undefined) remove();
     else setTimeout(remove, Math.max(0, echoUntilMs - performance.now())).unref();
-  };
+  });
+  return listening;
 }

@@ -10,7 +10,7 @@ afterEach(() => {
 it('a Ctrl-C that npm forwards counts once, and a later one ends the command', () => {
   const exit = vi.spyOn(process, 'exit').mockReturnValue(undefined as never);
   const interrupt = vi.fn<() => void>();
-  const stopListening = onInterrupt(interrupt);
+  const listening = onInterrupt(interrupt);
   process.emit('SIGINT');
   vi.advanceTimersByTime(20);
   process.emit('SIGINT');
@@ -19,16 +19,16 @@ it('a Ctrl-C that npm forwards counts once, and a later one ends the command', (
   vi.advanceTimersByTime(1_000);
   process.emit('SIGINT');
   expect(exit).toHaveBeenCalledWith(130);
-  stopListening();
+  listening.dispose();
 });
 
 it('a forwarded Ctrl-C after the work is caught, and nothing after that', () => {
   const before = process.listenerCount('SIGINT');
-  onInterrupt(() => {})();
+  onInterrupt(() => {}).dispose();
   expect(process.listenerCount('SIGINT')).toBe(before);
-  const stopListening = onInterrupt(() => {});
+  const listening = onInterrupt(() => {});
   process.emit('SIGINT');
-  stopListening();
+  listening.dispose();
   expect(process.listenerCount('SIGINT')).toBe(before + 1);
   vi.advanceTimersByTime(1_000);
   expect(process.listenerCount('SIGINT')).toBe(before);

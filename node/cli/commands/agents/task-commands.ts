@@ -109,7 +109,7 @@ function giveTask(session: Session, agent: string, text: string, options: TaskOp
 /** Tells a user who gets no answer, or interrupts the command, how to send the task again without a second effect. */
 async function knowingItsId<T>(session: Session, id: string, give: () => Promise<T>): Promise<T> {
   const again = `If you send it again with "--id ${id}", it takes effect once.`;
-  const stopListening = onInterrupt(() => {
+  using _listening = onInterrupt(() => {
     session.console.err.write(`\nThe task keeps running, but this command no longer waits for its answer. ${again}\n`);
     process.exit(exitCodes.interrupted);
   });
@@ -121,8 +121,6 @@ async function knowingItsId<T>(session: Session, id: string, give: () => Promise
       throw new CallRefused({ ...error.body, message: `${error.body.message} ${again}` }, error.status);
     }
     throw error;
-  } finally {
-    stopListening();
   }
 }
 

@@ -81,13 +81,13 @@ export async function takeBackup(client: Client, console: Console, options: Take
     }
   }
   const file = passphrase === undefined ? writeBackup(records()) : encrypted(writeBackup(records()), passphrase);
-  const stopListening = onInterrupt(() => interrupted.abort());
+  const listening = onInterrupt(() => interrupted.abort());
   try {
     await (out === undefined ? writeOut(console.out, file) : writeWhole(out, file));
   } catch (error) {
     throw failureOf(interrupted.signal.aborted ? new Error('it was interrupted') : error, out);
   } finally {
-    stopListening();
+    listening.dispose();
     status.clear();
   }
   const summary = summing.summary();

@@ -42,18 +42,18 @@ export function registerDev(program: Command, session: Session): void {
 async function untilEnded({ console }: Session, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
   const ended = new AbortController();
   const end = (): void => ended.abort();
-  const stopListening = onInterrupt(end);
+  using listening = onInterrupt(end);
   process.on('SIGTERM', end).on('SIGHUP', end);
   console.out.on('error', end);
+  listening.defer(() => {
+    process.off('SIGTERM', end).off('SIGHUP', end);
+    console.out.off('error', end);
+  });
   try {
     await work(ended.signal);
   } catch (error) {
     if (error === ended.signal.reason) return;
     throw error instanceof ConclaveError ? new CommandRefused(error.message) : error;
-  } finally {
-    stopListening();
-    process.off('SIGTERM', end).off('SIGHUP', end);
-    console.out.off('error', end);
   }
 }
 

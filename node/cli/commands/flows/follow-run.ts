@@ -100,13 +100,13 @@ export async function followRun(
   const printer = new StreamPrinter(console, await client.api<RunDetailAnswer>('GET', `${path}?values=false`));
   const asJson: OnEvent = (event) => void (listsEvents && console.out.write(`${printableJson(event)}\n`));
   const abort = new AbortController();
-  const stopListening = onInterrupt(() => abort.abort());
+  const listening = onInterrupt(() => abort.abort());
   const closed = new AbortController();
   const close = (): void => closed.abort();
   if (onlyFollows) console.out.on('error', close);
   const signal = AbortSignal.any([abort.signal, closed.signal, printer.spoiled.signal]);
   const isOver = await readEvents(client, path, globals.json ? asJson : printer.take, signal).finally(() => {
-    stopListening();
+    listening.dispose();
     console.out.off('error', close);
     printer.endLine();
   });

@@ -79,7 +79,7 @@ async function run(options: Options, globals: Globals, console: Console): Promis
   const migrates = await needsMigration(shared);
   // Live lines would overwrite the question, and the report of the backup.
   const view = migrates ? plainProgress(console.err) : progressOn(console, json || dryRun);
-  const stopListening = onInterrupt(() => abort.abort());
+  using _listening = onInterrupt(() => abort.abort());
   try {
     const upgrade = { ...shared, console, onProgress: view.report };
     const result = await (migrates ? migrateCluster : upgradeNodes)(upgrade);
@@ -97,8 +97,6 @@ async function run(options: Options, globals: Globals, console: Console): Promis
     await view.end(error);
     if (!abort.signal.aborted || error instanceof RollStopped) throw error;
     throw new FleetError('Interrupted. No node was touched.', exitCodes.interrupted);
-  } finally {
-    stopListening();
   }
 }
 

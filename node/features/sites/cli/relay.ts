@@ -72,10 +72,10 @@ export function registerSiteRelay(site: Command, session: Session): void {
             ].join('\n'),
           );
           const interrupted = Promise.withResolvers<void>();
-          const stopListening = onInterrupt(interrupted.resolve);
+          using _listening = onInterrupt(interrupted.resolve);
           // As the first process of a container, the relay has no default handler for this signal.
           process.once('SIGTERM', () => interrupted.resolve());
-          await interrupted.promise.finally(stopListening);
+          await interrupted.promise;
         } finally {
           await relay.close();
         }
