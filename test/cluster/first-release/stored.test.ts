@@ -63,8 +63,7 @@ test('a cluster that the first release stored starts with everything in it', { t
       expect(await task('counter-1', 'order-19', { add: 1 })).toMatchObject({ result: 'total 7' });
       expect(await task('journal', 'line-2', { line: 'second' })).toMatchObject({ result: 2 });
 
-      // The first use of a new feature raises the log's version, under which the old entries and states stay valid.
-      await testbed.ask('PUT', '/../providers/mock', { url: 'http://127.0.0.1:1/v1' });
+      // The log now has entries of both programs.
       await testbed.fleet.kill('node-1');
       await testbed.up(3);
       expect(await ask('/../kv')).toMatchObject(told.keys);

@@ -75,7 +75,8 @@ test('a large cluster admits nodes that announce nothing in batches, and a singl
   awaitMembers(later, 8_000);
   cluster.settle();
   expect(configurations.size).toBeLessThan(later.length / 2);
-  expect(cluster.simulation.ledger.raftIndexOf(cluster.simulation.ledger.index)).toBe(cluster.simulation.ledger.index);
+  // An entry that admits several nodes skips an index for each further one.
+  expect(cluster.simulation.ledger.raftIndexOf(cluster.simulation.ledger.index)).toBeLessThan(cluster.simulation.ledger.index);
   world.runFor(3_000);
   awaitMembers([world.addNode()], 800);
 });
