@@ -3,7 +3,7 @@ import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts'
 import { GatewayOnDemand, type GatewayOnDemandInit } from '../../../node/runtime/gateway/gateway-on-demand.ts';
 
 test('loads the gateway once the cluster has flows, before an executor asks for it', () => {
-  const load = vi.fn(() => new Promise<never>(() => {}));
+  const load = vi.fn<() => Promise<never>>(() => new Promise(() => {}));
   const gateway = new GatewayOnDemand({ load, state: () => new ClusterState() } as unknown as GatewayOnDemandInit);
   gateway.follow(false);
   expect(load).not.toHaveBeenCalled();
