@@ -3,12 +3,14 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ensureOwnBase } from '../../../docker/base-image.ts';
 import { connectEngine } from '../../../docker/engine.ts';
 import { formats } from '../../../node/runtime/program.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
 import { freePorts } from '../../ports.ts';
+import { unpackStored } from '../harness/stored-cluster.ts';
+import { Testbed } from '../harness/testbed.ts';
 import { buildRelease, hasRelease } from './programs.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -211,5 +213,25 @@ describe.skipIf(!(await hasRelease()))('the upgrade of a running cluster of rele
       expect.objectContaining({ name: 'node-1', admin: expect.stringMatching(/^https:/) }),
     );
     expect(await first.now.task('counter-1', {})).toMatchObject({ total: 7 });
+  });
+});
+
+test('the stopped nodes of the first release are started by "upgrade-nodes --no-backup", and not by "up"', async () => {
+  const story = async (testbed: Testbed): Promise<void> => {
+    expect(await testbed.conclave('up')).toMatchObject({ code: 1, err: expect.stringContaining('upgrade-nodes') });
+    expect(await testbed.conclave('upgrade-nodes', '--yes')).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('--no-backup'),
+    });
+    // The stored path of the interpreter does not exist here. The second run corrects that setting.
+    expect(await testbed.conclave('upgrade-nodes', '--yes', '--no-backup', ...patient)).toMatchObject({ code: 70 });
+    vi.stubEnv('CONCLAVE_INTERPRETERS', `node=${process.execPath}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(await testbed.conclave('upgrade-nodes', ...patient)).toMatchObject({ code: 0 });
+    const { out } = await testbed.conclave('task', 'counter-1', '{"add":1}', '--json', ...patient);
+    expect(JSON.parse(out)).toMatchObject({ result: 'total 7' });
+  };
+  await Testbed.with('processes', story, {
+    fill: unpackStored(join(root, 'test', 'cluster', 'first-release', 'stored.tar.gz')),
   });
 });
