@@ -76,7 +76,9 @@ test('a large cluster admits nodes that announce nothing in batches, and a singl
   cluster.settle();
   expect(configurations.size).toBeLessThan(later.length / 2);
   // An entry that admits several nodes skips an index for each further one.
-  expect(cluster.simulation.ledger.raftIndexOf(cluster.simulation.ledger.index)).toBeLessThan(cluster.simulation.ledger.index);
+  expect(cluster.simulation.ledger.raftIndexOf(cluster.simulation.ledger.index)).toBeLessThan(
+    cluster.simulation.ledger.index,
+  );
   world.runFor(3_000);
   awaitMembers([world.addNode()], 800);
 });
