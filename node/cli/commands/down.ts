@@ -16,8 +16,7 @@ export async function down(options: DownOptions = {}, console = standardConsole)
   return guarded(console, options.json, async () => {
     const chosen = await openFleet(fleetOptions(options));
     if (options.volumes) await confirmRemoval(chosen, options, console);
-    const release = await claimHome(chosen.home);
-    const report = await (options.volumes ? remove : stop)(chosen).finally(release);
+    const report = await (options.volumes ? remove : stop)(chosen);
     const { fleet, home } = chosen;
     const { text, notices = [], ...result } = report;
     const nothing = `There is nothing of cluster "${fleet.name}" to ${options.volumes ? 'remove' : 'stop'}.${await othersText(home)}`;
@@ -31,6 +30,7 @@ export async function down(options: DownOptions = {}, console = standardConsole)
 type Report = { text: string | undefined; notices?: string[] } & ({ stopped: string[] } | { removed: string[] });
 
 async function stop({ fleet, home }: ChosenFleet): Promise<Report> {
+  await using _claim = await claimHome(home);
   const stopped = await fleet.stopAll();
   if ((await fleet.list()).length === 0) return { stopped, text: undefined };
   const name = fleet.name === clusterNameDefault ? '' : ` --name ${fleet.name}`;
@@ -41,7 +41,8 @@ async function stop({ fleet, home }: ChosenFleet): Promise<Report> {
 }
 
 /** Removes containers or processes, networks, data, secrets, and images that no other container needs. */
-async function remove({ fleet }: ChosenFleet): Promise<Report> {
+async function remove({ fleet, home }: ChosenFleet): Promise<Report> {
+  await using _claim = await claimHome(home);
   const notices: string[] = [];
   const removed = await fleet.down({ images: true, onNotice: (text) => notices.push(text) });
   const lines = ['Removed, with all data:', ...removed.map((line) => `  ${line}`)];

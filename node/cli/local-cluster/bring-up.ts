@@ -85,7 +85,7 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
   const variables = process.env[agentVariablesName];
   // Fleets report a file that is missing.
   if (variables) checkAgentVariables(await readFile(variables).catch(() => undefined));
-  const release = await claimHome(home);
+  await using _claim = await claimHome(home);
   let founded = false;
   let nodes: FleetNode[] | undefined;
   try {
@@ -124,7 +124,6 @@ export async function bringUp(options: BringUpOptions): Promise<BroughtUp> {
       const engine = await fleet.place().catch(() => undefined);
       await home.writeNote({ kind: fleet.kind, name: fleet.name, founded, engine });
     }
-    await release();
   }
 }
 

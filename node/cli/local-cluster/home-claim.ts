@@ -15,18 +15,20 @@ type Claim = Pick<ProcessIdentity, 'pid' | 'started'>;
  * Locks the cluster against a second `up` or `down` until the returned function is called. The lock of a process that
  * has ended is ignored. Throws `FleetError`.
  */
-export function claimHome(home: Home): Promise<() => Promise<void>> {
+export function claimHome(home: Home): Promise<AsyncDisposable> {
   return accessHome(home.directory, () => claim(home));
 }
 
-async function claim(home: Home): Promise<() => Promise<void>> {
+async function claim(home: Home): Promise<AsyncDisposable> {
   await mkdir(home.directory, { recursive: true, mode: 0o700 });
   const path = join(home.directory, 'claim.json');
   for (let tries = 0; tries < 2; tries++) {
     if (await tryClaim(path)) {
-      return async () => {
-        await rm(path, { force: true });
-        await home.tidy();
+      return {
+        async [Symbol.asyncDispose]() {
+          await rm(path, { force: true });
+          await home.tidy();
+        },
       };
     }
     const owner = await readClaim(path);

@@ -36,7 +36,7 @@ export interface JoinResult {
  */
 export async function joinCluster(options: JoinClusterOptions): Promise<JoinResult> {
   const { fleet, home, onProgress, signal } = options;
-  const release = await claimHome(home);
+  await using _claim = await claimHome(home);
   let isOwn = false;
   let founded = false;
   try {
@@ -65,7 +65,6 @@ export async function joinCluster(options: JoinClusterOptions): Promise<JoinResu
       const engine = await fleet.place().catch(() => undefined);
       await home.writeNote({ kind: fleet.kind, name: fleet.name, founded, engine });
     }
-    await release();
   }
 }
 

@@ -67,45 +67,41 @@ export async function chooseTarget({ fleet, home, back, to }: UpgradeOptions): P
  */
 export async function upgradeNodes(options: UpgradeOptions): Promise<Upgraded> {
   const { fleet, home, back, dryRun } = options;
-  const release = await claimHome(home);
-  try {
-    const roll = await Roll.open(options);
-    const journal = await readJournal(home);
-    const target = await chooseTarget(options);
-    const { build } = target;
-    const goal = await goalOf(target, options);
-    const found = roll.changesFor(goal);
-    // A second run must not excuse the agents that the first one broke. The way back has to excuse them.
-    const goesOn = !back && journal.target === build && roll.setups.some((setup) => setup.build === build);
-    if (goesOn && journal.excused !== undefined) roll.excused = new Set(journal.excused);
-    const areStopped = await roll.areStopped(found);
-    for (const { before } of found) checkCanReplace(before, target, areStopped, fleet.name);
-    const changes = found.length === 0 || areStopped ? found : await roll.check(found, goal);
-    const noted = back ? journal : withTarget(journal, build, changes);
-    const from = (name: string) => roll.setups.find((setup) => setup.name === name)?.build ?? null;
-    let names = changes.map(({ before }) => before.name);
-    if (!dryRun && changes.length > 0) {
-      await accessHome(home.directory, () => new KeptPrograms(home.directory).keep(target.program.directory));
-      const excused = !back && roll.excused && roll.excused.size <= excusedMax ? [...roll.excused] : undefined;
-      await noteInJournal(home, { ...noted, excused, migration: undefined });
-      if (areStopped) await roll.prepare(changes);
-      names = areStopped
-        ? await roll.startStopped(changes, { ...goal, advice: adviceForStopped(fleet.name) })
-        : await roll.run(changes, goal);
-    }
-    if (!dryRun && (changes.length > 0 || goesOn)) await noteInJournal(home, { excused: undefined });
-    const base = changes.find(({ before }) => before.lacking.includes('--base'))?.after.container?.base;
-    return {
-      version: target.name,
-      build,
-      nodes: names.map((name) => ({ name, from: from(name) })),
-      previous: noted.previous ?? null,
-      were_stopped: areStopped,
-      notes: base === undefined ? [] : [`The base image changes to ${base}.`],
-    };
-  } finally {
-    await release();
+  await using _claim = await claimHome(home);
+  const roll = await Roll.open(options);
+  const journal = await readJournal(home);
+  const target = await chooseTarget(options);
+  const { build } = target;
+  const goal = await goalOf(target, options);
+  const found = roll.changesFor(goal);
+  // A second run must not excuse the agents that the first one broke. The way back has to excuse them.
+  const goesOn = !back && journal.target === build && roll.setups.some((setup) => setup.build === build);
+  if (goesOn && journal.excused !== undefined) roll.excused = new Set(journal.excused);
+  const areStopped = await roll.areStopped(found);
+  for (const { before } of found) checkCanReplace(before, target, areStopped, fleet.name);
+  const changes = found.length === 0 || areStopped ? found : await roll.check(found, goal);
+  const noted = back ? journal : withTarget(journal, build, changes);
+  const from = (name: string) => roll.setups.find((setup) => setup.name === name)?.build ?? null;
+  let names = changes.map(({ before }) => before.name);
+  if (!dryRun && changes.length > 0) {
+    await accessHome(home.directory, () => new KeptPrograms(home.directory).keep(target.program.directory));
+    const excused = !back && roll.excused && roll.excused.size <= excusedMax ? [...roll.excused] : undefined;
+    await noteInJournal(home, { ...noted, excused, migration: undefined });
+    if (areStopped) await roll.prepare(changes);
+    names = areStopped
+      ? await roll.startStopped(changes, { ...goal, advice: adviceForStopped(fleet.name) })
+      : await roll.run(changes, goal);
   }
+  if (!dryRun && (changes.length > 0 || goesOn)) await noteInJournal(home, { excused: undefined });
+  const base = changes.find(({ before }) => before.lacking.includes('--base'))?.after.container?.base;
+  return {
+    version: target.name,
+    build,
+    nodes: names.map((name) => ({ name, from: from(name) })),
+    previous: noted.previous ?? null,
+    were_stopped: areStopped,
+    notes: base === undefined ? [] : [`The base image changes to ${base}.`],
+  };
 }
 
 function previousIn({ previous }: Journal, kept: KeptPrograms, cluster: string): string {

@@ -58,13 +58,9 @@ export async function needsMigration(options: UpgradeOptions): Promise<boolean> 
 
 /** Upgrades the nodes of a fleet after the user has agreed. Throws `FleetError`, and `RollStopped` after the stop. */
 export async function migrateCluster(options: MigrationOptions): Promise<Migrated> {
-  const release = await claimHome(options.home);
-  try {
-    const migration = await Migration.plan(options);
-    return options.dryRun ? migration.result : await migration.run();
-  } finally {
-    await release();
-  }
+  await using _claim = await claimHome(options.home);
+  const migration = await Migration.plan(options);
+  return options.dryRun ? migration.result : await migration.run();
 }
 
 interface Plan {

@@ -542,29 +542,29 @@ describe('the state directory', () => {
   });
 
   it('one command at a time starts or stops the cluster', async () => {
-    const release = await claimHome(home);
+    const held = await claimHome(home);
     await expect(claimHome(home)).rejects.toThrow(/Another command \(process \d+\).*Nothing was changed/);
-    await release();
-    await (await claimHome(home))();
+    await held[Symbol.asyncDispose]();
+    await (await claimHome(home))[Symbol.asyncDispose]();
     await expect(readdir(home.directory)).rejects.toThrow('ENOENT');
   });
 
   it('an empty lock file from a full disk does not block commands', async () => {
     await mkdir(home.directory, { recursive: true });
     await writeFile(join(home.directory, 'claim.json'), '');
-    await (await claimHome(home))();
+    await (await claimHome(home))[Symbol.asyncDispose]();
     await expect(readdir(home.directory)).rejects.toThrow('ENOENT');
   });
 
   it('the lock of a dead process is taken over', async () => {
-    const release = await claimHome(home);
+    const held = await claimHome(home);
     const path = join(home.directory, 'claim.json');
     const claim = await readlink(path);
     // A longer log would need room on a disk that may be full.
     expect(claim.length).toBeLessThan(60);
     await rm(path);
     await symlink(JSON.stringify({ ...JSON.parse(claim), started: '1' }), path);
-    await (await claimHome(home))();
-    await release();
+    await (await claimHome(home))[Symbol.asyncDispose]();
+    await held[Symbol.asyncDispose]();
   });
 });

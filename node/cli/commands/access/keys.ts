@@ -120,8 +120,8 @@ Example:
 function withChanges(session: Session, work: (changes: KeyChanges, home: Home) => Promise<void>): Promise<void> {
   return session.withClient(async (client, globals) => {
     const home = homeOf(globals);
-    const release = await claimHome(home);
-    await work(new KeyChanges(client, home, (globals.timeout ?? timeoutSDefault) * 1_000), home).finally(release);
+    await using _claim = await claimHome(home);
+    await work(new KeyChanges(client, home, (globals.timeout ?? timeoutSDefault) * 1_000), home);
   });
 }
 

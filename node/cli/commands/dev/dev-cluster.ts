@@ -89,15 +89,11 @@ export async function pythonPath(): Promise<string> {
 }
 
 async function remove({ fleet, home }: ChosenFleet, screen: DevScreen): Promise<void> {
-  const release = await claimHome(home);
+  await using _claim = await claimHome(home);
   let text = `The cluster has got more nodes meanwhile, so it stays. "conclave down --volumes --name ${fleet.name}" removes it.`;
-  try {
-    if ((await fleet.list()).length <= 1) {
-      await fleet.down({ images: false });
-      text = 'Removed the node that "dev" had started, with its data.';
-    }
-  } finally {
-    await release();
+  if ((await fleet.list()).length <= 1) {
+    await fleet.down({ images: false });
+    text = 'Removed the node that "dev" had started, with its data.';
   }
   screen.note(text);
 }
