@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import type { Report } from '../../core/interface/effect.ts';
 import { errors } from '../../core/model/errors.ts';
-import { type EventLevel } from '../../core/model/event-codes.ts';
+import type { EventLevel } from '../../core/model/event-codes.ts';
 import { modules } from '../../modules.ts';
 import { reportJson } from '../json/report-json.ts';
 import { toSafeJson } from '../json/views.ts';

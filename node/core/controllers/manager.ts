@@ -11,7 +11,7 @@ import { Health, Restarts } from '../placement/health.ts';
 import { LastResort } from '../placement/last-resort.ts';
 import { Placer } from '../placement/placer.ts';
 import { RegistrantPlacer } from '../placement/registrant-placer.ts';
-import { type StartConditions } from '../placement/start-turns.ts';
+import type { StartConditions } from '../placement/start-turns.ts';
 import { Together } from '../placement/together.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { AgentRecord } from '../state-machine/cluster-state.ts';

@@ -44,7 +44,7 @@ import { areOnOneMachine } from '../state-machine/shared-machine.ts';
 import { versionPlaced } from '../state-machine/version-rollback.ts';
 import type { NodeId } from '../wire/message.ts';
 import { BrokenLinks } from './broken-links.ts';
-import { type PlacementDelay } from './crash-loop-controller.ts';
+import type { PlacementDelay } from './crash-loop-controller.ts';
 import type { BarredFor } from './drain-progress.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';

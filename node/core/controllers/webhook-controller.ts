@@ -1,4 +1,4 @@
-import { type Context } from '../interface/context.ts';
+import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { type WebhookCommand, webhookLimits } from '../model/webhook.ts';
 

@@ -1,6 +1,6 @@
 import type { StepName } from '../model/branch.ts';
 import type { Settings } from '../model/settings.ts';
-import { type StatePart, type StepChanges } from '../model/state-change.ts';
+import type { StatePart, StepChanges } from '../model/state-change.ts';
 import type { Source } from '../replication/replication.ts';
 import type { RecoveredState, RunningState } from '../replication/state-recovery.ts';
 import type { ResultTable } from '../tasks/result-table.ts';

@@ -1,5 +1,5 @@
 import type { RaftOptions } from '../../../consensus/options.ts';
-import { type ModuleQuota } from '../../kernel/declared.ts';
+import type { ModuleQuota } from '../../kernel/declared.ts';
 import { auditLimits } from './access/audit.ts';
 import type { EventLevel } from './event-codes.ts';
 import { type TaskLimits, taskLimits } from './task-limits.ts';

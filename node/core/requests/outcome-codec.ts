@@ -5,7 +5,7 @@ import { limits } from '../model/settings.ts';
 import { joined } from '../primitives/bytes.ts';
 import { fromBytes, fromJson, toBytes, toJson, whyIn } from '../primitives/text.ts';
 import type { MessageOf } from '../wire/message.ts';
-import { type Does } from './operation-table.ts';
+import type { Does } from './operation-table.ts';
 
 /** Marks a result that is only bytes, which travel as they are. No JSON begins with it. */
 const bytesMark = 0;

@@ -2,7 +2,7 @@ import type { Operation } from '../interface/operation.ts';
 import { type ConclaveError, errors } from '../model/errors.ts';
 import { whySilent } from '../state-machine/agent-silence.ts';
 import type { ClusterState } from '../state-machine/cluster-state.ts';
-import { type Does } from './operation-table.ts';
+import type { Does } from './operation-table.ts';
 
 interface Overdue {
   operation: Operation;

@@ -1,4 +1,4 @@
-import { type Registry } from '../../kernel/registry.ts';
+import type { Registry } from '../../kernel/registry.ts';
 import type { Report } from '../interface/effect.ts';
 import { limits } from '../model/settings.ts';
 

@@ -1,6 +1,6 @@
-import { type Registry } from '../../kernel/registry.ts';
+import type { Registry } from '../../kernel/registry.ts';
 import type { Report } from '../interface/effect.ts';
-import { type EventLevel } from '../model/event-codes.ts';
+import type { EventLevel } from '../model/event-codes.ts';
 import { type WebhookProgress, webhookLimits } from '../model/webhook.ts';
 
 /** An event that waits. As text it has a size, and shares nothing with records that change later. */

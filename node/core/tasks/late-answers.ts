@@ -8,7 +8,7 @@ import { fromBytes, toBytes, whyIn } from '../primitives/text.ts';
 import type { TaskAside } from '../wire/message.ts';
 import { isOver, type ResultTable } from './result-table.ts';
 import type { StepDraft } from './task-host.ts';
-import { type QueuedTask } from './task-queue.ts';
+import type { QueuedTask } from './task-queue.ts';
 
 /**
  * Late answers: how the sender of a dead-lettered message gets the answer after all. The sender was told `taskSetAside`

@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import { type OperationOf } from '../../../core/interface/operation.ts';
+import type { OperationOf } from '../../../core/interface/operation.ts';
 import type { RestoreStatus } from '../../../core/interface/restore-operations.ts';
 import { errors } from '../../../core/model/errors.ts';
 import { noBytes } from '../../../core/primitives/bytes.ts';

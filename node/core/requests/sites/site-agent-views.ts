@@ -1,6 +1,6 @@
 import type { AgentView, ExplanationView } from '../../interface/operation.ts';
-import { type Decisions } from '../../log/decisions.ts';
-import { type HomeLine } from '../../model/sites/home.ts';
+import type { Decisions } from '../../log/decisions.ts';
+import type { HomeLine } from '../../model/sites/home.ts';
 import { originOf, type SiteMoveView } from '../../model/sites/move.ts';
 import { timeText } from '../../primitives/time-text.ts';
 import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';

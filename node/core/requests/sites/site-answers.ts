@@ -6,7 +6,7 @@ import { beginnings } from '../../model/inspection.ts';
 import { decodeMailbox } from '../../model/mailbox.ts';
 import { type Fields, isObject } from '../../primitives/plain-json.ts';
 import { fromBytes } from '../../primitives/text.ts';
-import { type CrossingOperation, type CrossingType } from './site-route.ts';
+import type { CrossingOperation, CrossingType } from './site-route.ts';
 
 /** Returns what is to be kept of a value from a site. Throws if the value has another form. */
 type Reader = (value: unknown) => unknown;

@@ -1,7 +1,6 @@
 import type { NamedAgent } from '../../model/sites/move.ts';
 import type { Site } from '../../model/sites/site.ts';
-import type { ClusterState } from '../cluster-state.ts';
-import { type AgentRecord } from '../cluster-state.ts';
+import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 
 /** Where an agent runs that home knows by a name. */
 export interface AtSite {

@@ -5,7 +5,7 @@ import { readRelay } from '../../../core/primitives/site-invitation-text.ts';
 import { byteStreamOf } from './byte-stream.ts';
 import { firstOf, openSocket } from './dial.ts';
 import { type Callee, isId, relayToken, waitPath } from './protocol.ts';
-import { type Network } from './ways.ts';
+import type { Network } from './ways.ts';
 
 const pauseMs = { first: 250, max: 5_000 };
 /** Three of the relay's pings. Without them the relay is gone, although the connection may seem open. */

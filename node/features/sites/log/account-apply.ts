@@ -1,6 +1,6 @@
-import { type SiteAgent, type SiteStatus } from '../../../core/model/sites/account.ts';
+import type { SiteAgent, SiteStatus } from '../../../core/model/sites/account.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { type NamedAgent } from '../../../core/model/sites/move.ts';
+import type { NamedAgent } from '../../../core/model/sites/move.ts';
 import type { OfLink, Site } from '../../../core/model/sites/site.ts';
 import { isJoined } from '../../../core/model/sites/site.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../core/state-machine/applied.ts';

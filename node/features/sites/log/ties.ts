@@ -1,8 +1,8 @@
 import { errors } from '../../../core/model/errors.ts';
-import { type Home } from '../../../core/model/sites/home.ts';
-import { type PendingIntent } from '../../../core/model/sites/intent.ts';
+import type { Home } from '../../../core/model/sites/home.ts';
+import type { PendingIntent } from '../../../core/model/sites/intent.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { type RemovedSite, type Site } from '../../../core/model/sites/site.ts';
+import type { RemovedSite, Site } from '../../../core/model/sites/site.ts';
 import { type Applied, accepted } from '../../../core/state-machine/applied.ts';
 import { hasKeys } from '../../../core/state-machine/backup/backup-head.ts';
 import { type BackupIndex, inBatches } from '../../../core/state-machine/backup/restore-plan.ts';
