@@ -79,7 +79,6 @@ const orders = {
     'backup',
     'node-code',
     'blobs',
-    'gateway',
     'flows',
   ],
   timeline: ['model', 'chart'],
@@ -196,7 +195,12 @@ module.exports = {
       from: { path: '^node/(host/|features/[^/]+/host[./])' },
       to: {
         path: ours,
-        pathNot: [hostParts, pure, '^node/(environment|[^/]+-settings)\\.ts$', '^node/(core|lib|outgoing)/'],
+        pathNot: [
+          hostParts,
+          pure,
+          '^node/(environment|[^/]+-settings)\\.ts$',
+          '^node/(core|flows/model|lib|outgoing)/',
+        ],
       },
     },
     {
@@ -348,19 +352,21 @@ module.exports = {
       from: { path: cliParts },
       to: {
         path: ours,
-        pathNot: [cliParts, httpParts, '^(docker|node/(core|backup|flows|recover|restore)|sdk|sim)/'],
+        pathNot: [cliParts, httpParts, pure, '^(docker|node/(core|backup|flows|recover|restore)|sdk|sim)/'],
       },
     },
     {
       name: 'outside-takes-types-only',
       severity: 'error',
       comment:
-        'How numbers, files, names and invitations are read, states compared, and losses named, is the same on all sides.',
+        'How numbers, files, names, limits and invitations are read, states compared, and losses named, is the same on all sides.',
       from: { path: ['^(docker|node/backup|web)/', cliParts] },
       to: {
         path: ['^(node/(core|recover|restore)|sim)/', httpParts, pure],
-        pathNot:
+        pathNot: [
           '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|loss-text|name-text|site-invitation-text)\\.ts$',
+          '^node/features/gateway/settings\\.ts$',
+        ],
         dependencyTypesNot: ['type-only'],
       },
     },

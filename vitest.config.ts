@@ -37,7 +37,10 @@ const simulator = [
   'test/sim/agents/agent-module.test.ts',
 ];
 /** Tests of code without I/O. They leave no global state behind. */
-const pure = ['test/{consensus,core,kernel,strategies,sim}/**/*.test.ts', 'test/features/{*/module,sites/*}.test.ts'];
+const pure = [
+  'test/{consensus,core,kernel,strategies,sim}/**/*.test.ts',
+  'test/features/{*/module,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
+];
 
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */
 const longest = /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|two-sites)\.test\.ts$/;

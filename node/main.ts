@@ -29,8 +29,9 @@ import { type Environment, readEnvironment } from './environment.ts';
 import { EnvironmentError } from './environment-error.ts';
 import { logReport } from './event-log.ts';
 import { holdAfterFailure } from './failure-hold.ts';
+import { GatewayOnDemand } from './features/gateway/host.ts';
+import { gatewayBypassIn } from './features/gateway/settings.ts';
 import { tokens } from './features/tokens/module.ts';
-import { gatewayBypassIn } from './flows/model/gateway-bypass.ts';
 import type { BlobStore } from './flows/model/value.ts';
 import { createHostParts } from './host/features.ts';
 import { readInvitation } from './invitation-settings.ts';
@@ -48,7 +49,6 @@ import { unconfined } from './runtime/confinement/mechanisms.ts';
 import { createContainerRunner } from './runtime/containers/container-runner.ts';
 import { Discovery } from './runtime/discovery/discovery.ts';
 import { FlowsOnDemand } from './runtime/flows/flows-on-demand.ts';
-import { GatewayOnDemand } from './runtime/gateway/gateway-on-demand.ts';
 import { joinByInvitation } from './runtime/join/invited-start.ts';
 import { JoinRefused } from './runtime/join/refusal.ts';
 import { Sponsor } from './runtime/join/sponsor.ts';
@@ -513,7 +513,7 @@ function createGateway({ outgoingVariables }: Environment, parts: Parts, host: (
     load: () => loader.importModule('./gateway.mjs'),
     self: parts.transport.self,
     identity: parts.identity.raw,
-    state: () => host().node?.state ?? new ClusterState(),
+    state: () => host().node?.state ?? new ClusterState(modules),
     ask: (operation) => host().ask(operation),
     beginModelCall: (...request) => flows.beginModelCall(...request),
     blobs,

@@ -206,7 +206,7 @@ function bundles() {
     },
     {
       ...program,
-      entryPoints: ['node/runtime/gateway/node-gateway.ts'],
+      entryPoints: ['node/features/gateway/host/node-gateway.ts'],
       outfile: 'dist/gateway.mjs',
       plugins: [lightHttp, noKerberos, barePrices],
       ...compact,

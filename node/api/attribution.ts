@@ -39,8 +39,8 @@ function retryIdFor(
   const key = headers['idempotency-key'];
   // These operations carry ids of their own.
   if (key === undefined || 'request' in operation || operation.type === 'noteRun') return undefined;
-  // Each attempt seals a secret with another nonce.
-  const content = operation.type === 'putSecret' ? JSON.stringify([url, body]) : encodeOperation(operation, modules);
+  const isSalted = modules.operations.get(operation.type)?.isSalted;
+  const content = isSalted ? JSON.stringify([url, body]) : encodeOperation(operation, modules);
   return createHash('sha256')
     .update(JSON.stringify([key, caller && keySpaceOf(caller), number]))
     .update(content)

@@ -1,6 +1,7 @@
 import { Command, CommanderError, Option } from 'commander';
 import type { EventLevel } from '../core/model/event-codes.ts';
 import { registerAccounts } from '../features/accounts/cli.ts';
+import { registerGateway } from '../features/gateway/cli.ts';
 import { registerKvCommands } from '../features/kv/cli.ts';
 import { registerSites } from '../features/sites/cli.ts';
 import { registerToken } from '../features/tokens/cli.ts';
@@ -22,9 +23,6 @@ import { type DownOptions, down } from './commands/down.ts';
 import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
 import { registerFlowCommands } from './commands/flows/flows.ts';
-import { registerProvider } from './commands/gateway/provider.ts';
-import { registerSecret } from './commands/gateway/secret.ts';
-import { registerUsage } from './commands/gateway/usage.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
 import { registerHub } from './commands/hub/hub.ts';
@@ -113,7 +111,7 @@ const commandGroups: Record<string, readonly string[]> = {
   'Groups and versions': ['apply', 'groups', 'scale', 'upgrade', 'type', 'types'],
   Tasks: ['task', 'publish', 'tasks', 'hub'],
   Flows: ['dev', 'flows', 'run', 'runs', 'approvals', 'approve', 'reject'],
-  Models: ['secret', 'provider', 'usage'],
+  Models: [],
   'Keys and values': [],
   Failures: ['rejoin', 'recover-agent', 'recover', 'backup', 'restore', 'sim'],
 };
@@ -148,9 +146,7 @@ const commands: readonly ((program: Command, session: Session) => void)[] = [
   registerRebalance,
   registerTimeouts,
   registerRejoin,
-  registerSecret,
-  registerProvider,
-  registerUsage,
+  registerGateway,
   registerKvCommands,
   registerApiCommand,
   registerSimCommand,

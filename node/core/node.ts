@@ -51,7 +51,6 @@ import { Restores } from './requests/backup/restores.ts';
 import { largeCodeInUse } from './requests/flows/code-blobs.ts';
 import { nodeCodeTypes } from './requests/flows/node-code-types.ts';
 import { Queries } from './requests/flows/queries.ts';
-import { Lender } from './requests/gateway/lender.ts';
 import { HubParts } from './requests/hub/parts.ts';
 import { Operator } from './requests/operator.ts';
 import { ReportedEvents } from './requests/reported-events.ts';
@@ -188,7 +187,6 @@ export class Node {
   readonly #operator: Operator;
   readonly #views: Views;
   readonly #restores: Restores;
-  readonly #lender: Lender;
   readonly #requests: Requests;
   readonly #hub: HubParts;
   readonly #queries: Queries;
@@ -270,7 +268,6 @@ export class Node {
     this.#hub = new HubParts(context, decisions, hosting);
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
-    this.#lender = new Lender(context, decisions);
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
     this.#startModules(init);
@@ -294,7 +291,6 @@ export class Node {
       queries: this.#queries,
       backups: this.#backups,
       restores: this.#restores,
-      lender: this.#lender,
       keys: this.#keys,
       features: this.#features,
       events: this.#taskEvents,
@@ -500,7 +496,6 @@ export class Node {
     this.#queries.tick();
     this.#restores.uploads.tick();
     this.#guard.tick();
-    this.#lender.tick();
     this.#exits.tick();
     this.#webhook.reconcile();
     this.#timeouts.reconcile();

@@ -5,8 +5,10 @@ import { numberPattern } from '../api/json/schemas.ts';
 import { type Api, nameOfCaller, type Route, read } from '../api/routes/route.ts';
 import type { Operation } from '../core/interface/operation.ts';
 import type { Fields } from '../core/primitives/plain-json.ts';
+import type { TypeIn } from '../kernel/declared.ts';
 import type { OperationDeclaration, RouteOptions } from '../kernel/operation.ts';
-import { about } from '../kernel/schema.ts';
+import { about, omittableMark } from '../kernel/schema.ts';
+import type { Shown } from './route-types.ts';
 
 // Routes from declarations. The API's conventions are written here, once: snake_case in bodies and answers, `null` for
 // what is unknown, no unknown fields in a body, and kebab-case in queries, whose numbers and flags are text.
@@ -18,6 +20,9 @@ interface Schema {
   properties?: Record<string, Schema>;
   required?: string[];
   items?: Schema;
+  /** The schema of a map's values. */
+  additionalProperties?: Schema | boolean;
+  [omittableMark]?: true;
 }
 
 type NameOf = (field: string) => string;
@@ -38,12 +43,14 @@ function objectOf(fields: [name: string, schema: unknown, isOptional: boolean][]
 /** The schema of a body or an answer for that of a value in the node. */
 function jsonSchema(schema: Schema, nameOf: NameOf, place: 'body' | 'answer'): Schema {
   if (schema.items !== undefined) return { ...schema, items: jsonSchema(schema.items, nameOf, place) };
+  const { additionalProperties: values } = schema;
+  if (typeof values === 'object') return { ...schema, additionalProperties: jsonSchema(values, nameOf, place) };
   const { type: _, properties, required = [], ...options } = schema;
   if (properties === undefined) return schema;
   const fields = Object.entries(properties).map(([field, own]): Parameters<typeof objectOf>[0][number] => {
-    const json = jsonSchema(own, nameOf, place);
+    const { [omittableMark]: isOmittable, ...json } = jsonSchema(own, nameOf, place);
     const isOptional = !required.includes(field);
-    if (place === 'body' || !isOptional) return [nameOf(field), json, isOptional];
+    if (place === 'body' || !isOptional || isOmittable) return [nameOf(field), json, isOptional];
     const { description, ...bare } = json;
     return [nameOf(field), orNull(bare, description), false];
   });
@@ -56,7 +63,12 @@ type Convert = (value: unknown) => unknown;
  * Makes the function that reads a body, or writes an answer. Only the fields of the schema are passed on. A list that
  * is missing in an answer is empty, unless it is optional.
  */
-function converter({ items, properties, required }: Schema, nameOf: NameOf, place: 'body' | 'answer'): Convert {
+function converter(schema: Schema, nameOf: NameOf, place: 'body' | 'answer'): Convert {
+  const { items, additionalProperties: values, properties, required } = schema;
+  if (typeof values === 'object') {
+    const convert = converter(values, nameOf, place);
+    return (map) => Object.fromEntries(Object.entries(map as Fields).map(([key, value]) => [key, convert(value)]));
+  }
   if (items !== undefined) {
     const convert = converter(items, nameOf, place);
     return (list) => (list as unknown[]).map(convert);
@@ -65,14 +77,20 @@ function converter({ items, properties, required }: Schema, nameOf: NameOf, plac
   const fields = Object.entries(properties).map(([field, own]) => {
     const [from, to] = place === 'body' ? [nameOf(field), field] : [field, nameOf(field)];
     const absent = own.items !== undefined && required?.includes(field) ? [] : null;
-    return { from, to, absent, convert: converter(own, nameOf, place) };
+    return {
+      from,
+      to,
+      absent,
+      isFilled: place === 'answer' && !own[omittableMark],
+      convert: converter(own, nameOf, place),
+    };
   });
   return (object) => {
     const converted: Fields = {};
-    for (const { from, to, absent, convert } of fields) {
+    for (const { from, to, absent, isFilled, convert } of fields) {
       const value = (object as Fields)[from];
       if (value !== undefined && value !== null) converted[to] = convert(value);
-      else if (place === 'answer' || value === null) converted[to] = absent;
+      else if (isFilled || value === null) converted[to] = absent;
     }
     return converted;
   };
@@ -90,12 +108,12 @@ function parameterOf(schema: Schema): { schema: unknown; parse(text: string): un
 
 /** The schemas of a request to a route, and the function that collects the input from its path, query and body. */
 function requestOf(fields: TProperties, options: RouteOptions, nameOf: NameOf) {
-  const { url, query = [], body, caller, defaults = {} } = options;
+  const { url, query = [], isQueryClosed, body, caller, names, defaults = {} } = options;
   const isOptional = (field: string): boolean => Type.IsOptional(fields[field]) || field in defaults;
   const parameter = (name: string, field: string) => ({ name, field, ...parameterOf(fields[field] as Schema) });
   const placeholders = url.match(/(?<=:)\w+|\*/g) ?? [];
   const inPath = placeholders.map((name, at) => parameter(name, options.path?.[at] ?? name));
-  const inQuery = query.map((field) => parameter(separatedBy('-')(field), field));
+  const inQuery = query.map((field) => parameter(names?.[field] ?? separatedBy('-')(field), field));
   const named = inPath.filter(({ name }) => name !== '*');
   const inBody = body && objectOf(body.map((field) => [field, fields[field], isOptional(field)]));
   const readBody = inBody && converter(inBody, nameOf, 'body');
@@ -103,7 +121,10 @@ function requestOf(fields: TProperties, options: RouteOptions, nameOf: NameOf) {
     schemas: {
       ...(named.length > 0 && { params: objectOf(named.map(({ name, schema }) => [name, schema, false])) }),
       ...(inQuery.length > 0 && {
-        querystring: objectOf(inQuery.map(({ name, field, schema }) => [name, schema, isOptional(field)])),
+        querystring: objectOf(
+          inQuery.map(({ name, field, schema }) => [name, schema, isOptional(field)]),
+          isQueryClosed && { additionalProperties: false },
+        ),
       }),
       ...(inBody && { body: jsonSchema(inBody, nameOf, 'body') }),
     },
@@ -151,23 +172,32 @@ export function defineRoute<F extends TProperties>(
   };
 }
 
-interface WithOperations<Name extends string> {
+interface WithOperations {
   title: string;
-  operations: Record<Name, OperationDeclaration>;
+  operations: Record<string, OperationDeclaration>;
 }
 
-/** The route that an operation declares. */
-export function routeOf<Name extends string>(module: WithOperations<Name>, type: NoInfer<Name>): Route {
-  const { kind, fields, output, route } = module.operations[type];
+/** The route that an operation declares. `show` computes the route's `answer` where that is no part of the output. */
+export function routeOf<M extends WithOperations, Name extends keyof M['operations'] & string>(
+  module: M,
+  type: Name,
+  show?: (
+    output: TypeIn<M['operations'][Name], 'output'>,
+  ) => Shown<M['operations'][Name], M['operations'][Name]['route']>,
+): Route {
+  const { kind, fields, output, route } = module.operations[type] as OperationDeclaration;
   const options = route as RouteOptions;
   return defineRoute(module, fields, {
     answer: output,
     ...options,
     defaults: { ...(kind === 'query' && { consistency: 'linearizable' }), ...options.defaults },
-    handle: (input, api, _request, reply) => read(api, { type, ...input } as Operation, reply),
+    async handle(input, api, _request, reply) {
+      const result = await read(api, { type, ...input } as Operation, reply);
+      return show ? show(result as never) : result;
+    },
   });
 }
 
 /** The routes of all operations of a module that declare one. */
-export const routesOf = (module: WithOperations<string>): Route[] =>
+export const routesOf = (module: WithOperations): Route[] =>
   Object.entries(module.operations).flatMap(([type, { route }]) => (route === undefined ? [] : routeOf(module, type)));

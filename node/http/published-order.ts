@@ -4,7 +4,7 @@
 type Followers = Readonly<Record<string, readonly string[]>>;
 
 export const errorOrder: Followers = {
-  providerUnknown: ['accountUnknown', 'accountExists', 'tokenUnknown'],
+  scopeForbids: ['secretUnknown', 'providerUnknown', 'accountUnknown', 'accountExists', 'tokenUnknown'],
   planOutdated: ['keyUnknown', 'keyChanged', 'kvFull'],
   nodeNameTaken: ['homeIsSelf', 'homeRefuses', 'homeForeign', 'homeUnreachable'],
   remoteSiteUnknown: ['siteExists'],
@@ -12,8 +12,17 @@ export const errorOrder: Followers = {
 };
 
 export const eventOrder: Followers = {
-  logVersionRaised: ['accountAdded', 'accountPasswordSet', 'accountRemoved'],
-  providerDeleted: ['tokenListed', 'tokenRevoked'],
+  logVersionRaised: [
+    'accountAdded',
+    'accountPasswordSet',
+    'accountRemoved',
+    'secretPut',
+    'secretDeleted',
+    'providerSet',
+    'providerDeleted',
+    'tokenListed',
+    'tokenRevoked',
+  ],
   agentRestored: ['sitesRestored'],
   registrantNetworks: [
     'siteInvited',

@@ -8,9 +8,11 @@ type Separated<Name, Mark extends string> = Name extends `${infer First}${infer 
   ? `${First extends Lowercase<First> ? First : `${Mark}${Lowercase<First>}`}${Separated<Rest, Mark>}`
   : Name;
 
-type JsonName<Field, Route> = Route extends { names: { [_ in Field & string]: infer Name extends string } }
+type JsonName<Field, Route, Mark extends string = '_'> = Route extends {
+  names: { [_ in Field & string]: infer Name extends string };
+}
   ? Name
-  : Separated<Field, '_'>;
+  : Separated<Field, Mark>;
 
 type Body<T, Route> = T extends readonly (infer Item)[]
   ? readonly Body<Item, Route>[]
@@ -18,15 +20,24 @@ type Body<T, Route> = T extends readonly (infer Item)[]
     ? { [Field in keyof T as JsonName<Field, Route>]: Body<T[Field], Route> }
     : T;
 
+/** A field that is `optional` is in every answer. One that is `omittable` stays optional. */
+type Filled<T, All = Required<T>> = { [F in keyof All as undefined extends All[F] ? F : never]: All[F] } & {
+  [F in keyof T as undefined extends All[F & keyof All] ? never : F]: T[F];
+};
+
+type Spelled<T, Route> = { [F in keyof T as JsonName<F, Route>]: Answer<Required<T>[F], Route> };
+
 type Answer<T, Route> = T extends undefined
   ? null
   : T extends readonly (infer Item)[]
     ? readonly Answer<Item, Route>[]
     : T extends object
-      ? { [Field in keyof Required<T> as JsonName<Field, Route>]: Answer<T[Field], Route> }
+      ? Spelled<Filled<T>, Route>
       : T;
 
-type Shown<D, Route> = Route extends { answer: infer Schema extends TSchema } ? Static<Schema> : TypeIn<D, 'output'>;
+export type Shown<D, Route> = Route extends { answer: infer Schema extends TSchema }
+  ? Static<Schema>
+  : TypeIn<D, 'output'>;
 
 /** The fields of the input that a route lists under `Place`. Those with a default are optional. */
 type Part<D, Route, Place extends string, Input = TypeIn<D, 'input'>> = Route extends {
@@ -57,7 +68,7 @@ export type Routes = {
     ? {
         /** `path`: the values for the placeholders of the URL, in their order. */
         request: Given<'path', Placeholders<Route['url']> extends [] ? never : Placeholders<Route['url']>> &
-          Given<'query', QueryOf<Part<D, Route, 'query'>>> &
+          Given<'query', QueryOf<Part<D, Route, 'query'>, Route>> &
           Given<'body', Body<Part<D, Route, 'body'>, Route>>;
         answer: Route extends { listedAs: infer Name extends string }
           ? { [_ in Name]: Answer<Shown<D, Route>, Route> }
@@ -66,7 +77,7 @@ export type Routes = {
     : never;
 };
 
-type QueryOf<T> = T extends unknown ? { [Field in keyof T as Separated<Field, '-'>]: T[Field] } : never;
+type QueryOf<T, Route> = T extends unknown ? { [Field in keyof T as JsonName<Field, Route, '-'>]: T[Field] } : never;
 
 export type AnswerOf<Route extends keyof Routes> = Routes[Route]['answer'];
 

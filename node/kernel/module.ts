@@ -1,30 +1,28 @@
-import { type Decision } from '../../strategies/strategy.ts';
-import { type DeletionGuard } from '../core/controllers/deletion-guard.ts';
+import type { Decision } from '../../strategies/strategy.ts';
+import type { DeletionGuard } from '../core/controllers/deletion-guard.ts';
 import type { Context } from '../core/interface/context.ts';
-import { type EventOf, type ModuleEventType } from '../core/interface/event.ts';
-import type { Done, Operation, Outcome } from '../core/interface/operation.ts';
-import { type AgentView, type OperationOf } from '../core/interface/operation.ts';
+import type { EventOf, ModuleEventType } from '../core/interface/event.ts';
+import type { AgentView, Done, Operation, OperationOf, Outcome } from '../core/interface/operation.ts';
 import type { Decisions } from '../core/log/decisions.ts';
-import { type LoadBoard } from '../core/membership/load-board.ts';
+import type { LoadBoard } from '../core/membership/load-board.ts';
 import type { Attributed, RequesterLine } from '../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from '../core/model/errors.ts';
-import { type AgentToPlace } from '../core/placement/placement.ts';
-import { type Restores } from '../core/requests/backup/restores.ts';
+import type { AgentToPlace } from '../core/placement/placement.ts';
+import type { Restores } from '../core/requests/backup/restores.ts';
 import { refuseInLog } from '../core/requests/conclusion.ts';
-import { type EntryNodes } from '../core/requests/entry-nodes.ts';
+import type { EntryNodes } from '../core/requests/entry-nodes.ts';
 import type { Applied } from '../core/state-machine/applied.ts';
-import type { ClusterState } from '../core/state-machine/cluster-state.ts';
-import type { Draft } from '../core/state-machine/command.ts';
-import { type Command as AnyCommand } from '../core/state-machine/command.ts';
-import { type NodeId } from '../core/wire/message.ts';
+import type { AgentRecord, ClusterState } from '../core/state-machine/cluster-state.ts';
+import type { Command as AnyCommand, Draft } from '../core/state-machine/command.ts';
+import type { NodeId } from '../core/wire/message.ts';
 import type { Typed, TypeIn } from './declared.ts';
-import type { AnyModule, BackupPart, Codec } from './registry.ts';
+import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
 
 /**
  * What a module declares. It has no handlers, so the kernel's unions can be derived from its type while the handlers
  * use those unions.
  */
-export interface Declared extends Pick<AnyModule, 'name' | 'state' | 'errors' | 'events' | 'operations' | 'record'> {
+export interface Declared extends Pick<AnyModule, 'name' | 'state' | 'errors' | 'events' | 'operations' | 'records'> {
   /** The heading of the module's routes in OpenAPI and in docs/api.md. */
   title: string;
   /** Limits that the simulator may lower, with their defaults. `state` gets the lowered ones. */
@@ -60,10 +58,13 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     };
     /** Follows each command that has an event, of whatever module. As deterministic as `apply`, and may change the state. */
     afterApply?(cluster: ClusterState, command: AnyCommand, event: Extract<Applied, { ok: true }>): void;
+    /** The commands on which no decision of a controller depends, so that applying one wakes none. */
+    bookkeeping?: readonly Command['kind'][];
+    gate?: Gate<ClusterState, AgentRecord>;
     codec?: Codec<Command & { atMs: number }>;
     /** Called once, when the node starts. */
     start(kernel: Kernel<StateOf<D>>): Hooks<OperationsOf<D>, Command>;
-  } & (D extends { record: infer R } ? { backup: BackupPart<StateOf<D>, TypeIn<R, 'record'>> } : unknown);
+  } & (D extends { records: infer R } ? { backup: BackupPart<StateOf<D>, TypeIn<R, 'record'>> } : unknown);
 
 /** What a module gets of its node. */
 export interface Kernel<State = ClusterState> {

@@ -2,7 +2,7 @@ import { type Static, type TObject, type TProperties, type TSchema, Type } from 
 import { consistencies } from '../core/interface/consistency.ts';
 import type { Right, Role } from '../core/model/access/roles.ts';
 import type { Typed } from './declared.ts';
-import type { OperationKind, RecordKind } from './registry.ts';
+import type { OperationKind, RecordChecks } from './registry.ts';
 import { checkOf, optional } from './schema.ts';
 
 /**
@@ -26,14 +26,16 @@ export interface RouteOptions<Field extends string = string> {
   /** The fields for the placeholders of `url`, in their order; fields of the same names when omitted. */
   path?: readonly Field[];
   query?: readonly Field[];
+  /** Unknown parameters of the query are refused, where a misspelt one would widen the request. */
+  isQueryClosed?: true;
   body?: readonly Field[];
   /** The field that gets the name of the request's token. */
   caller?: Field;
   /** Values for fields that the request leaves out. The `consistency` of a query is `linearizable` by default. */
   defaults?: { readonly [_ in Field]?: unknown };
-  /** Names in bodies and answers that are not the snake_case of their field. */
+  /** Names in queries, bodies and answers that are not derived from their field. */
   names?: Readonly<Record<string, string>>;
-  /** The part of the output that HTTP may show; all of it when omitted. */
+  /** The part of the output that HTTP may show; all of it when omitted. `routeOf` can compute further fields. */
   answer?: TSchema;
   /** The answer's field for an output that is a list. */
   listedAs?: string;
@@ -67,7 +69,10 @@ export function defineOperation<
   Output extends TSchema,
   const Route extends RouteOptions<keyof FieldsOf<K, Input> & string> | undefined = undefined,
 >(
-  declared: { kind: K; input: Input; output: Output; route?: Route } & Pick<OperationKind, 'runsOn' | 'isUrgent'>,
+  declared: { kind: K; input: Input; output: Output; route?: Route } & Pick<
+    OperationKind,
+    'runsOn' | 'isUrgent' | 'isSalted'
+  >,
 ): OperationDeclaration<K, FieldsOf<K, Input>, Output, Route> &
   Typed<{ input: Static<TObject<FieldsOf<K, Input>>>; output: Static<Output> }> {
   const { input, route, ...rest } = declared;
@@ -75,11 +80,12 @@ export function defineOperation<
   return { ...rest, fields, route: route as Route, check: checkOf(fields) };
 }
 
-/** Declares the form in which a restore brings a module's state into a cluster, piece by piece. */
-export const defineRecord = <K extends string, Fields extends TProperties>(
-  kind: K,
-  fields: Fields,
-): RecordKind & Typed<{ record: { kind: K } & Static<TObject<Fields>> }> => ({
-  kind,
-  check: checkOf(fields),
-});
+type RecordOf<Kinds extends Record<string, TProperties>> = {
+  [K in keyof Kinds]: { kind: K } & Static<TObject<Kinds[K]>>;
+}[keyof Kinds];
+
+/** Declares the pieces in which a restore brings a module's state into a cluster: the fields of each kind of record. */
+export const defineRecords = <Kinds extends Record<string, TProperties>>(
+  kinds: Kinds,
+): RecordChecks & Typed<{ record: RecordOf<Kinds> }> =>
+  new Map(Object.entries(kinds).map(([kind, fields]) => [kind, checkOf(fields)]));

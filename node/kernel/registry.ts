@@ -38,13 +38,13 @@ export interface OperationKind {
   runsOn?: 'leader' | 'self' | 'target';
   /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */
   isUrgent?: true;
+  /** Each attempt of a request gives the input other random bytes, so a retry is recognised by its URL and body. */
+  isSalted?: true;
   check(input: Fields): string | undefined;
 }
 
-export interface RecordKind {
-  kind: string;
-  check(record: Fields): string | undefined;
-}
+/** The check of each kind of record. */
+export type RecordChecks = ReadonlyMap<unknown, (record: Fields) => string | undefined>;
 
 /** How a slice gets from a backup into another cluster. */
 export interface BackupPart<State, Record> {
@@ -52,15 +52,20 @@ export interface BackupPart<State, Record> {
   save(state: State): Iterable<Record>;
   /** Deterministic, and may be repeated. What the cluster has under the same name stays. */
   restore(state: State, record: Record): ConclaveError | undefined;
-  /** The user's word for one record; the record's kind when omitted. */
+  /** The user's word for one record; the first kind when omitted. */
   noun?: string;
+  /**
+   * The header of a backup counts the records, and a restore brings them before the kernel's later ones. Released backups
+   * and interrupted restores rely on both, so a new module leaves this out.
+   */
+  isInHeader?: true;
   /** Without `merge`, a restore needs an empty slice, and an abandoned one empties it again. */
   merge?: {
     /** The names that an abandoned restore takes back if it has added them. */
     names(state: State): string[];
     remove(state: State, name: string): void;
     /** Whether the record lets somebody in, and so is restored only on request. */
-    grantsAccess(record: Record): boolean;
+    grantsAccess?(record: Record): boolean;
   };
 }
 
@@ -70,6 +75,14 @@ export interface Codec<Command> {
   marks: readonly number[];
   encode(command: Command): Uint8Array;
   decode(bytes: Uint8Array): Command;
+}
+
+/** Keeps agents from running any code. Such an agent is placed and replicated, and its tasks, timers and messages wait. */
+export interface Gate<Cluster, Agent> {
+  /** Why the agent waits, and how to go on. Called for every task, so the usual answer must be cheap. */
+  whyWaiting(cluster: Cluster, agent: Agent): string | undefined;
+  /** The parts of the state that the answers depend on. When one is replaced, a host asks again for all its agents. */
+  inputs(cluster: Cluster): readonly unknown[];
 }
 
 /** What names a module's slice. */
@@ -85,7 +98,9 @@ export interface AnyModule extends Partial<SliceOwner> {
   errors?: Readonly<Record<string, ErrorDescription>>;
   events?: Readonly<Record<string, EventRow>>;
   operations?: Readonly<Record<string, OperationKind>>;
-  record?: RecordKind;
+  records?: RecordChecks;
+  bookkeeping?: readonly string[];
+  gate?: Gate<never, never>;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
   afterApply?(cluster: never, command: never, event: Extract<Applied, { ok: true }>): void;
   backup?: BackupPart<Slice, { kind: string }>;
@@ -93,7 +108,7 @@ export interface AnyModule extends Partial<SliceOwner> {
   start(kernel: never): object;
 }
 
-export type BackedUpModule = SliceOwner & Required<Pick<AnyModule, 'record' | 'backup'>>;
+export type BackedUpModule = SliceOwner & Required<Pick<AnyModule, 'records' | 'backup'>>;
 
 /** Throws if two tables have the same name, since one entry would hide the other. */
 function merged<T>(tables: readonly (Readonly<Record<string, T>> | undefined)[]): ReadonlyMap<string, T> {
@@ -115,6 +130,7 @@ export class Registry {
   /** By the name of the module, which is the slice's field in a snapshot. */
   readonly slices: ReadonlyMap<string, SliceOwner>;
   readonly backedUp: readonly BackedUpModule[];
+  readonly gates: readonly Gate<never, never>[];
   readonly operations: ReadonlyMap<string, OperationKind>;
   /** The module that applies each kind of command. */
   readonly commands: ReadonlyMap<string, AnyModule>;
@@ -128,6 +144,7 @@ export class Registry {
     this.list = list;
     this.slices = merged(list.map((module) => module.state && { [module.name]: module as SliceOwner }));
     this.backedUp = list.filter((module): module is AnyModule & BackedUpModule => module.backup !== undefined);
+    this.gates = list.flatMap((module) => module.gate ?? []);
     this.operations = merged(list.map((module) => module.operations));
     this.commands = merged(list.map((module) => owned(module, Object.keys(module.apply ?? {}))));
     this.errors = merged<ErrorDescription>([errors, ...list.map((module) => module.errors)]);
@@ -142,7 +159,7 @@ export class Registry {
   }
 
   ofRecord(kind: unknown): BackedUpModule | undefined {
-    return this.backedUp.find(({ record }) => record.kind === kind);
+    return this.backedUp.find(({ records }) => records.has(kind));
   }
 
   /** The HTTP status of an error: 0 if it never reaches HTTP, or is from a later version. */
@@ -167,6 +184,11 @@ export class Registry {
   /** Whether a command belongs to a module that `isHighVolume`. */
   isFrequentCommand(kind: string): boolean {
     return this.commands.get(kind)?.isHighVolume === true;
+  }
+
+  /** Whether no decision of a controller depends on a module's command. */
+  isBookkeeping(kind: string): boolean {
+    return this.isFrequentCommand(kind) || this.commands.get(kind)?.bookkeeping?.includes(kind) === true;
   }
 
   isFrequentEvent(code: string): boolean {

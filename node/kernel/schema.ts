@@ -22,6 +22,19 @@ export const whole = (description?: string) =>
 export const optional = <T extends TSchema>(schema: T) =>
   Type.Optional(schema) as unknown as TOptional<TUnsafe<Static<T> | undefined>>;
 
+export const omittableMark = 'x-omittable';
+/** A field that may be missing, also in an answer over HTTP. */
+export const omittable = <T extends TSchema>(schema: T) =>
+  Type.Optional(Type.Unsafe<Static<T>>({ ...schema, [omittableMark]: true }));
+
+/** A schema without conditions of `where`, with a description. */
+export const described = <T extends TSchema>(schema: T, description: string) =>
+  Type.Unsafe<Static<T>>({ ...schema, description });
+
+/** An object with any keys. */
+export const mapOf = <T extends TSchema>(value: T, description?: string) =>
+  Type.Unsafe<Record<string, Static<T>>>({ type: 'object', additionalProperties: value, ...about(description) });
+
 /** Adds a condition that OpenAPI does not show. `rule` tells the sender of a wrong value what is expected. */
 export const where = <T extends TSchema>(schema: T, holds: (value: Static<T>) => boolean, rule = ''): T =>
   Type.Refine(schema, holds, () => rule) as T;

@@ -3,13 +3,12 @@ import { errors, toErrorBody } from '../core/model/errors.ts';
 import { nodeCodeOf, nodeCodeSource } from '../core/model/flows/node-code.ts';
 import { textForHome } from '../core/model/sites/limits.ts';
 import { hasCode } from '../core/model/type-capability.ts';
-import { isSameSecret } from '../core/state-machine/appliers/gateway-apply.ts';
 import type { Decided } from '../core/state-machine/apply-once.ts';
 import { restoreKeys } from '../core/state-machine/backup/cluster-restore-apply.ts';
 import type { ClusterState, TypeRecord } from '../core/state-machine/cluster-state.ts';
 import type { Command } from '../core/state-machine/command.ts';
 import { pruned } from '../core/state-machine/type-version.ts';
-import { type Table } from '../kernel/registry.ts';
+import type { Slice, Table } from '../kernel/registry.ts';
 
 /** Applies a command by the present rules. */
 export type Apply = (command: Command) => Decided;
@@ -23,6 +22,21 @@ interface Rule {
   below: number;
   apply(state: ClusterState, command: Command, next: Apply): Decided;
 }
+
+interface StoredSecret {
+  name: string;
+  agentType?: string | undefined;
+}
+
+/** What the rules read and change of the gateway's slice. */
+interface Gateway {
+  providers: readonly { name: string; secret?: string }[];
+  secrets: readonly StoredSecret[];
+  usage: { batches: Map<string, string> };
+}
+
+const gatewayOf = ({ slices }: ClusterState): Gateway => slices['gateway'] as Slice & Gateway;
+const isSameSecret = (a: StoredSecret, b: StoredSecret): boolean => a.name === b.name && a.agentType === b.agentType;
 
 /** Refuses a command as an applier would: the session of its sender records the result. */
 const refused = ({ atMs, by }: Command, reason: string, next: Apply): Decided =>
@@ -105,8 +119,9 @@ export const rules: readonly Rule[] = [
   {
     // The restored key of a provider did not keep the cluster's own secrets of that name from agents.
     below: 8,
-    apply({ gateway }, command, next) {
+    apply(state, command, next) {
       if (command.kind !== 'restoreRecords') return next(command);
+      const gateway = gatewayOf(state);
       const { secrets, providers } = gateway;
       const records = command.records.map((record) =>
         record.kind === 'secret' && secrets.some((known) => isSameSecret(known, record))
@@ -148,15 +163,15 @@ export const rules: readonly Rule[] = [
   {
     // A batch of usage dropped the last batches of all former members, and kept the place of its node in the order.
     below: 10,
-    apply({ gateway, members }, command, next) {
+    apply(state, command, next) {
       if (command.kind !== 'usageReport') return next(command);
-      const { batches } = gateway.usage;
+      const { batches } = gatewayOf(state).usage;
       const { node, id } = command.batch;
       const before = new Map(batches);
       const decided = next(command);
       if (batches.get(node) === before.get(node)) return decided;
       batches.clear();
-      for (const [other, last] of before) if (members.has(other)) batches.set(other, last);
+      for (const [other, last] of before) if (state.members.has(other)) batches.set(other, last);
       batches.set(node, id);
       return decided;
     },

@@ -1,10 +1,9 @@
 import type { BackupHeader, BackupRecord } from '../backup/records.ts';
-import { type OperationOf } from '../core/interface/operation.ts';
+import type { OperationOf } from '../core/interface/operation.ts';
 import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
 import { nodeCodeOf } from '../core/model/flows/node-code.ts';
-import { putCommand } from '../core/model/gateway/secret.ts';
 import { decodeMailbox } from '../core/model/mailbox.ts';
 import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
 import { joined } from '../core/primitives/bytes.ts';
@@ -26,6 +25,7 @@ import {
 import { ClusterState } from '../core/state-machine/cluster-state.ts';
 import { loadState } from '../core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../core/wire/messages.ts';
+import { gatewayOf, putCommand } from '../features/gateway/state.ts';
 import { tieBatches } from '../features/sites/log/ties.ts';
 import { sites } from '../features/sites/module.ts';
 import { journalOfCopy } from '../flows/journal/copy.ts';
@@ -131,7 +131,7 @@ export class OpenedBackup {
 
   /** The commands that give the backup's secrets their values again. */
   get secretCommands(): string[] {
-    return this.#index.state.gateway.secrets.map(putCommand);
+    return gatewayOf(this.#index.state).secrets.map(putCommand);
   }
 
   /** The steps of a whole restore. The checkpoints of the agents are due before `end`. `access`: the further steps by which old tokens and accounts count. */

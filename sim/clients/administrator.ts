@@ -3,8 +3,8 @@ import type { Operation, OperationOf, OperationType, Outcome, Results } from '..
 import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
 import { encodeRequester } from '../../node/core/model/access/requester.ts';
 import type { ErrorCode } from '../../node/core/model/errors.ts';
-import { defaultProvider } from '../../node/core/model/gateway/provider.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { defaultProvider } from '../../node/features/gateway/settings.ts';
 import { modules } from '../../node/modules.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';

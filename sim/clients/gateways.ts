@@ -1,9 +1,8 @@
 import type { Operation, Results } from '../../node/core/interface/operation.ts';
-import { Allowance } from '../../node/core/model/gateway/allowance.ts';
-import { covers, limitsOf, loanMs, noShare, plus, type Share } from '../../node/core/model/gateway/loans.ts';
-import type { Provider } from '../../node/core/model/gateway/provider.ts';
-import { agentsOfDayMax } from '../../node/core/model/gateway/usage-ledger.ts';
 import type { NodeId } from '../../node/core/wire/message.ts';
+import { Allowance, covers, limitsOf, loanMs, noShare, plus } from '../../node/features/gateway/loans.ts';
+import type { Provider, Share } from '../../node/features/gateway/schemas.ts';
+import { agentsOfDayMax } from '../../node/features/gateway/settings.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { SimRunner } from '../world/agents.ts';

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createHttpServer } from '../../node/api/http-server.ts';
 import { isNestedTooDeeply } from '../../node/core/primitives/plain-json.ts';
 import { objectIn } from '../../node/features/earlier/http/request.ts';
-import { readRequest } from '../../node/runtime/gateway/model-request.ts';
+import { readRequest } from '../../node/features/gateway/host/model-request.ts';
 import { Served } from './served.ts';
 
 const served = new Served('');

@@ -1,12 +1,8 @@
-import { type Static, type TSchema, Type } from 'typebox';
+import { type TSchema, Type } from 'typebox';
 
 import { about } from '../../kernel/schema.ts';
 
-export { flag, list, number, text } from '../../kernel/schema.ts';
-
-/** An object with any keys. */
-export const mapOf = <T extends TSchema>(value: T, description?: string) =>
-  Type.Unsafe<Record<string, Static<T>>>({ type: 'object', additionalProperties: value, ...about(description) });
+export { flag, list, mapOf, number, text } from '../../kernel/schema.ts';
 
 export const orNull = <T extends TSchema>(type: T, description?: string) =>
   Type.Union([type, Type.Null()], about(description));

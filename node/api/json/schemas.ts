@@ -5,9 +5,6 @@ import { taskPattern } from '../../core/interface/operation-check.ts';
 import { publicKeyPattern } from '../../core/model/access/keys.ts';
 import { isolations, partitions } from '../../core/model/agent-spec.ts';
 import { eventLevels } from '../../core/model/event-codes.ts';
-import { providerNamePattern } from '../../core/model/gateway/provider.ts';
-import { secretNamePattern } from '../../core/model/gateway/secret.ts';
-import { dayPattern } from '../../core/model/gateway/usage-ledger.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../core/model/settings.ts';
 import { interpreterPattern } from '../../core/model/type-capability.ts';
 import { patternWords } from '../../kernel/schema.ts';
@@ -27,9 +24,6 @@ for (const [pattern, words] of [
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
   [idsPattern, '1 to 100 names of agents, separated by commas'],
   [messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"'],
-  [secretNamePattern.source, '1 to 128 letters, digits and "_", not beginning with a digit'],
-  [providerNamePattern.source, '1 to 63 small letters, digits and "._-", beginning with a letter or digit'],
-  [dayPattern.source, 'a day, as 2026-01-31'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ] as const)

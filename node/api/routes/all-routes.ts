@@ -1,5 +1,6 @@
 import { Type } from 'typebox';
 import { accountRoutes } from '../../features/accounts/http.ts';
+import { gatewayRoutes } from '../../features/gateway/http.ts';
 import { kvRoutes } from '../../features/kv/http.ts';
 import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
@@ -18,8 +19,6 @@ import { flowDeployRoutes } from './flows/deploy-routes.ts';
 import { runEventRoutes } from './flows/run-event-routes.ts';
 import { runRoutes } from './flows/run-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
-import { providerRoutes } from './gateway/provider-routes.ts';
-import { secretRoutes } from './gateway/secret-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
 import { messageRoutes } from './hub/message-routes.ts';
@@ -67,8 +66,7 @@ export const allRoutes: readonly Route[] = [
   ...blobRoutes,
   ...groupRoutes,
   ...flowDeployRoutes,
-  ...secretRoutes,
-  ...providerRoutes,
+  ...gatewayRoutes,
   ...sitesRoutes,
   ...registrantRoutes,
   ...discoveryRoutes,

@@ -21,7 +21,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Flows', /^\/api\/v1\/(flows|runs|approvals)/],
-  ['Models and secrets', /^\/api\/v1\/(secrets|providers|usage)/],
+  ['Models and secrets'],
   ['Types', /\/cluster\/types|\/blobs/],
   ['Groups', /\/cluster\/groups/],
   ['Remote sites'],

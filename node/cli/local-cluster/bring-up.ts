@@ -14,7 +14,7 @@ import {
 import { agentVariablesName } from '../../../docker/node-settings.ts';
 import type { StatusView } from '../../core/interface/operation.ts';
 import { fileText, withLineFeeds } from '../../core/primitives/file-text.ts';
-import { gatewayBypassIn } from '../../flows/model/gateway-bypass.ts';
+import { gatewayBypassIn } from '../../features/gateway/settings.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
 import { checkJoinKey, refreshNetworkKey } from './home-keys.ts';

@@ -25,7 +25,7 @@ export function backupText(summary: BackupSummary): string {
   const { cluster, index, takenMs, release, contents, agents, missing } = summary;
   const unstarted = contents.agents - agents.length - missing.length;
   const types = contents.types.map(({ name, version, agents }) => [printable(name), `${version}`, `${agents}`]);
-  const { groups, values, tokens, accounts } = contents;
+  const { groups, values = 0, tokens = 0, accounts = 0 } = contents;
   const others = [plural(groups, 'group'), plural(values, 'key'), plural(tokens, 'token'), plural(accounts, 'account')];
   return [
     printable(`Backup of cluster ${cluster} at log index ${index}, written by Conclave ${release}`),

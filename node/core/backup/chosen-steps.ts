@@ -1,7 +1,7 @@
 import type { AgentStep, BackupContents } from '../model/backup/contents.ts';
 import { isFork } from '../model/branch.ts';
 import { firstVersion } from '../model/mailbox.ts';
-import { countOf } from '../state-machine/backup/cluster-restore-apply.ts';
+import { countOf, firstKindOf } from '../state-machine/backup/cluster-restore-apply.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
 import { sealingOf } from '../state-machine/sealing.ts';
 import type { NodeId } from '../wire/message.ts';
@@ -26,6 +26,7 @@ export function contentsOf(state: ClusterState): BackupContents {
   const { agents, types, groups, modules } = state;
   const counts = new Map<string, number>();
   const branched: string[] = [];
+  const counted = modules.backedUp.filter(({ backup }) => backup.isInHeader);
   for (const { id, type, branches } of agents.values()) {
     counts.set(type, (counts.get(type) ?? 0) + 1);
     if (branches?.some((branch) => branch.end === undefined || isFork(branch))) branched.push(id);
@@ -34,7 +35,7 @@ export function contentsOf(state: ClusterState): BackupContents {
     types: [...types].map(([name, { version = firstVersion }]) => ({ name, version, agents: counts.get(name) ?? 0 })),
     agents: agents.size,
     groups: groups.size,
-    ...Object.fromEntries(modules.backedUp.map((module) => [`${module.record.kind}s`, countOf(state, module)])),
+    ...Object.fromEntries(counted.map((module) => [`${firstKindOf(module)}s`, countOf(state, module)])),
     branched,
   } as BackupContents;
 }

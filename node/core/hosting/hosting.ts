@@ -7,7 +7,7 @@ import { toBytes } from '../primitives/text.ts';
 import type { Holder } from '../replication/holder.ts';
 import { piecesFor } from '../replication/state-copy.ts';
 import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
-import { whyPaused } from '../state-machine/pauses.ts';
+import { pauseInputs, whyPaused } from '../state-machine/pauses.ts';
 import { sealingOf } from '../state-machine/sealing.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import type { HoldersOfAgent, Load, MessageOf, NodeId } from '../wire/message.ts';
@@ -205,8 +205,7 @@ export class Hosting {
 
   /** The entries that resume a cluster or put a secret name no agents, since there may be a million. */
   #followPauses(): void {
-    const { restore, gateway, home } = this.#state;
-    const inputs = [restore, gateway.secrets, home.record];
+    const inputs = pauseInputs(this.#state);
     if (inputs.every((input, at) => input === this.#pauseInputs[at])) return;
     this.#pauseInputs = inputs;
     for (const instance of this.own()) this.#followPause(instance);

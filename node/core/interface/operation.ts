@@ -39,7 +39,6 @@ import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
 import type { FlowOperation, FlowResults } from './flow-operations.ts';
-import type { GatewayOperation, GatewayResults } from './gateway-operations.ts';
 import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { Report } from './report.ts';
@@ -145,7 +144,6 @@ export type Operation =
   | { type: 'orderRebalance'; wish: RebalanceWish }
   | { type: 'timeouts'; consistency: 'leader' }
   | { type: 'setTimeouts'; profile: TimeoutProfile }
-  | GatewayOperation
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
   | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing' | 'join'; publicKey: string }))
@@ -481,7 +479,6 @@ export interface Results
     ScheduleResults,
     HubResults,
     FlowResults,
-    GatewayResults,
     RegistrantResults,
     RestoreResults {
   status: StatusView;

@@ -14,7 +14,6 @@ import {
 import type { DeletionConsent } from '../model/deletion.ts';
 import { isTimeoutProfile, limits } from '../model/settings.ts';
 import { type Fields, isListOf, isObject } from '../primitives/plain-json.ts';
-import { checkProvider, checkSecretName, isUsageRow } from './gateway-operations.ts';
 import { type Check, checkConsent, checkConsistency, checkSetGroup, isId, isIndex, isText } from './operation-check.ts';
 import { checkCode, checkRestoredAgent } from './restored-checks.ts';
 
@@ -79,10 +78,6 @@ const recordChecks: Record<Exclude<RestoredRecord, ModuleRecord>['kind'], Check>
     return isId(kind) && isText(text, auditLimits.textLengthMax) && isText(requester, 1_024) ? undefined : 'change';
   },
   rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
-  provider: checkProvider,
-  secret: (f) =>
-    typeof f.changedMs === 'number' && typeof f.isForProvider === 'boolean' ? checkSecretName(f) : 'secret',
-  usage: ({ row }) => (isUsageRow(row) ? undefined : 'usage'),
   timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),
 };
 
@@ -118,7 +113,7 @@ export const restoreChecks = {
       : 'source';
   },
   restoreRecords({ id, batch, records }, modules) {
-    const check: Check = (f) => (modules.ofRecord(f.kind)?.record.check ?? byKind(recordChecks))(f);
+    const check: Check = (f) => (modules.ofRecord(f.kind)?.records.get(f.kind) ?? byKind(recordChecks))(f);
     return isId(id) && isIndex(batch) ? firstProblem(records, 'records', check) : 'id';
   },
   restoreEnd: ({ id }) => (isId(id) ? undefined : 'id'),
@@ -127,7 +122,7 @@ export const restoreChecks = {
     if (!isObject(keys) || !arePublicKeys(keys.verifying) || !arePublicKeys(keys.retired)) return 'keys';
     return firstProblem(records, 'records', (f) => {
       const module = modules.ofRecord(f.kind);
-      return module?.backup.merge === undefined ? 'kind of record' : module.record.check(f);
+      return module?.backup.merge?.grantsAccess === undefined ? 'kind of record' : module.records.get(f.kind)?.(f);
     });
   },
   restoreResume: checkTarget,

@@ -47,8 +47,6 @@ type News = Extract<Applied, { ok: true }>;
 
 /** Events that a host waits for while tasks of the agent wait, too. Followers learn at once that they are committed. */
 const awaited: ReadonlySet<string> = new Set(['deletionBegun', 'deletionCalledOff', 'agentPlaced', 'agentActive']);
-/** Commands on which no decision depends. */
-const undeciding: ReadonlySet<string> = new Set(['webhookProgress', 'usageReport', 'shareLend']);
 
 /** A deployment of this many agents starts processes on many nodes at once (ADR 47). */
 const burstAgentsMin = 64;
@@ -414,7 +412,7 @@ export class Decisions {
   #applyCommand(entry: Entry, command: Command): Result {
     const { index } = this.state;
     const { modules } = this.state;
-    if (!undeciding.has(command.kind) && !modules.isFrequentCommand(command.kind)) this.decidedIndex = entry.index;
+    if (command.kind !== 'webhookProgress' && !modules.isBookkeeping(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyStored(this.state, command, index, entry.reason);
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')

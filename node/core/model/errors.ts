@@ -74,18 +74,6 @@ const definitions = {
     (d) =>
       `The token "${d.name}" is valid only for ${d.scope}. Nothing was changed. Name that in the request, or use another token.`,
   ),
-  secretUnknown: define<{ name: string; type: string | null }>(
-    404,
-    'there is no such secret',
-    (d) =>
-      `There is no secret ${d.name} for ${d.type === null ? 'all types' : `the type "${d.type}"`}. Nothing was changed. ` +
-      '"conclave secret list" lists the secrets.',
-  ),
-  providerUnknown: define<{ name: string }>(
-    404,
-    'there is no such provider',
-    (d) => `There is no provider "${d.name}". Nothing was changed. "conclave provider list" lists the providers.`,
-  ),
   // Requests.
   routeUnknown: define<{ method: string; path: string }>(
     404,

@@ -8,7 +8,6 @@ import { askFork, keeperOf } from '../branches/forks.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import { isInbox } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
-import { gatewayChecks } from '../interface/gateway-operations.ts';
 import { moveChecks } from '../interface/move-operations.ts';
 import type {
   Consistency,
@@ -33,7 +32,6 @@ import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { kindOf as kindOfTask } from '../model/task-id.ts';
 import type { Fields } from '../primitives/plain-json.ts';
 import { isCreatedOnUse, isPending } from '../state-machine/agent-silence.ts';
-import { secretViews } from '../state-machine/appliers/gateway-apply.ts';
 import { whyClusterPaused } from '../state-machine/pauses.ts';
 import { atSite } from '../state-machine/sites/site-names.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
@@ -48,8 +46,6 @@ import { codeBlobs } from './flows/code-blobs.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from './flows/node-code-types.ts';
 import { checkQuery, type Queries } from './flows/queries.ts';
 import { checkRunNote, noteRun } from './flows/run-notes.ts';
-import { changeGateway, usageIn } from './gateway/gateway-requests.ts';
-import type { Lender } from './gateway/lender.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
 import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
@@ -85,7 +81,6 @@ export interface Parts {
   queries: Queries;
   keys: KeyRotation;
   restores: Restores;
-  lender: Lender;
   features: RunningModules;
   /** The tasks that wait at this entry node. */
   tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
@@ -393,22 +388,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     does: 'readsAgent',
     handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedPiece(operation, done)),
   },
-  secrets: query(gatewayChecks.secrets, 'leader', (_, at) => ({ ok: true, result: secretViews(at.decisions.state) })),
-  putSecret: command<'putSecret'>(gatewayChecks.putSecret, changeGateway),
-  deleteSecret: command<'deleteSecret'>(gatewayChecks.deleteSecret, changeGateway),
-  shareSecretKey: command<'shareSecretKey'>(gatewayChecks.shareSecretKey, changeGateway),
-  providers: query(gatewayChecks.providers, 'leader', (_, { decisions }) => ({
-    ok: true,
-    result: [...decisions.state.gateway.providers],
-  })),
-  setProvider: command<'setProvider'>(gatewayChecks.setProvider, changeGateway),
-  deleteProvider: command<'deleteProvider'>(gatewayChecks.deleteProvider, changeGateway),
-  usage: query(gatewayChecks.usage, 'leader', (asked, at) => ({
-    ok: true,
-    result: usageIn(at.decisions.state, asked),
-  })),
-  reportUsage: command<'reportUsage'>(gatewayChecks.reportUsage, changeGateway),
-  borrow: command(gatewayChecks.borrow, ({ lender }, ...info) => lender.lend(...info)),
   backupSchedule: query(backupChecks.backupSchedule, 'self', (_, at) => scheduleOf(at)),
   setBackupSchedule: command(backupChecks.setBackupSchedule, setBackupSchedule),
   recordBackup: command(backupChecks.recordBackup, recordBackup),

@@ -33,7 +33,6 @@ import { branchAppliers } from './appliers/branch-apply.ts';
 import { crashLoopAppliers } from './appliers/crash-loop-apply.ts';
 import { drainAppliers } from './appliers/drain-apply.ts';
 import { exitReasonAppliers } from './appliers/exit-reason-apply.ts';
-import { gatewayAppliers } from './appliers/gateway-apply.ts';
 import { goneMembersAppliers } from './appliers/gone-members-apply.ts';
 import { forgetGroup, groupAppliers, setGroup, whyNotGroup, whyNotGrow, whyNotShrink } from './appliers/group-apply.ts';
 import { applyJoin } from './appliers/join-apply.ts';
@@ -101,7 +100,6 @@ const appliers: Appliers = {
   ...closureAppliers,
   ...rebalanceAppliers,
   ...registrantAppliers,
-  ...gatewayAppliers,
   ...backupAppliers,
   ...goneMembersAppliers,
   ...invitationAppliers,

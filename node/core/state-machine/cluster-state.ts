@@ -20,7 +20,6 @@ import type { AgentRecord, Placement } from './agent-record.ts';
 import { AgentTable } from './agent-table.ts';
 import type { Result } from './applied.ts';
 import { Audit } from './audit.ts';
-import { GatewayTable } from './gateway-table.ts';
 import { type Member, MemberTable } from './member-table.ts';
 import { NumberedNames } from './numbered-names.ts';
 import { RegistrantTable } from './registrant-table.ts';
@@ -136,7 +135,6 @@ export class ClusterState {
   readonly sites = new SiteTable();
   readonly home = new HomeState();
   readonly siteMoves = new MoveTable();
-  readonly gateway = new GatewayTable();
   keys: ClusterKeys = noKeys;
   /** The operators' orders about rebalancing; the defaults apply if undefined. */
   rebalance: RebalanceOrders | undefined;

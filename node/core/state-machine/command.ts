@@ -31,7 +31,6 @@ import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { MembersForgetCommand } from './appliers/gone-members-apply.ts';
-import type { GatewayCommand } from './gateway-table.ts';
 import type { TopicsCommand } from './topics.ts';
 
 /** A preempted agent, as it was when it was chosen. */
@@ -129,7 +128,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | BranchCommand
   | RolloutCommand
   | CrashLoopCommand
-  | GatewayCommand
   | RebalanceCommand
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand

@@ -1,8 +1,5 @@
-import { isInbox } from '../hub/inbox-name.ts';
+import type { Gate } from '../../kernel/registry.ts';
 import { isOfBlobs } from '../model/flows/blob-shards.ts';
-import { nodeCodeOf } from '../model/flows/node-code.ts';
-import { putCommand, type Secret } from '../model/gateway/secret.ts';
-import { secretVariablesOf } from './appliers/gateway-apply.ts';
 import type { AgentRecord, ClusterState } from './cluster-state.ts';
 
 /** True from the begin of a whole restore until it is resumed or abandoned. The cluster creates no other agents meanwhile. */
@@ -14,16 +11,6 @@ export const isPaused = (state: ClusterState, { id, pause }: AgentRecord): boole
 
 /** A paused copy is not addressed by its type or its topics, so the original's cluster behaves as without the copy. */
 export const isInert = ({ pause }: AgentRecord): boolean => pause === 'copy';
-
-/** A secret that the agent's code would get, and that has come from a backup without its value. */
-function missingSecretOf(state: ClusterState, { id, type }: AgentRecord): Secret | undefined {
-  const isMissing = ({ key }: Secret): boolean => key === '';
-  if (!state.gateway.secrets.some(isMissing) || isInbox(id)) return undefined;
-  const { source = '', container, remote, isolation } = state.types.get(type) ?? {};
-  // Containers and registrants get no secrets. A flow agent runs, and its executors wait.
-  if (container !== undefined || remote || nodeCodeOf(source) !== undefined) return undefined;
-  return secretVariablesOf(state, { agent: isolation === 'type' ? '' : id, type }).find(isMissing);
-}
 
 /** Why the restored cluster is paused, and how to go on; undefined if it is not paused. */
 export function whyClusterPaused({ restore }: ClusterState): string | undefined {
@@ -46,8 +33,17 @@ export function whyPaused(state: ClusterState, agent: AgentRecord): string | und
       whyClusterPaused(state) ??
       `it is paused after its restore: "conclave restore --resume --agent ${agent.id}" lets it run`
     );
-  const secret = missingSecretOf(state, agent);
-  return (
-    secret && `it waits for the secret ${secret.name}, of which a backup has only the name: "${putCommand(secret)}"`
-  );
+  for (const gate of gatesOf(state)) {
+    const reason = gate.whyWaiting(state, agent);
+    if (reason !== undefined) return reason;
+  }
+  return undefined;
 }
+
+const gatesOf = ({ modules }: ClusterState) => modules.gates as readonly Gate<ClusterState, AgentRecord>[];
+
+/** The parts of the state, besides an agent's record, whose replacement may change the answer of `whyPaused`. */
+export const pauseInputs = (state: ClusterState): unknown[] => [
+  state.restore,
+  ...gatesOf(state).flatMap((gate) => gate.inputs(state)),
+];

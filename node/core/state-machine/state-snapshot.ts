@@ -16,7 +16,6 @@ import type { StoredTrail } from './access/audit-trail.ts';
 import { AgentTable } from './agent-table.ts';
 import type { AgentRecord, DeletedAgent, Member, TypeRecord, Voter } from './cluster-state.ts';
 import { ClusterState } from './cluster-state.ts';
-import type { StoredGateway } from './gateway-table.ts';
 import type { StoredRegistrants } from './registrant-table.ts';
 import { Reservations } from './reservations.ts';
 import type { StoredResult } from './retried-commands.ts';
@@ -57,7 +56,6 @@ interface Head {
   sites?: StoredSites | undefined;
   home?: StoredHome | undefined;
   siteMoves?: readonly SiteMove[] | undefined;
-  gateway?: StoredGateway | undefined;
   /** Left out while only the nodes' files have keys. */
   keys?: ClusterKeys | undefined;
   /** Left out when it is 0. */
@@ -185,7 +183,6 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     sites: state.sites.encode(),
     home: state.home.encode(),
     siteMoves: state.siteMoves.encode(),
-    gateway: state.gateway.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
     restore: state.restore,
@@ -376,7 +373,6 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.sites.load(head.sites);
   state.home.load(head.home);
   state.siteMoves.load(head.siteMoves);
-  state.gateway.load(head.gateway);
   state.keys = head.keys ?? noKeys;
   state.names.forget();
   state.agents = agents;

@@ -4,7 +4,7 @@ import { defineError, defineErrors, errors } from '../../core/model/errors.ts';
 import { clusterEvent } from '../../core/model/event-codes.ts';
 import { type Applied, accepted, refuse, rejected } from '../../core/state-machine/applied.ts';
 import type { Module } from '../../kernel/module.ts';
-import { defineOperation, defineRecord } from '../../kernel/operation.ts';
+import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { Table } from '../../kernel/registry.ts';
 import { list, matching, number, optional, text } from '../../kernel/schema.ts';
 
@@ -102,7 +102,7 @@ const declared = {
     accountPasswordSet: clusterEvent('info', 'an account has a new password', { outlivesLog: true }),
     accountRemoved: clusterEvent('info', 'an account was removed', { outlivesLog: true }),
   },
-  record: defineRecord('account', { account: Account }),
+  records: defineRecords({ account: { account: Account } }),
   operations,
 };
 
@@ -152,6 +152,7 @@ export const accounts: Module<typeof declared, AccountCommand> = {
   },
 
   backup: {
+    isInHeader: true,
     save: (table) => table.values().map((account) => ({ kind: 'account', account })),
     restore(table, { account }) {
       if (table.has(account.name)) return undefined;

@@ -3,7 +3,7 @@ import { type ConclaveError, defineError, defineErrors, errors } from '../../cor
 import { clusterEvent } from '../../core/model/event-codes.ts';
 import { type Applied, accepted, rejected } from '../../core/state-machine/applied.ts';
 import type { Module } from '../../kernel/module.ts';
-import { defineOperation, defineRecord } from '../../kernel/operation.ts';
+import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import { bytes, flag, list, number, optional, text, where, whole } from '../../kernel/schema.ts';
 import { type KvCommand, kvCodec } from './codec.ts';
@@ -180,7 +180,7 @@ const declared = {
   state: (lowered: Partial<KvQuotas>) => new KvSpace(lowered),
   errors: kvErrors,
   events: { kvChanged: clusterEvent('info', "a key was written or deleted; not in the nodes' logs") },
-  record: defineRecord('value', { key, value, index: whole() }),
+  records: defineRecords({ value: { key, value, index: whole() } }),
   operations,
 };
 
@@ -208,6 +208,7 @@ export const kv: Module<typeof declared, KvCommand> = {
   },
 
   backup: {
+    isInHeader: true,
     noun: 'key',
     save: ({ byKey }) => byKey.entries().map(([key, { value, index }]) => ({ kind: 'value', key, value, index })),
     restore: (space, { key, value, index }) => (space.byKey.has(key) ? undefined : space.put(key, value, index)),

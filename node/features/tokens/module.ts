@@ -5,7 +5,7 @@ import { defineError, defineErrors, errors } from '../../core/model/errors.ts';
 import { clusterEvent } from '../../core/model/event-codes.ts';
 import { accepted, refuse, rejected } from '../../core/state-machine/applied.ts';
 import type { Module } from '../../kernel/module.ts';
-import { defineOperation, defineRecord } from '../../kernel/operation.ts';
+import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { Table } from '../../kernel/registry.ts';
 import { Id, list, number, optional, text, whole } from '../../kernel/schema.ts';
 
@@ -119,7 +119,7 @@ const declared = {
     tokenListed: clusterEvent('info', 'a token was made', { outlivesLog: true }),
     tokenRevoked: clusterEvent('info', 'a token was revoked', { outlivesLog: true, survivesRestart: true }),
   },
-  record: defineRecord('token', { token: ListedToken }),
+  records: defineRecords({ token: { token: ListedToken } }),
   operations,
 };
 
@@ -162,6 +162,7 @@ export const tokens: Module<typeof declared, TokenCommand> = {
 
   // Revocations are always restored and never taken back, since the cluster may have the old one's key for tokens.
   backup: {
+    isInHeader: true,
     save: (table) => table.values().map((token) => ({ kind: 'token', token })),
     // `tokensMax` does not apply: a revoked token that is not listed would be valid again.
     restore: (table, { token }) => void table.set(token.id, table.get(token.id) ?? token),

@@ -1,7 +1,6 @@
 import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { type RestoreTarget, restoreLimits } from '../../../node/core/model/backup/restore.ts';
 import type { ErrorBody } from '../../../node/core/model/errors.ts';
-import { isVariable } from '../../../node/core/model/gateway/secret.ts';
 import {
   type BackupIndex,
   type Declaration,
@@ -10,6 +9,7 @@ import {
 } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import type { NodeId } from '../../../node/core/wire/message.ts';
 import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import { isVariable } from '../../../node/features/gateway/state.ts';
 import { tieBatches } from '../../../node/features/sites/log/ties.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';

@@ -7,9 +7,9 @@ import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { type EntryNodeAnswers, EntryNodes } from '../../../node/core/requests/entry-nodes.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
 import { Admissions } from '../../../node/core/state-machine/access/admissions.ts';
-import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
+import { noModules } from '../../../node/kernel/registry.ts';
 import { modules } from '../../../node/modules.ts';
 
 type Parts = ConstructorParameters<typeof Requests>[0];
@@ -65,7 +65,7 @@ class Cluster {
           state: {
             sites: new SiteTable(),
             admissions: new Admissions(),
-            gateway: new GatewayTable(),
+            modules: noModules,
             agents: new Map([['a', { placement: { host: 'n1' } }]]),
             members,
             alive,

@@ -1,21 +1,20 @@
 import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import { encodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import type { ConclaveError } from '../../../node/core/model/errors.ts';
-import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
+import { type ConclaveError, errors, toErrorBody } from '../../../node/core/model/errors.ts';
 import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
-import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { MessageOf } from '../../../node/core/wire/message.ts';
 import { RunningModules } from '../../../node/kernel/module.ts';
+import { noModules } from '../../../node/kernel/registry.ts';
 
 const remove: Operation = { type: 'delete', agent: 'x' };
 const within = (_span: unknown, work: () => void): void => work();
 const memberState = () => ({
   sites: new SiteTable(),
-  gateway: new GatewayTable(),
+  modules: noModules,
   sessionOf: () => '7',
   sessions: { isDone: () => false },
 });
@@ -72,7 +71,7 @@ test('thousands of tasks with one key behind a slow one do not block other reque
       leader: 'n1',
       state: {
         sites: new SiteTable(),
-        gateway: new GatewayTable(),
+        modules: noModules,
         agents: new Map(['slow', 'idle'].map((id) => [id, { placement: { host: 'n1' } }])),
       },
     },
@@ -126,7 +125,7 @@ test('the result of a forwarded task does not wait for this disk, that of a comm
       leader: 'n1',
       state: {
         sites: new SiteTable(),
-        gateway: new GatewayTable(),
+        modules: noModules,
         agents: new Map([['a', { placement: { host: 'n1' } }]]),
       },
     },
@@ -157,7 +156,7 @@ test('two starts of a node with the same number use different ids for forwarded 
       decisions: {
         mayLead: () => false,
         leader: 'n2',
-        state: { sites: new SiteTable(), gateway: new GatewayTable(), agents: new Map() },
+        state: { sites: new SiteTable(), modules: noModules, agents: new Map() },
       },
       autonomy: { hostOf: () => undefined },
       peers: { canReach: () => true },
@@ -177,7 +176,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       mayLead: () => true,
       within,
       leader: 'n1',
-      state: { sites: new SiteTable(), gateway: new GatewayTable(), agents: new Map() },
+      state: { sites: new SiteTable(), modules: noModules, agents: new Map() },
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
     autonomy: { hostOf: () => undefined },
@@ -223,7 +222,7 @@ test('an earlier try of a task does not run if it arrives after the request was 
     decisions: {
       mayLead: () => true,
       leader: 'n1',
-      state: { sites: new SiteTable(), gateway: new GatewayTable(), agents, stands: () => true },
+      state: { sites: new SiteTable(), modules: noModules, agents, stands: () => true },
       read: (done: (leads: boolean) => void) => done(true),
     },
     autonomy: { hostOf: () => undefined },

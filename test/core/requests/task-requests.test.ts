@@ -7,9 +7,9 @@ import { reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import { encodeOutcome } from '../../../node/core/requests/outcome-codec.ts';
 import { Requests } from '../../../node/core/requests/requests.ts';
 import { type LinkNotice, withNotice } from '../../../node/core/requests/sites/site-route.ts';
-import { GatewayTable } from '../../../node/core/state-machine/gateway-table.ts';
 import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
 import type { Message, MessageOf } from '../../../node/core/wire/message.ts';
+import { noModules } from '../../../node/kernel/registry.ts';
 import { modules } from '../../../node/modules.ts';
 
 /** An entry node that is connected to the host of agent "a" and to the leader; the test plays both. */
@@ -35,7 +35,7 @@ class EntryNode {
       leader: 'leader',
       state: {
         sites: this.sites,
-        gateway: new GatewayTable(),
+        modules: noModules,
         home: {},
         members: new Map(),
         agents: this.agents,

@@ -11,8 +11,8 @@ import { expect, test } from 'vitest';
 import { modelSpansOf } from '../../../node/runtime/tracing/model-span.ts';
 import { ChosenIds, RunSpans } from '../../../node/runtime/tracing/run-spans.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
+import { openStage } from '../../features/gateway/host/stage.ts';
 import { SmallCluster } from '../../flows/small-cluster.ts';
-import { openStage } from '../gateway/stage.ts';
 
 const request = { traceId: 'ab'.repeat(16), spanId: 'cd'.repeat(8) };
 const traceparent = `00-${request.traceId}-${request.spanId}-01`;

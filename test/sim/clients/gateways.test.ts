@@ -1,7 +1,6 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { Allowance } from '../../../node/core/model/gateway/allowance.ts';
-import { LoanBook, noShare } from '../../../node/core/model/gateway/loans.ts';
-import { UsageLedger } from '../../../node/core/model/gateway/usage-ledger.ts';
+import { Allowance, LoanBook, noShare } from '../../../node/features/gateway/loans.ts';
+import { UsageLedger } from '../../../node/features/gateway/usage.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
 import { runPlan } from '../../../sim/run/run.ts';
 

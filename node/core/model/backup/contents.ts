@@ -1,7 +1,7 @@
 import { type ModuleRecord } from '../../../kernel/declared.ts';
 
-/** What the replicated state in a backup has, in numbers for people. Modules' records are counted by their kind. */
-export interface BackupContents extends Record<`${ModuleRecord['kind']}s`, number> {
+/** What the replicated state in a backup has, in numbers for people. Records that are `isInHeader` count by kind. */
+export interface BackupContents extends Partial<Record<`${ModuleRecord['kind']}s`, number>> {
   /** Name, present version of the code and number of agents of each type. */
   types: { name: string; version: number; agents: number }[];
   agents: number;

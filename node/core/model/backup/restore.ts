@@ -2,9 +2,6 @@ import { type ModuleRecord } from '../../../kernel/declared.ts';
 import type { AuditEntry } from '../access/audit.ts';
 import type { RequesterLine } from '../access/requester.ts';
 import type { StepName } from '../branch.ts';
-import type { Provider } from '../gateway/provider.ts';
-import type { SecretName } from '../gateway/secret.ts';
-import type { UsageRow } from '../gateway/usage-ledger.ts';
 import type { GroupRecord } from '../group.ts';
 import { replicatedBytesMax, type TimeoutProfile } from '../settings.ts';
 import type { RestoredAgent, RestoredCode } from './restored-agent.ts';
@@ -74,7 +71,7 @@ export interface RestoreSource {
 }
 
 /** The names that a restore has added to those of the cluster itself; `keys` verify tokens. Modules add theirs by name. */
-export type Brought = Record<'types' | 'providers' | 'keys' | (string & {}), string[]>;
+export type Brought = Record<'types' | 'keys' | (string & {}), string[]>;
 
 /** The restore of a whole cluster or, with `name`, that of the agent which was created at that log index. */
 export interface RestoreTarget {
@@ -104,10 +101,6 @@ export type RestoredRecord =
   | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
   | { kind: 'change'; change: Omit<AuditEntry, 'requester'> & { requester: RequesterLine } }
   | { kind: 'rebalance'; suspended: boolean }
-  | { kind: 'provider'; provider: Provider }
-  /** Only nodes of the old cluster can read the value. */
-  | ({ kind: 'secret'; changedMs: number; isForProvider: boolean; isHeldBack?: boolean | undefined } & SecretName)
-  | { kind: 'usage'; row: UsageRow }
   | { kind: 'timeouts'; profile: TimeoutProfile };
 
 /** The public keys that verified the tokens of a backup's cluster, and those that it had retired. */

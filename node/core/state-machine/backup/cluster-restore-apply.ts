@@ -7,7 +7,6 @@ import { type ConclaveError, errors } from '../../model/errors.ts';
 import { limits } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
 import { type Applied, accepted, unreported } from '../applied.ts';
-import { isSameSecret, markForProvider, storeProvider, storeSecret } from '../appliers/gateway-apply.ts';
 import { applyTimeoutsSet } from '../appliers/timeouts-apply.ts';
 import type { ClusterState } from '../cluster-state.ts';
 import type { CommandOf } from '../command.ts';
@@ -16,6 +15,8 @@ import { typeWithCode } from './restored-code.ts';
 
 const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
 const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
+
+export const firstKindOf = ({ records }: BackedUpModule): string => String(records.keys().next().value);
 
 /** The number of records that a backup has of a module. */
 export const countOf = (state: ClusterState, module: BackedUpModule): number =>
@@ -29,7 +30,7 @@ export function contentsOf(state: ClusterState): string | undefined {
   const { agents, deletedAgents, groups, restore, modules } = state;
   const counts: Record<string, number> = { agent: agents.size + deletedAgents.size, group: groups.size };
   for (const module of modules.backedUp)
-    if (module.backup.merge === undefined) counts[module.backup.noun ?? module.record.kind] = countOf(state, module);
+    if (module.backup.merge === undefined) counts[module.backup.noun ?? firstKindOf(module)] = countOf(state, module);
   const some = Object.entries(counts).filter(([, count]) => count > 0);
   const text = some.map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`).join(', ');
   return text || (restore?.isPaused ? 'a paused restore' : undefined);
@@ -61,16 +62,6 @@ const restorers: { [K in Exclude<RestoredRecord, ModuleRecord>['kind']]: Restore
   rebalance(state, { suspended }) {
     state.rebalance ??= { suspended, askedAt: 0 };
   },
-  provider(state, { provider }) {
-    const isKnown = state.gateway.providers.some(({ name }) => name === provider.name);
-    return isKnown || storeProvider(state, provider) ? undefined : full('providers');
-  },
-  secret(state, secret) {
-    if (secret.isForProvider) markForProvider(state.gateway, secret.name);
-    const isKnown = state.gateway.secrets.some((other) => isSameSecret(other, secret));
-    return isKnown || storeSecret(state, { ...secret, key: '', sealed: '' }) ? undefined : full('secrets');
-  },
-  usage: ({ gateway }, { row }) => gateway.usage.restore(row),
   timeouts: (state, { profile }) => void applyTimeoutsSet(state, { kind: 'timeoutsSet', profile, atMs: 0 }),
 };
 
@@ -94,7 +85,6 @@ export function restoreKeys(
 
 const namesIn = (state: ClusterState): Brought => ({
   types: [...state.types.keys()],
-  providers: state.gateway.providers.map(({ name }) => name),
   keys: state.keys.signing.map(({ key }) => key),
   ...Object.fromEntries(
     state.modules.backedUp.flatMap((module) => {

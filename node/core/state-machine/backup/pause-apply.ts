@@ -43,17 +43,15 @@ function abandonAgent(state: ClusterState, target: RestoreTarget, index: number)
   return accepted('agentDeleted', `${id} deleted: its restore is abandoned`, { agent: id }, [id]);
 }
 
-/** Removes what the backup has added to the cluster's own types, providers, keys and slices. */
+/** Removes what the backup has added to the cluster's own types, keys and slices. */
 function removeBrought(state: ClusterState, { brought }: ClusterRestore): void {
-  const { gateway, keys } = state;
+  const { keys } = state;
   for (const type of brought?.types ?? []) state.types.delete(type);
   for (const module of state.modules.backedUp) {
     const [slice, { merge }] = [state.of(module), module.backup];
     if (merge === undefined) slice.load(undefined, () => noBytes);
     else for (const name of brought?.[module.name] ?? []) merge.remove(slice, name);
   }
-  gateway.providers = gateway.providers.filter(({ name }) => !brought?.providers.includes(name));
-  gateway.secrets = gateway.secrets.filter(({ key }) => key !== '');
   const signing = keys.signing.filter(({ key }) => !brought?.keys.includes(key));
   if (signing.length < keys.signing.length) state.keys = { ...keys, revision: keys.revision + 1, signing };
 }

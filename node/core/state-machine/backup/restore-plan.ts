@@ -47,7 +47,7 @@ export const lacksCheckpoint = ({ steps, missing }: BackupIndex, { id, active, a
   !steps.has(id) && (missing.has(id) || active !== undefined || arrival?.step !== undefined);
 
 const grantsAccess = ({ state }: BackupIndex, record: RestoredRecord): boolean =>
-  state.modules.ofRecord(record.kind)?.backup.merge?.grantsAccess(record) === true;
+  state.modules.ofRecord(record.kind)?.backup.merge?.grantsAccess?.(record) === true;
 
 /** The same backup always gives the same batches, so an interrupted restore can skip some by their number. */
 export const recordBatches = (backup: BackupIndex): RestoredRecord[][] =>
@@ -56,6 +56,13 @@ export const recordBatches = (backup: BackupIndex): RestoredRecord[][] =>
 /** The accounts and valid tokens, which are restored only on request. */
 export const accessBatches = (backup: BackupIndex): RestoredRecord[][] =>
   inBatches(recordsOf(backup).filter((record) => grantsAccess(backup, record)));
+
+function* moduleRecords(state: ClusterState, inHeader: boolean): Generator<RestoredRecord> {
+  for (const module of state.modules.backedUp) {
+    const { isInHeader = false, save } = module.backup;
+    if (isInHeader === inHeader) yield* save(state.of(module)) as Iterable<RestoredRecord>;
+  }
+}
 
 /** Whatever is about the machines of the old cluster stays behind: members, invitations, registrants, rollouts. */
 function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
@@ -72,7 +79,7 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
     const lost = state.agents.ofGroup(group.group).filter((agent) => lacksCheckpoint(backup, agent)).length;
     if (!group.isLeaving) yield { kind: 'group', group: { ...group, replicas: Math.max(0, group.replicas - lost) } };
   }
-  for (const module of state.modules.backedUp) yield* module.backup.save(state.of(module)) as Iterable<RestoredRecord>;
+  yield* moduleRecords(state, true);
   for (const [request, remembered] of state.requests) yield { kind: 'request', request, ...remembered };
   for (const [kind, rows] of state.trail.encode().kinds) {
     for (const [index, atMs, text, requester] of rows)
@@ -80,10 +87,7 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
   }
   if (state.rebalance !== undefined) yield { kind: 'rebalance', suspended: state.rebalance.suspended };
   if (state.timeouts !== undefined) yield { kind: 'timeouts', profile: state.timeouts.profile };
-  for (const provider of state.gateway.providers) yield { kind: 'provider', provider };
-  for (const { name, agentType, changedMs, isForProvider, isHeldBack } of state.gateway.secrets)
-    yield { kind: 'secret', name, agentType, changedMs, isForProvider, ...(isHeldBack && { isHeldBack }) };
-  for (const row of state.gateway.usage.rows()) yield { kind: 'usage', row };
+  yield* moduleRecords(state, false);
 }
 
 /** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */

@@ -9,6 +9,7 @@ import { declarationOf, declarationsOf } from '../../../../node/core/state-machi
 import { type AgentRecord, ClusterState, type TypeRecord } from '../../../../node/core/state-machine/cluster-state.ts';
 import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { gatewayOf } from '../../../../node/features/gateway/state.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import { type RestoredTie, tieBatches } from '../../../../node/features/sites/log/ties.ts';
 import { modules } from '../../../../node/modules.ts';
@@ -71,8 +72,8 @@ function backupWith(change: (state: ClusterState) => void): Backup {
   return { ...backup, state };
 }
 
-const withoutProviders = backupWith(({ gateway }) => {
-  gateway.providers = [];
+const withoutProviders = backupWith((state) => {
+  gatewayOf(state).providers = [];
 });
 
 function newCluster(seed: string, nodes = 1): Cluster {
