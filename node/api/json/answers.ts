@@ -50,7 +50,7 @@ export const NodeAnswer = Type.Object(
     program: orNull(
       Type.Object({
         version: text(),
-        build: orNull(text(), "beginning of the hash of the program's files; `null`: an early build, which tells none"),
+        build: orNull(text(), "beginning of the hash of the program's files"),
         formats: Type.Object(
           { wire: number(), disk: number(), log: number() },
           { description: 'the newest formats that the program knows' },
@@ -293,7 +293,7 @@ export const StatusAnswer = Type.Object({
     description: '`autonomous`: the node hears no leader with a majority',
   }),
   self: text('the node that answers'),
-  log_version: orNull(number(), 'the version that every member has to know; `null` in the view of an early build'),
+  log_version: orNull(number(), 'the cluster version, which the program of every member has to know'),
   leader: orNull(LeaderAnswer),
   nodes: list(NodeAnswer),
   agents: list(AgentAnswer),
