@@ -1,5 +1,5 @@
-import { type ModuleRecord } from '../../kernel/declared.ts';
-import { type Registry } from '../../kernel/registry.ts';
+import type { ModuleRecord } from '../../kernel/declared.ts';
+import type { Registry } from '../../kernel/registry.ts';
 import { auditLimits } from '../model/access/audit.ts';
 import { publicKeyPattern, retiredKeysMax } from '../model/access/keys.ts';
 import {

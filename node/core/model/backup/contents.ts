@@ -1,4 +1,4 @@
-import { type ModuleRecord } from '../../../kernel/declared.ts';
+import type { ModuleRecord } from '../../../kernel/declared.ts';
 
 /** What the replicated state in a backup has, in numbers for people. Records that are `isInHeader` count by kind. */
 export interface BackupContents extends Partial<Record<`${ModuleRecord['kind']}s`, number>> {

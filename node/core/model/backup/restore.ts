@@ -1,4 +1,4 @@
-import { type ModuleRecord } from '../../../kernel/declared.ts';
+import type { ModuleRecord } from '../../../kernel/declared.ts';
 import type { AuditEntry } from '../access/audit.ts';
 import type { RequesterLine } from '../access/requester.ts';
 import type { StepName } from '../branch.ts';

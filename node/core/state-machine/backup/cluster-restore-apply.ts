@@ -1,5 +1,5 @@
-import { type ModuleRecord } from '../../../kernel/declared.ts';
-import { type BackedUpModule } from '../../../kernel/registry.ts';
+import type { ModuleRecord } from '../../../kernel/declared.ts';
+import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { auditLimits } from '../../model/access/audit.ts';
 import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
 import type { Brought, RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
