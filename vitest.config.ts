@@ -4,15 +4,19 @@ import { heapOptions } from './sim/run/pool.ts';
 
 /** The projects that `npm test`, `npm run test:system` and `npm run test:soak` run. */
 export const suites = {
-  unit: ['pure', 'simulator', 'sockets', 'mocking'],
-  system: ['programs', 'cluster'],
+  unit: ['pure', 'isolated', 'sockets', 'mocking'],
+  system: ['programs', 'cluster', 'simulations'],
   soak: ['swarms', 'storm'],
 };
 
-/** Fresh seeds, stored plans and planted defects. */
-const swarms = ['test/sim/{fresh-seeds,regressions-*}.test.ts', 'test/mutants/quickest.test.ts'];
+/** Fresh seeds, stored plans, planted defects, and large simulated clusters. */
+const swarms = [
+  'test/sim/{fresh-seeds,regressions-*}.test.ts',
+  'test/mutants/quickest.test.ts',
+  'test/sim/scenarios/cluster/size.test.ts',
+];
 /** Chaos and scale on real containers and hosts. */
-const storm = ['test/cluster/{storm,many-nodes}.test.ts', 'test/cluster/machines/*.test.ts'];
+const storm = ['test/cluster/{storm,many-nodes,upgrade/under-load}.test.ts', 'test/cluster/machines/*.test.ts'];
 /** Whole clusters of the built program. */
 const cluster = ['test/cluster/**/*.test.ts'];
 /** Tests that start agents, containers, a browser, Python or the packed program. */
@@ -31,11 +35,13 @@ const programs = [
 /** They replace a module, which only works in a worker that has not loaded it yet. */
 const mocking = ['test/docker/engine-choice.test.ts'];
 /** Tests that run the simulator and look at their whole process: its heap, or its functions that tell the time. */
-const simulator = [
+const isolated = [
   'test/sim/run/determinism.test.ts',
   'test/sim/**/short-lived-agents.test.ts',
   'test/sim/agents/agent-module.test.ts',
 ];
+/** Whole clusters in the simulator. They run at a low priority, so they must not depend on real time. */
+const simulations = ['test/sim/{clients,faults,flows,marks,run,scenarios,sites}/**/*.test.ts'];
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = [
   'test/{consensus,core,kernel,strategies,sim}/**/*.test.ts',
@@ -43,7 +49,8 @@ const pure = [
 ];
 
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */
-const longest = /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|two-sites)\.test\.ts$/;
+const longest =
+  /\/((worker|container|process)-contract|engine-down|commands\/sim|founding|from-release|two-sites)\.test\.ts$/;
 const minuteMs = 60_000;
 
 const common = {
@@ -90,7 +97,8 @@ const projects = [
   { ...real, name: 'cluster', include: cluster, maxWorkers: 3, sequence: { groupOrder: 3 } },
   { ...waiting, name: 'mocking', include: mocking, isolate: true, globalSetup: [] },
   { ...waiting, name: 'programs', include: programs },
-  { ...computing, name: 'simulator', include: simulator, isolate: true },
+  { ...computing, name: 'isolated', include: isolated, isolate: true },
+  { ...computing, name: 'simulations', include: simulations, execArgv: heapOptions },
   { ...computing, name: 'pure', include: pure, execArgv: heapOptions },
   { ...waiting, name: 'sockets', include: ['test/**/*.test.ts'] },
 ];

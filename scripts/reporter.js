@@ -3,6 +3,12 @@ const slowFileMs = 2_000;
 
 const plural = (count, word) => `${count} ${word}${count === 1 ? '' : 's'}`;
 
+/** Prints why a whole run of checks failed, and returns its counts. */
+export function failedRun(reason) {
+  console.log(`FAILED ${reason}`);
+  return { passed: 0, failed: 1, skipped: 0, failures: [reason] };
+}
+
 /** A reporter for vitest that counts results; `counts` is complete when the run has ended. */
 export class LeanReporter {
   /** `failures`: the name and first reason of each failure. */

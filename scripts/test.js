@@ -1,26 +1,24 @@
 // Builds the program and runs one suite of vitest.config.ts: `unit` with the lint, `system` or `soak`. Ends with the failures
 // and one line of counts. Further arguments choose tests of the suite by path, as in `npm test -- test/sim/sites`.
 import { fileURLToPath } from 'node:url';
-import { startVitest } from 'vitest/node';
 import { suites } from '../vitest.config.ts';
+import { inBackground } from './background.js';
 import { buildAll, isStale } from './build.js';
 import { lint } from './lint.js';
-import { LeanReporter } from './reporter.js';
+import { runTests } from './test-run.js';
 
 // The tests start hundreds of nodes and commands, which need not all compile the same program.
 process.env.NODE_COMPILE_CACHE ??= fileURLToPath(new URL('../node_modules/.cache/conclave', import.meta.url));
 
 const repeated = { failuresMax: 10, lengthMax: 400 };
 
-/** A run without any test counts as a failure, since vitest only prints the errors of its own start. */
-async function runTests(suite, filters) {
-  const reporter = new LeanReporter();
-  const project = suites[suite];
-  const vitest = await startVitest('test', filters, { watch: false, project, reporters: [reporter] });
-  await vitest.close();
-  const { passed, failed, skipped } = reporter.counts;
-  if (passed + failed + skipped > 0) return reporter.counts;
-  return { passed: 0, failed: 1, failures: [`the suite "${suite}" has no test for: ${filters.join(' ')}`] };
+/** The simulations use the processor time that real agents and clusters leave while they wait. */
+async function runSuite(suite, filters) {
+  const projects = suites[suite];
+  if (suite === 'unit') return [await lint(), await runTests({ projects, filters })];
+  if (filters.length > 0 || !projects.includes('simulations')) return [await runTests({ projects, filters })];
+  const others = projects.filter((name) => name !== 'simulations');
+  return Promise.all([inBackground(['simulations']), runTests({ projects: others })]);
 }
 
 /** Prints the failures once more, one line each: they are hard to find in the long output, and a CI may keep only its end. */
@@ -39,8 +37,7 @@ try {
   process.exit(1);
 }
 const [suite, ...filters] = process.argv.slice(2);
-// The lint comes first, so that many failed tests do not push it out of the repeated failures.
-const results = [...(suite === 'unit' ? [await lint()] : []), await runTests(suite, filters)];
+const results = await runSuite(suite, filters);
 repeatFailures(results.flatMap(({ failures }) => failures));
 const total = (kind) => results.reduce((sum, counts) => sum + (counts[kind] ?? 0), 0);
 const skipped = total('skipped') > 0 ? `, ${total('skipped')} skipped` : '';
