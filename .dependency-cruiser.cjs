@@ -75,7 +75,6 @@ const orders = {
     'threads',
     'tracing',
     'worker-process',
-    'webhook',
     'backup',
     'node-code',
     'blobs',
@@ -198,7 +197,7 @@ module.exports = {
         pathNot: [
           hostParts,
           pure,
-          '^node/(environment|[^/]+-settings)\\.ts$',
+          '^node/(environment(-error)?|[^/]+-settings)\\.ts$',
           '^node/(core|flows/model|lib|outgoing)/',
         ],
       },

@@ -4,7 +4,6 @@ import { isAbsolute } from 'node:path';
 import { type ConfinementSettings, readConfinement } from './confinement-settings.ts';
 import { type DiscoverySettings, placesOf } from './core/interface/discovery.ts';
 import { imagePattern } from './core/model/container-spec.ts';
-import { eventLevels } from './core/model/event-codes.ts';
 import { type TimeoutProfile, timeoutProfileNames } from './core/model/settings.ts';
 import { interpreterPattern } from './core/model/type-capability.ts';
 import {
@@ -25,7 +24,6 @@ import { toAnnouncedAddress, toDnsServer, toJoinAddress, toListenAddress } from 
 import { readRegistrantNetworks } from './registrant-settings.ts';
 import { readSiteLinks, type SiteLinkSettings } from './site-settings.ts';
 import { stopTimeoutSDefault } from './stop-settings.ts';
-import { readWebhook, type WebhookSettings } from './webhook-settings.ts';
 
 const outgoingName = /^(CONCLAVE_(SITE_PROXY(_FILE)?|IN_CONTAINER)|(HTTPS?|NO)_PROXY|AWS_(DEFAULT_)?REGION)$/i;
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
@@ -89,7 +87,6 @@ export interface Environment extends AdminSettings {
   /** Settings for agents in containers: the engine's socket, and the allowed images. */
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
   discovery: DiscoverySettings | undefined;
-  webhook: WebhookSettings | undefined;
   /** The file with the credentials and the passphrase for scheduled backups. */
   backupSecretsFile: string | undefined;
   siteLinks: SiteLinkSettings;
@@ -329,7 +326,6 @@ export function readEnvironment(given: Variables): Environment {
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
     registrantNetworks: readRegistrantNetworks(text('CONCLAVE_REGISTRANT_NETWORKS', '')),
     backupSecretsFile: text('CONCLAVE_BACKUP_SECRETS_FILE', '') || undefined,
-    webhook: readWebhook(text, oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info')),
     stopTimeoutS: whole('CONCLAVE_STOP_TIMEOUT', stopTimeoutSDefault, stopTimeoutSDefault, 86_400),
     siteLinks: readSiteLinks(variables, list),
     outgoingVariables: Object.fromEntries(Object.entries(variables).filter(([name]) => outgoingName.test(name))),

@@ -37,7 +37,6 @@ import { createHostParts } from './host/features.ts';
 import { readInvitation } from './invitation-settings.ts';
 import { readKeyFiles } from './key-settings.ts';
 import { modules } from './modules.ts';
-import { OutgoingHttp } from './outgoing/outgoing-http.ts';
 import { BackupsOnDemand } from './runtime/backup/on-demand.ts';
 import { performWithBlobs } from './runtime/blobs/blob-requests.ts';
 import { BlobRunner } from './runtime/blobs/blob-runner.ts';
@@ -83,15 +82,12 @@ import { createRunnerByKind } from './runtime/runner-by-kind.ts';
 import { noteRefusal, noteRefusedKey, openDisk, type Rejoin, removeRefusals } from './runtime/store/quarantine.ts';
 import { isDiskFull, StoreBusy, StoreDamaged, StoreFull, storeExitCode } from './runtime/store/store-errors.ts';
 import type { startTracing, Tracing } from './runtime/tracing/tracing.ts';
-import { answerWithinMs, cloudEventOf, deliver, type Receiver } from './runtime/webhook/delivery.ts';
-import { WebhookSender } from './runtime/webhook/webhook-sender.ts';
 import type { WorkerProcessUse } from './runtime/worker-process/client.ts';
 import { TypeProcesses } from './runtime/worker-process/type-processes.ts';
 import type { Loader } from './start/loader.ts';
 import { extraStopMs, stopSettingsOf } from './stop-settings.ts';
 import { loadStrategies } from './strategy-modules.ts';
 import { WaitLog } from './wait-log.ts';
-import { readWebhookKeys } from './webhook-settings.ts';
 
 /** A parameter of the function that the build puts around this program. */
 declare const loader: Loader;
@@ -141,7 +137,6 @@ let blobs: BlobStore;
 let codeFiles: CodeFiles;
 let flows: FlowsOnDemand;
 let gateway: GatewayOnDemand;
-let webhookSender: WebhookSender | undefined;
 /** Last reported resource usage of the processes that run the `worker` agents. */
 let agentsUse: WorkerProcessUse | undefined;
 /** Whether the container engine has not answered for a while. */
@@ -218,8 +213,7 @@ async function openParts(environment: Environment) {
   const bypass = gatewayBypassIn(agentVariables);
   if (bypass !== undefined) throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', bypass.problem, bypass);
   const confinement = createConfinement(environment, agentVariables);
-  const { webhook } = environment;
-  const receiver = webhook && { url: webhook.url, keys: await readWebhookKeys(webhook.secretFile) };
+  for (const part of features.parts) await part.open?.();
   if (environment.strategiesDirectory !== undefined)
     await loadStrategies(environment.strategiesDirectory, loader.importModule);
   await claimDataDirectory(dataDirectory, originOf(keyFiles.networkKey), originOf(undefined));
@@ -263,7 +257,6 @@ async function openParts(environment: Environment) {
     inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     agentVariables,
     confinement,
-    receiver,
   };
 }
 
@@ -404,7 +397,7 @@ const settingsOf = (environment: Environment, parts: Parts): Partial<Settings> =
   machineCores: environment.machineCores,
   ...stopSettingsOf(environment.stopTimeoutS),
   inboxSource: parts.inboxSource,
-  webhookLevel: environment.webhook?.level,
+  ...Object.assign({}, ...features.parts.map((part) => part.settings?.())),
 });
 
 function createHost(
@@ -452,7 +445,7 @@ function createHost(
     },
     onReport: (report) => {
       reports.append(report);
-      webhookSender?.onReport(report);
+      for (const part of features.parts) part.onReport?.(report);
       backups.look();
       if (report.kind === 'stopUndone') undoStop(environment);
       if (report.kind === 'joinDenied') noteRefusedKey(environment.dataDirectory).catch((error) => fail(error, log));
@@ -549,25 +542,6 @@ function createFlows(
     host,
     report,
     warn: (text) => log.warn(text),
-  });
-}
-
-function createWebhookSender(
-  { outgoingVariables }: Environment,
-  receiver: Receiver,
-  host: LiveHost,
-  self: string,
-  reportEvent: ReportEvent,
-): WebhookSender {
-  const outgoing = new OutgoingHttp(outgoingVariables, answerWithinMs);
-  return new WebhookSender({
-    isLeader: () => host.node?.leader()?.id === self,
-    ask: (operation) => host.ask(operation),
-    deliver: (cluster, event) => deliver(outgoing, receiver, cloudEventOf(cluster, event, reportJson(event))),
-    onFailing: (reason) =>
-      reportEvent('webhookFailing', `the webhook fails: ${reason}. Events wait for up to a day`, { reason }),
-    nowMs: Date.now,
-    pause: (ms) => delay(ms, undefined, { ref: false }),
   });
 }
 
@@ -669,7 +643,7 @@ function servicesForApi(
     isStopping: () => goneByMs !== undefined,
     metrics: () => [
       ...host.metrics(agentsUse ?? { cpuMs: 0, residentBytes: 0 }),
-      ...(webhookSender?.metrics() ?? []),
+      ...features.parts.flatMap((part) => part.metrics?.() ?? []),
       ...registrantCalls.metrics(),
       ...flows.metrics(),
     ],
@@ -732,14 +706,6 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   // The handlers are set before any slow step, because the first process of a container has no default handlers for
   // signals.
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => leave());
-  features = createHostParts({ environment, host: () => host, log, importModule: loader.importModule });
-  warnOfEvenVoters(environment, log);
-  await checkInterpreters(environment.interpreters);
-  environment.join.push(...(await redeemInvitation(environment, log)));
-  announceEnd = (code, reason) => announceUnstarted(environment, code, reason);
-  const parts = await openParts(environment);
-  const { transport, rejoin } = parts;
-  tracing = await loadTracing(environment, transport.self, log);
   const reports = new ReportLog();
   const reportEvent: ReportEvent = (kind, what, details) => {
     // All nodes receive the event, so its text names this node.
@@ -749,6 +715,21 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     logReport(report, log);
     host.dispatch({ type: 'seen', report });
   };
+  features = createHostParts({
+    environment,
+    reportEvent,
+    eventJson: reportJson,
+    host: () => host,
+    log,
+    importModule: loader.importModule,
+  });
+  warnOfEvenVoters(environment, log);
+  await checkInterpreters(environment.interpreters);
+  environment.join.push(...(await redeemInvitation(environment, log)));
+  announceEnd = (code, reason) => announceUnstarted(environment, code, reason);
+  const parts = await openParts(environment);
+  const { transport, rejoin } = parts;
+  tracing = await loadTracing(environment, transport.self, log);
   const exit: Exit = (code, reason) => shutDown(environment, host, code, reason);
   registrantCalls = createRegistrantCalls(environment, parts, () => host);
   blobs = createBlobs({ ask: (operation) => host.ask(operation), directory: join(environment.dataDirectory, 'blobs') });
@@ -759,7 +740,6 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   parts.sponsor.open({ host, names: namesAt(environment.dnsServers), keys: parts.keys, log });
   discovery = createDiscovery(environment, host);
   backups = createBackups(environment, parts, host, log);
-  webhookSender = parts.receiver && createWebhookSender(environment, parts.receiver, host, transport.self, reportEvent);
   announceEnd = async (code, reason) => {
     if (host.node === undefined) return announceUnstarted(environment, code, reason);
     host.announceEnd(code, reason);

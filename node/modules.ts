@@ -3,13 +3,14 @@ import { gateway } from './features/gateway/module.ts';
 import { kv } from './features/kv/module.ts';
 import { sites } from './features/sites/module.ts';
 import { tokens } from './features/tokens/module.ts';
+import { webhook } from './features/webhook/module.ts';
 import { Registry } from './kernel/registry.ts';
 
 /**
  * The pure part of each feature. Hooks are called, and records are restored, in this order. Add new modules at the end,
  * since an interrupted restore skips the batches of records by their numbers.
  */
-const list = [kv, tokens, accounts, sites, gateway] as const;
+const list = [kv, tokens, accounts, sites, gateway, webhook] as const;
 
 export const modules = new Registry(list);
 

@@ -7,7 +7,6 @@ import { Autonomy } from './branches/autonomy.ts';
 import { DeletionGuard } from './controllers/deletion-guard.ts';
 import { Manager } from './controllers/manager.ts';
 import { TimeoutsController } from './controllers/timeouts-controller.ts';
-import { WebhookController } from './controllers/webhook-controller.ts';
 import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts';
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
 import type { Effect } from './interface/effect.ts';
@@ -196,7 +195,6 @@ export class Node {
   readonly #removed: RemovedNodes;
   readonly #reportedEvents: ReportedEvents;
   readonly #exits: ExitReasons;
-  readonly #webhook: WebhookController;
   readonly #timeouts: TimeoutsController;
   readonly #probes: RegistrantProbes;
   readonly #keys: KeyRotation;
@@ -256,7 +254,6 @@ export class Node {
     const mayActivate = (agent: string): boolean => this.#operator.registry.mayActivate(agent);
     const manager = new Manager({ context, decisions, detector, loads, holder, branches, mayActivate });
     this.#manager = manager;
-    this.#webhook = new WebhookController(context, decisions);
     this.#timeouts = new TimeoutsController(context, decisions);
     this.#probes = new RegistrantProbes(context, state, this.#ask);
     const views = new Views({ context, decisions, detector, loads, manager, hosting, autonomy, exits: this.#exits });
@@ -413,6 +410,10 @@ export class Node {
     return this.#views.leader();
   }
 
+  leads(): boolean {
+    return this.leader()?.id === this.#context.self;
+  }
+
   /** Handles one event and returns the effects that the caller has to carry out. */
   handle(event: Event, at: Instant): Effect[] {
     return this.handleAll([event], at);
@@ -497,7 +498,6 @@ export class Node {
     this.#restores.uploads.tick();
     this.#guard.tick();
     this.#exits.tick();
-    this.#webhook.reconcile();
     this.#timeouts.reconcile();
     this.#probes.tick();
     this.#features.tick();
@@ -900,7 +900,7 @@ export class Node {
     if (!this.#decisions.mayLead()) this.#manager.endTerm();
     // Runs before a new leader declares the previous one dead, so that the reason of its exit is known by then.
     this.#exits.tick();
-    this.#webhook.reconcile();
+    this.#features.onLeadershipChanged();
     this.#manager.touch();
     this.#keys.touch();
     this.#requests.onLeadershipChanged();

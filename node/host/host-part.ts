@@ -1,6 +1,9 @@
 import type { Server } from 'node:http';
 import type { Logger } from 'pino';
-import type { EffectOf, ModuleEffectType } from '../core/interface/effect.ts';
+import type { EffectOf, ModuleEffectType, Report } from '../core/interface/effect.ts';
+import type { Metric } from '../core/interface/metric.ts';
+import type { EventCode } from '../core/model/event-codes.ts';
+import type { Settings } from '../core/model/settings.ts';
 import type { Environment } from '../environment.ts';
 import type { LiveHost } from '../runtime/live-host.ts';
 import type { GuardedClient } from '../runtime/registrants/guarded-client.ts';
@@ -12,12 +15,20 @@ export interface HostKernel {
   /** There is none yet while the parts are created, which is when they read and check their variables. */
   host(): LiveHost;
   log: Logger;
+  /** Reports an event of this node, which the other nodes receive as well. */
+  reportEvent(kind: EventCode, what: string, details: Record<string, unknown>): void;
+  /** An event as the API shows it. */
+  eventJson(report: Report): unknown;
   /** Loads a bundle beside the program, so that a node without the feature spends neither time nor memory on it. */
   importModule<T>(url: string): Promise<T>;
 }
 
 /** The part of a feature that has sockets, files or clocks. The simulator has its own counterpart of each. */
 export interface HostPart {
+  /** Reads the feature's files, before the node touches its data directory. */
+  open?(): Promise<void>;
+  /** The settings that the feature's module finds in its context. */
+  settings?(): Partial<Settings>;
   /** Carries out the effects of the feature's module. Each type has one owner. */
   effects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** What the feature's routes find in their `Api`. */
@@ -29,5 +40,8 @@ export interface HostPart {
   /** Opens the feature's own ports, before the node starts. */
   listen?(): Promise<void>;
   everySecond?(): void;
+  /** Called with each event of this node, those of the log included. */
+  onReport?(report: Report): void;
+  metrics?(): Metric[];
   stop?(): Promise<void>;
 }

@@ -53,6 +53,7 @@ export const eventOrder: Followers = {
     'homeAllowanceSet',
     'homeLeft',
   ],
+  backupFailed: ['webhookChanged', 'webhookFailing', 'webhookEventsLost'],
 };
 
 export function inOrder<Row>(table: ReadonlyMap<string, Row>, followers: Followers): [string, Row][] {

@@ -1,12 +1,14 @@
 import type { Decision } from '../../strategies/strategy.ts';
 import type { DeletionGuard } from '../core/controllers/deletion-guard.ts';
 import type { Context } from '../core/interface/context.ts';
+import type { Report } from '../core/interface/effect.ts';
 import type { EventOf, ModuleEventType } from '../core/interface/event.ts';
 import type { AgentView, Done, Operation, OperationOf, Outcome } from '../core/interface/operation.ts';
 import type { Decisions } from '../core/log/decisions.ts';
 import type { LoadBoard } from '../core/membership/load-board.ts';
 import type { Attributed, RequesterLine } from '../core/model/access/requester.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from '../core/model/errors.ts';
+import type { EventLevel } from '../core/model/event-codes.ts';
 import type { AgentToPlace } from '../core/placement/placement.ts';
 import type { Restores } from '../core/requests/backup/restores.ts';
 import { refuseInLog } from '../core/requests/conclusion.ts';
@@ -29,7 +31,7 @@ export interface Declared extends Pick<AnyModule, 'name' | 'state' | 'errors' | 
   quotas?: Readonly<Record<string, number>>;
   /**
    * The module's commands may come in thousands a second, and no controller depends on them. Their events are neither
-   * logged nor sent to the webhook, and they displace neither other events nor the results of other commands.
+   * logged nor passed to `onLogEvent`, and they displace neither other events nor the results of other commands.
    */
   isHighVolume?: true;
 }
@@ -58,6 +60,8 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     };
     /** Follows each command that has an event, of whatever module. As deterministic as `apply`, and may change the state. */
     afterApply?(cluster: ClusterState, command: AnyCommand, event: Extract<Applied, { ok: true }>): void;
+    /** Gets each event of the log, also elections, but none of a module that `isHighVolume`. May change the slice. */
+    onLogEvent?(state: StateOf<D>, event: Report, level: EventLevel): void;
     /** The commands on which no decision of a controller depends, so that applying one wakes none. */
     bookkeeping?: readonly Command['kind'][];
     gate?: Gate<ClusterState, AgentRecord>;
@@ -142,6 +146,8 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   reconcile?(): void;
   /** The time at which the node has to run `reconcile` at the latest. */
   deadlineMs?(): number;
+  /** The leader, its term, its readiness or the voters have changed. */
+  onLeadershipChanged?(): void;
   /** Messages to that node may be lost. */
   onDisconnected?(node: NodeId): void;
   /** Refuses the changes that a requester asks for, both at the entry node and at the leader. */
@@ -221,6 +227,10 @@ export class RunningModules {
     let earliestMs = Number.POSITIVE_INFINITY;
     for (const hooks of this.#hooks) earliestMs = Math.min(earliestMs, hooks.deadlineMs?.() ?? earliestMs);
     return earliestMs;
+  }
+
+  onLeadershipChanged(): void {
+    for (const hooks of this.#hooks) hooks.onLeadershipChanged?.();
   }
 
   onDisconnected(node: NodeId): void {

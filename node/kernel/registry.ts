@@ -102,6 +102,7 @@ export interface AnyModule extends Partial<SliceOwner> {
   bookkeeping?: readonly string[];
   gate?: Gate<never, never>;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
+  onLogEvent?(state: never, event: never, level: EventLevel): void;
   afterApply?(cluster: never, command: never, event: Extract<Applied, { ok: true }>): void;
   backup?: BackupPart<Slice, { kind: string }>;
   codec?: Codec<{ kind: string; atMs: number }>;

@@ -23,9 +23,10 @@ import { encodeMailbox } from '../../node/core/model/mailbox.ts';
 import type { RebalanceView } from '../../node/core/model/rebalance.ts';
 import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
+import { WebhookSender, type WebhookSenderInit } from '../../node/features/webhook/host/sender.ts';
+import { backlogMetrics } from '../../node/features/webhook/host.ts';
 import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
-import { WebhookSender, type WebhookSenderInit } from '../../node/runtime/webhook/webhook-sender.ts';
 import { cutOf } from '../backup/cut.ts';
 import { operations } from '../core/operations.ts';
 import { MemoryBlobs } from '../flows/blobs/memory-blobs.ts';
@@ -242,7 +243,6 @@ export const counts: CountsView = {
   registrants: { registering: 0, active: 1, inactive: 0 },
   replicasMissing: 3,
   waitingForRoom: 1,
-  webhook: { waiting: 5, ageMs: 1_500 },
   log: {
     entries: 40,
     bytes: 9_000,
@@ -479,6 +479,7 @@ const defaults: Required<Answers> = {
 /** The same at each request, so that answers can be compared. */
 const metrics = [
   ...new HostMetrics().all({ openRequests: 0, connections: 0, agents: { cpuMs: 0, residentBytes: 0 } }),
+  ...backlogMetrics({ size: 5, oldestMs: 0 }, 1_500),
   ...new WebhookSender({} as WebhookSenderInit).metrics(),
 ];
 

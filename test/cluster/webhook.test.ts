@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Webhook } from 'standardwebhooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { newSecret, WebhookReceiver } from '../features/webhook/receiver.ts';
 import { startForwardProxy } from '../forward-proxy.ts';
-import { newSecret, WebhookReceiver } from '../webhook-receiver.ts';
 import { leaderOf, Testbed } from './harness/testbed.ts';
 
 interface EventJson {

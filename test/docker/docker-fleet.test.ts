@@ -11,8 +11,8 @@ import { askAny, bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type DockerFleet, type FleetOptions, openFleet } from '../../node/cli/local-cluster/fleet.ts';
 import type { Home } from '../../node/cli/local-cluster/home.ts';
 import { signToken } from '../../node/cli/local-cluster/token.ts';
+import { newSecret } from '../features/webhook/receiver.ts';
 import { freePorts } from '../ports.ts';
-import { newSecret } from '../webhook-receiver.ts';
 import { makeStandIn, type StandIn, until } from './stand-in.ts';
 
 const engine = await connectEngine().catch(() => undefined);

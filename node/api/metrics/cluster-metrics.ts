@@ -72,7 +72,7 @@ const backupMetrics = (backup: CountsView['backup']): Metric[] => [
 
 /** What this node knows of the cluster. */
 export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
-  const { cluster, mode, self, leader, nodes, agents, replicasMissing, index, webhook } = counts;
+  const { cluster, mode, self, leader, nodes, agents, replicasMissing, index } = counts;
   const own = nodes.find(({ id }) => id === self);
   const labels = { cluster, id: self, name: own?.name ?? '', site: own?.site ?? '' };
   return [
@@ -106,8 +106,6 @@ export function clusterMetrics(counts: CountsView, isReady: boolean): Metric[] {
     gauge('conclave_agents_here', 'Agents on this node', own?.agents ?? 0),
     gauge('conclave_tasks_waiting', 'Tasks that wait for the agents on this node', own?.load?.queueDepth ?? 0),
     gauge('conclave_replicas_missing', 'Replicas of agent states that are wanted and missing', replicasMissing),
-    gauge('conclave_webhook_backlog', 'Events that wait for the receiver of the webhook', webhook.waiting),
-    gauge('conclave_webhook_backlog_age_seconds', 'Age of the first of these events', webhook.ageMs / 1_000),
     ...backupMetrics(counts.backup),
     ...siteMetrics(counts),
   ];

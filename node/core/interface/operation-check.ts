@@ -313,9 +313,6 @@ export function checkReportEvent(f: Fields): string | undefined {
   return isIndex(f.count) && isText(f.start, 64) && areNumbers ? undefined : 'numbers';
 }
 
-export const checkWebhookProgress: Check = (f) =>
-  isIndex(f.through) && typeof f.isGivenUp === 'boolean' ? undefined : 'progress';
-
 export function checkTask(f: Fields): string | undefined {
   if (!isId(f.agent)) return 'agent';
   if (!isTask(f.task)) return 'task id';

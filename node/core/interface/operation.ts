@@ -33,7 +33,6 @@ import type { TypeView } from '../model/rollout.ts';
 import type { TimeoutProfile, TimeoutsView } from '../model/settings.ts';
 import type { HomeLine } from '../model/sites/home.ts';
 import type { SiteMoveView } from '../model/sites/move.ts';
-import type { WebhookProgress } from '../model/webhook.ts';
 import type { UnfinishedWork } from '../primitives/loss-text.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
@@ -41,7 +40,6 @@ import type { LogCounts } from './counts.ts';
 import type { FlowOperation, FlowResults } from './flow-operations.ts';
 import type { MoveOperation, SealedResults } from './move-operations.ts';
 import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
-import type { Report } from './report.ts';
 import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
@@ -151,8 +149,6 @@ export type Operation =
   | { type: 'retireKeys'; kind: KeyKind; spares?: string }
   /** Between nodes: writes an event that one node saw into the log, so that all nodes report it. */
   | ({ type: 'reportEvent' } & Omit<EventCommand, 'kind'>)
-  /** From the leader's own sender of the webhook: records its progress, and asks for the next events. */
-  | ({ type: 'webhookNext' } & WebhookProgress)
   /** Transfers leadership to the given voter. Answered once the voter was told to stand for election. */
   | { type: 'lead'; node: NodeId }
   | PlanOperation
@@ -459,8 +455,6 @@ export interface CountsView extends Omit<StatusView, 'agents' | 'autonomy'> {
   log: LogCounts;
   /** The remote sites that have joined. */
   sites?: { name: string; isConnected: boolean; pending: number; agents: number }[];
-  /** Events that wait for the webhook's receiver, and for how long the first one has waited. */
-  webhook: { waiting: number; ageMs: number };
   /** With a schedule: time since the last whole scheduled backup, or since the schedule was set if there is none. */
   backup?: { ageMs: number; hasFailed: boolean } | undefined;
 }
@@ -526,7 +520,6 @@ export interface Results
   rotateKey: KeysView;
   retireKeys: KeysView;
   reportEvent: { event: string };
-  webhookNext: { cluster: string; events: Report[] };
   /** `from`: the previous leader; the same node when it was the leader already. */
   lead: { node: NodeId; from: NodeId };
   /**

@@ -412,7 +412,7 @@ export class Decisions {
   #applyCommand(entry: Entry, command: Command): Result {
     const { index } = this.state;
     const { modules } = this.state;
-    if (command.kind !== 'webhookProgress' && !modules.isBookkeeping(command.kind)) this.decidedIndex = entry.index;
+    if (!modules.isBookkeeping(command.kind)) this.decidedIndex = entry.index;
     const from = command.kind === 'agentPlace' ? this.state.agents.get(command.agent)?.placement?.host : undefined;
     const { result, news } = applyStored(this.state, command, index, entry.reason);
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
@@ -444,7 +444,7 @@ export class Decisions {
   #report(index: number, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {
     const report = { index, atMs: atMs ?? 0, kind, text, details };
     this.state.audit.add(report);
-    this.state.webhook.add(report);
+    this.#passToModules(report);
     this.#emit(report);
   }
 
@@ -455,7 +455,7 @@ export class Decisions {
   #reportSeen(index: number, { lastMs, start, numbers }: EventCommand, { kind, text, details }: News): void {
     const isOwn = start === this.#context.start;
     const report = { index, atMs: lastMs, kind, text, details };
-    this.state.webhook.add(report);
+    this.#passToModules(report);
     this.#emit({ ...report, ...(isOwn && { replaces: numbers }) });
   }
 
@@ -464,6 +464,14 @@ export class Decisions {
    */
   #reportAudit(index: number): void {
     for (const report of this.state.audit.reports) if (report.index > index) this.#emit(report);
+  }
+
+  #passToModules(report: Report): void {
+    const { modules, slices } = this.state;
+    if (modules.isFrequentEvent(report.kind)) return;
+    const level = modules.levelOf(report.kind);
+    for (const module of modules.list)
+      module.onLogEvent?.((slices[module.name] ?? this.state) as never, report as never, level);
   }
 
   #emit(report: Report): void {

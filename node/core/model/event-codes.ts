@@ -247,16 +247,6 @@ export const eventCodes = {
   backupDone: cluster('info', 'a scheduled backup is stored'),
   backupPartial: cluster('warn', 'a scheduled backup is stored without some agents: see `conclave status`'),
   backupFailed: cluster('error', 'a scheduled backup failed, with the reason: fix that before the next one is due'),
-  // The webhook.
-  webhookChanged: cluster('info', 'the webhook was turned on or off, or gets events of other levels'),
-  webhookFailing: reported(
-    'warn',
-    "the webhook's receiver does not accept events, with the reason; they wait, and are tried again for a day. Or the webhook is off until all members are upgraded",
-  ),
-  webhookEventsLost: cluster(
-    'error',
-    "events will never reach the webhook's receiver: repair it, and read them with `conclave events`",
-  ),
 } as const satisfies Record<string, EventRow>;
 
 export type EventCode = keyof typeof eventCodes | ModuleEventCode;

@@ -1,7 +1,6 @@
 import type { RaftOptions } from '../../../consensus/options.ts';
 import type { ModuleQuota } from '../../kernel/declared.ts';
 import { auditLimits } from './access/audit.ts';
-import type { EventLevel } from './event-codes.ts';
 import { type TaskLimits, taskLimits } from './task-limits.ts';
 
 /**
@@ -125,8 +124,6 @@ export interface Settings extends TaskLimits {
   quotas?: Quotas | undefined;
   /** The timeout profile of this node until the log has one. The other settings are those of `lan`. */
   timeoutProfile: TimeoutProfile;
-  /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
-  webhookLevel?: EventLevel | undefined;
   /** The code of the hub's inboxes; without it, this node creates none when it leads. */
   inboxSource?: string | undefined;
   /**

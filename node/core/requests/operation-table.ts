@@ -55,7 +55,6 @@ import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts
 import { setTimeouts } from './timeouts.ts';
 import { reportWork } from './unfinished-work.ts';
 import type { Views } from './views.ts';
-import { nextWebhookEvents } from './webhook-feed.ts';
 
 type QueryTypeOf<O extends Operation> = O extends Operation
   ? 'consistency' extends keyof O
@@ -417,12 +416,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     handle: (operation, { backups }, _info, done) => done(backups.pins.piece(operation)),
   },
 
-  webhookNext: {
-    check: check.checkWebhookProgress,
-    target: 'self',
-    does: 'other',
-    handle: (progress, { context, decisions }, _info, done) => nextWebhookEvents(context, decisions, progress, done),
-  },
   lead: {
     check: check.checkNode,
     target: 'leader',

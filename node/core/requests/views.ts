@@ -114,7 +114,6 @@ export class Views {
         pending: pending.length,
         agents: status?.agents.length ?? 0,
       })),
-      webhook: { waiting: state.webhook.size, ageMs: Math.max(0, wallMs - (state.webhook.oldestMs ?? wallMs)) },
       backup: state.backups && {
         ageMs: Math.max(0, wallMs - state.backups.wholeMs),
         hasFailed: state.backups.failure !== undefined,

@@ -50,11 +50,6 @@ function decide(state: ClusterState, command: Command, index: number): Decided {
     const { error } = command;
     return { result: error === undefined ? { ok: true, index, agents: [] } : { ok: false, error } };
   }
-  if (command.kind === 'webhookProgress') {
-    // This command has no event, which the webhook would have to deliver in turn.
-    state.webhook.advance(command);
-    return { result: { ok: true, index, agents: [] } };
-  }
   const applied = apply(state, command, index);
   if (!applied.ok) return { result: refusal(applied.error) };
   if (applied === unreported) return { result: { ok: true, index, agents: [] } };

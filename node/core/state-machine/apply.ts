@@ -42,7 +42,6 @@ import { rebalanceAppliers } from './appliers/rebalance-apply.ts';
 import { registrantAppliers } from './appliers/registrant-apply.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from './appliers/rollout-apply.ts';
 import { applyTimeoutsSet } from './appliers/timeouts-apply.ts';
-import { webhookAppliers } from './appliers/webhook-apply.ts';
 import { clusterRestoreAppliers } from './backup/cluster-restore-apply.ts';
 import { pauseAppliers } from './backup/pause-apply.ts';
 import { restoreAppliers } from './backup/restore-apply.ts';
@@ -105,7 +104,6 @@ const appliers: Appliers = {
   ...invitationAppliers,
   ...removalAppliers,
   ...exitReasonAppliers,
-  ...webhookAppliers,
   ...keyAppliers,
   ...restoreAppliers,
   ...clusterRestoreAppliers,
@@ -334,7 +332,6 @@ const appliers: Appliers = {
     trail.has(event, key) ? unreported : accepted(event, text, details),
 
   outcome: () => refuse('it decides nothing'),
-  webhookProgress: () => refuse('it decides nothing'),
 
   agentGone(state, { agent: id, index }) {
     if (state.deletedAgents.get(id)?.index !== index) return refuse(`agent ${id} is not ending`);

@@ -28,7 +28,6 @@ import { RetriedCommands } from './retried-commands.ts';
 import { HomeState } from './sites/home-state.ts';
 import { MoveTable } from './sites/move-table.ts';
 import { SiteTable } from './sites/site-table.ts';
-import { WebhookBacklog } from './webhook-backlog.ts';
 
 export type { AgentRecord, Member, Placement };
 
@@ -129,7 +128,6 @@ export class ClusterState {
   backups: ScheduledBackups | undefined;
   readonly audit: Audit;
   readonly trail = new AuditTrail();
-  readonly webhook: WebhookBacklog;
   readonly registrants = new RegistrantTable();
   /** The remote sites of this cluster, and the home of which it is a site. */
   readonly sites = new SiteTable();
@@ -150,7 +148,6 @@ export class ClusterState {
     this.modules = modules;
     this.quotas = quotas;
     this.audit = new Audit(modules);
-    this.webhook = new WebhookBacklog(modules);
     for (const [name, module] of modules.slices) this.slices[name] = module.state(quotas);
   }
 

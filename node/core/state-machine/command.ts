@@ -27,7 +27,6 @@ import type { RebalanceCommand } from '../model/rebalance.ts';
 import type { RegistrantCommand } from '../model/registrants/registrant.ts';
 import type { RolloutCommand } from '../model/rollout.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
-import type { WebhookCommand } from '../model/webhook.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../primitives/text.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { MembersForgetCommand } from './appliers/gone-members-apply.ts';
@@ -137,7 +136,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | ModuleCommand
   | EventCommand
   | RunNoteCommand
-  | WebhookCommand
   | ScheduleCommand
   | KeyCommand
   | ExitReasonCommand

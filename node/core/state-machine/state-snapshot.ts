@@ -21,7 +21,6 @@ import { Reservations } from './reservations.ts';
 import type { StoredResult } from './retried-commands.ts';
 import type { StoredHome } from './sites/home-state.ts';
 import type { StoredSites } from './sites/site-table.ts';
-import type { StoredBacklog } from './webhook-backlog.ts';
 
 /** The first field of the head. Raise it with a step in `node/migrations/snapshots.ts` when the layout changes. */
 export const snapshotFormat = 2;
@@ -50,8 +49,6 @@ interface Head {
   trail: StoredTrail;
   backups?: ScheduledBackups | undefined;
   logVersion: number;
-  /** Left out without a webhook. */
-  webhook?: StoredBacklog | undefined;
   registrants?: StoredRegistrants | undefined;
   sites?: StoredSites | undefined;
   home?: StoredHome | undefined;
@@ -178,7 +175,6 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     trail: state.trail.encode(),
     backups: state.backups,
     logVersion: state.logVersion,
-    webhook: state.webhook.encode(),
     registrants: state.registrants.encode(),
     sites: state.sites.encode(),
     home: state.home.encode(),
@@ -368,7 +364,6 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.audit.load(head.audit);
   state.trail.load(head.trail);
   state.logVersion = head.logVersion;
-  state.webhook.load(head.webhook);
   state.registrants.load(head.registrants);
   state.sites.load(head.sites);
   state.home.load(head.home);

@@ -12,6 +12,8 @@ import { logWritesIn } from '../../oracle/written.ts';
 /** Nodes fill these parts with the events that they report, outside of the state machine. */
 const notReplayed: ReadonlySet<string> = new Set(['audit', 'trail', 'webhook']);
 
+const partsOf = ({ slices, ...own }: ClusterState): object => ({ ...own, ...slices });
+
 /**
  * A snapshot of the cluster state, once loaded, equals the state that the committed log below it leads to. That state is
  * replayed here and never passes through a snapshot, so a loss shows even if it is the same on all nodes. Private
@@ -39,8 +41,8 @@ export class WholeSnapshot implements Checker {
     const loaded = new ClusterState(modules, this.#replayed.quotas);
     loadState(loaded, snapshotDataOf(record, read));
     const snapshot = `the snapshot of ${node} of index ${record.index}`;
-    for (const [part, expected] of Object.entries(this.#replayed)) {
-      const difference = notReplayed.has(part) ? undefined : differenceOf(Reflect.get(loaded, part), expected);
+    for (const [part, expected] of Object.entries(partsOf(this.#replayed))) {
+      const difference = notReplayed.has(part) ? undefined : differenceOf(Reflect.get(partsOf(loaded), part), expected);
       if (difference !== undefined) throw new Violation(this.name, `in ${snapshot}, ${part}${difference}`);
     }
     this.#resumed = { state: loaded, snapshot };

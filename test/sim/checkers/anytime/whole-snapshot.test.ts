@@ -50,11 +50,7 @@ test.each<[string, (state: ClusterState) => void, string]>([
     'placedIndex is 2; the log leads to 0',
   ],
   ['has a session in a private table', (state) => state.sessions.open('s', 2), 'sessions.encoded'],
-  [
-    'has an uncommitted value',
-    (state) => applyOnce(state, put('of a rival'), 2),
-    'slices.kv.byKey.0.1.value has other bytes',
-  ],
+  ['has an uncommitted value', (state) => applyOnce(state, put('of a rival'), 2), 'kv.byKey.0.1.value has other bytes'],
 ])('a snapshot that %s is a violation, although no other node has a better one', (_, spoil, text) => {
   expect(() => judge(spoil)).toThrow(`in the snapshot of n1 of index 2, ${text}`);
 });

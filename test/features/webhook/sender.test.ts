@@ -1,14 +1,12 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { errors, refusal } from '../../../node/core/model/errors.ts';
-import { webhookLimits } from '../../../node/core/model/webhook.ts';
-import { WebhookBacklog } from '../../../node/core/state-machine/webhook-backlog.ts';
-import { modules } from '../../../node/modules.ts';
-import { WebhookSender } from '../../../node/runtime/webhook/webhook-sender.ts';
+import { WebhookBacklog, webhookLimits } from '../../../node/features/webhook/backlog.ts';
+import { WebhookSender } from '../../../node/features/webhook/host/sender.ts';
 
 /** A sender with the real backlog, in a time that only its pauses advance. */
 class Stage {
-  readonly backlog = new WebhookBacklog(modules);
+  readonly backlog = new WebhookBacklog();
   readonly attempts: { index: number; atMs: number }[] = [];
   readonly failing: string[] = [];
   nowMs = 1;
@@ -37,7 +35,7 @@ class Stage {
     this.backlog.setLevel('info');
     for (const index of indexes) {
       const report = { index, atMs: this.nowMs, kind: 'agentPlaced', text: '', details: {} };
-      this.backlog.add(report);
+      this.backlog.add(report, 'info');
       this.#sender.onReport(report);
     }
     await nextTurn();

@@ -1,9 +1,9 @@
 import { Webhook } from 'standardwebhooks';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { cloudEventOf, deliver } from '../../../node/features/webhook/host/sender.ts';
 import { OutgoingHttp } from '../../../node/outgoing/outgoing-http.ts';
-import { cloudEventOf, deliver } from '../../../node/runtime/webhook/delivery.ts';
 import { startForwardProxy } from '../../forward-proxy.ts';
-import { newSecret, type Received, WebhookReceiver } from '../../webhook-receiver.ts';
+import { newSecret, type Received, WebhookReceiver } from './receiver.ts';
 
 const secrets = [newSecret(), newSecret()];
 const keys = secrets.map((secret) => Buffer.from(secret.slice('whsec_'.length), 'base64'));

@@ -1,9 +1,28 @@
-import type { Registry } from '../../kernel/registry.ts';
-import type { Report } from '../interface/effect.ts';
-import type { EventLevel } from '../model/event-codes.ts';
-import { type WebhookProgress, webhookLimits } from '../model/webhook.ts';
+import type { Report } from '../../core/interface/effect.ts';
+import { type EventLevel, eventLevels } from '../../core/model/event-codes.ts';
+import type { Slice } from '../../kernel/registry.ts';
 
-/** An event that waits. As text it has a size, and shares nothing with records that change later. */
+export const webhookLimits = {
+  /** An event that the receiver has not accepted this long after it happened is given up, ms. */
+  retryForMs: 24 * 3_600_000,
+  /** Size of the backlog. Every node has it in memory, and every snapshot contains it. */
+  eventsMax: 10_000,
+  charactersMax: 4_000_000,
+  /** Number of events that the sender gets at a time. */
+  batchMax: 100,
+  /** Pause between two reports of lost events, ms. */
+  lossReportPauseMs: 60_000,
+} as const;
+
+/** How far the sender has got. */
+export interface WebhookProgress {
+  /** Log index of the last event that the sender is done with; 0: none. */
+  through: number;
+  /** Whether that event was given up. The receiver has accepted those before it. */
+  isGivenUp: boolean;
+}
+
+/** An undelivered event. `json` gives it a size, and shares no object with records that change later. */
 interface Waiting {
   index: number;
   atMs: number;
@@ -34,18 +53,13 @@ const lossReport = 'webhookEventsLost';
  * The events that the webhook's receiver has not accepted yet, oldest first. They are part of the replicated state, so
  * they outlive the leader, restarts and the compaction of the log (ADR 54). No decision depends on them.
  */
-export class WebhookBacklog {
+export class WebhookBacklog implements Slice {
   #level: EventLevel | undefined;
   #waiting: Waiting[] = [];
   #characters = 0;
   /** Time of the latest event that had one. Leaders of the first release give their elections no time. */
   #latestMs = 0;
   #loss: WebhookLoss | undefined;
-  readonly #modules: Registry;
-
-  constructor(modules: Registry) {
-    this.#modules = modules;
-  }
 
   /** The lowest level of the events that are kept; undefined while the cluster has no webhook. */
   get level(): EventLevel | undefined {
@@ -70,13 +84,13 @@ export class WebhookBacklog {
   }
 
   /** Adds an event of the log, if the webhook wants it. When the backlog is full, its oldest events are lost. */
-  add(report: Report): void {
+  add(report: Report, level: EventLevel): void {
     const { index, kind, text, details } = report;
-    // A receiver that fails cannot be told so.
-    if (this.#level === undefined || kind === 'webhookFailing' || this.#modules.isFrequentEvent(kind)) return;
+    // A failing receiver cannot be told that it fails.
+    if (this.#level === undefined || kind === 'webhookFailing') return;
     const atMs = report.atMs || this.#latestMs;
     this.#latestMs = atMs;
-    if (!this.#modules.isAtLeast(kind, this.#level)) return;
+    if (eventLevels.indexOf(level) < eventLevels.indexOf(this.#level)) return;
     const json = JSON.stringify({ index, atMs, kind, text, details });
     this.#waiting.push({ index, atMs, kind, json });
     this.#characters += json.length;
@@ -113,7 +127,7 @@ export class WebhookBacklog {
     }
   }
 
-  /** Undefined in a cluster without a webhook, whose snapshots stay as they were. */
+  /** Undefined in a cluster without a webhook. */
   encode(): StoredBacklog | undefined {
     if (this.#level === undefined && this.#loss === undefined) return undefined;
     return { level: this.#level, waiting: this.#waiting, latestMs: this.#latestMs, loss: this.#loss };

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { readWebhookKeys } from '../node/webhook-settings.ts';
-import { newSecret } from './webhook-receiver.ts';
+import { readWebhookKeys } from '../../../node/features/webhook/host.ts';
+import { newSecret } from './receiver.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'conclave-webhook-'));
 afterAll(() => rmSync(directory, { recursive: true }));

@@ -1,0 +1,96 @@
+import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import { gauge, type Metric } from '../../core/interface/metric.ts';
+import { type EventLevel, eventLevels } from '../../core/model/event-codes.ts';
+import { fileText } from '../../core/primitives/file-text.ts';
+import type { VariableReader } from '../../environment.ts';
+import { EnvironmentError } from '../../environment-error.ts';
+import type { HostKernel, HostPart } from '../../host/host-part.ts';
+import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
+import type { WebhookBacklog } from './backlog.ts';
+import { answerWithinMs, cloudEventOf, deliver, type Receiver, WebhookSender } from './host/sender.ts';
+import { webhook } from './module.ts';
+
+interface WebhookSettings {
+  url: string;
+  secretFile: string;
+  /** The lowest level of the events that are sent. */
+  level: EventLevel;
+}
+
+const wrongUrl = (problem: string): EnvironmentError =>
+  new EnvironmentError('CONCLAVE_WEBHOOK_URL', problem, 'https://ops.example.com/conclave');
+const wrongSecret = (problem: string): EnvironmentError =>
+  new EnvironmentError('CONCLAVE_WEBHOOK_SECRET_FILE', problem, '/etc/conclave/webhook.secret');
+
+/** Checks the settings of the webhook. Throws `EnvironmentError`, without the URL, whose path may be a secret. */
+function readWebhook({ text, oneOf }: VariableReader): WebhookSettings | undefined {
+  const level = oneOf('CONCLAVE_WEBHOOK_LEVEL', eventLevels, 'info');
+  const url = text('CONCLAVE_WEBHOOK_URL', '');
+  const secretFile = text('CONCLAVE_WEBHOOK_SECRET_FILE', '');
+  if (url === '') return undefined;
+  const parsed = URL.parse(url);
+  if (parsed?.protocol !== 'http:' && parsed?.protocol !== 'https:') throw wrongUrl('is not an http or https URL');
+  if (parsed.username !== '' || parsed.password !== '')
+    throw wrongUrl('has a user or a password; the receiver checks the signature instead');
+  if (secretFile === '') throw wrongSecret('is missing beside CONCLAVE_WEBHOOK_URL');
+  return { url, secretFile, level };
+}
+
+/** The bounds of Standard Webhooks for a key. */
+const keyBytes = { min: 24, max: 64 };
+const secretsMax = 2;
+
+/** Reads the keys that sign the requests. Throws `EnvironmentError`, whose message has nothing of the file's content. */
+export async function readWebhookKeys(file: string): Promise<Uint8Array[]> {
+  const bytes = await readFile(file).catch((error: Error) => {
+    throw wrongSecret(`names a file that cannot be read (${error.message})`);
+  });
+  const secrets = fileText(bytes).trim().split(/\s+/);
+  const keys = secrets.map((secret) => Buffer.from(/^whsec_([A-Za-z0-9+/]+={0,2})$/.exec(secret)?.[1] ?? '', 'base64'));
+  if (keys.length <= secretsMax && keys.every(({ length }) => length >= keyBytes.min && length <= keyBytes.max))
+    return keys;
+  throw wrongSecret(
+    `names a file that is not one or two lines of "whsec_" and ${keyBytes.min} to ${keyBytes.max} bytes in base64, ` +
+      'such as "echo whsec_$(openssl rand -base64 32)" prints',
+  );
+}
+
+function createSender({ environment, host, eventJson, reportEvent }: HostKernel, receiver: Receiver): WebhookSender {
+  const outgoing = new OutgoingHttp(environment.outgoingVariables, answerWithinMs);
+  return new WebhookSender({
+    isLeader: () => host().node?.leads() === true,
+    ask: (operation) => host().ask(operation),
+    deliver: (cluster, event) => deliver(outgoing, receiver, cloudEventOf(cluster, event, eventJson(event))),
+    onFailing: (reason) =>
+      reportEvent('webhookFailing', `the webhook fails: ${reason}. Events wait for up to a day`, { reason }),
+    nowMs: Date.now,
+    pause: (ms) => delay(ms, undefined, { ref: false }),
+  });
+}
+
+/** Every node has these, with or without a webhook of its own. */
+export function backlogMetrics(
+  backlog: Pick<WebhookBacklog, 'size' | 'oldestMs'> | undefined,
+  nowMs: number,
+): Metric[] {
+  const ageMs = Math.max(0, nowMs - (backlog?.oldestMs ?? nowMs));
+  return [
+    gauge('conclave_webhook_backlog', 'Events that wait for the receiver of the webhook', backlog?.size ?? 0),
+    gauge('conclave_webhook_backlog_age_seconds', 'Age of the first of these events', ageMs / 1_000),
+  ];
+}
+
+export function webhookHost(kernel: HostKernel) {
+  const settings = readWebhook(kernel.environment.read);
+  let sender: WebhookSender | undefined;
+  return {
+    async open() {
+      if (settings !== undefined)
+        sender = createSender(kernel, { url: settings.url, keys: await readWebhookKeys(settings.secretFile) });
+    },
+    settings: () => ({ webhookLevel: settings?.level }),
+    onReport: (report) => sender?.onReport(report),
+    metrics: () => [...backlogMetrics(kernel.host().node?.state.of(webhook), Date.now()), ...(sender?.metrics() ?? [])],
+  } satisfies HostPart;
+}
