@@ -9,7 +9,6 @@ import { reportJson } from './api/json/report-json.ts';
 import { answerLastRequests } from './api/last-requests.ts';
 import { ApiListener } from './api/listener.ts';
 import { checkPublicKeys } from './api/public-keys.ts';
-import { serveCall } from './api/routes/hub/serve-call.ts';
 import type { makeSelfSigned } from './api/self-signed.ts';
 import type { ServerInit } from './api/server.ts';
 import { ReportLog } from './api/streams/report-log.ts';
@@ -254,7 +253,6 @@ async function openParts(environment: Environment) {
     keys,
     proofs: await proofsOf(transport.self, hostKey, joinKey),
     builtinTypes,
-    inboxSource: await readFile(new URL('./inbox.mjs', import.meta.url), 'utf8'),
     agentVariables,
     confinement,
   };
@@ -390,13 +388,12 @@ function profileOf(environment: Environment, { transport, certificate, confineme
   };
 }
 
-const settingsOf = (environment: Environment, parts: Parts): Partial<Settings> => ({
+const settingsOf = (environment: Environment): Partial<Settings> => ({
   votersMax: environment.voters,
   leaseReads: environment.leaseReads,
   timeoutProfile: environment.timeoutProfile,
   machineCores: environment.machineCores,
   ...stopSettingsOf(environment.stopTimeoutS),
-  inboxSource: parts.inboxSource,
   ...Object.assign({}, ...features.parts.map((part) => part.settings?.())),
 });
 
@@ -437,7 +434,7 @@ function createHost(
         random: () => randomInt(2 ** 47) / 2 ** 47,
         keys: { ...keys.forNode, proofs: parts.proofs },
         at,
-        settings: settingsOf(environment, parts),
+        settings: settingsOf(environment),
       });
       // `parts` lives as long as the process, and would keep every record that was on the disk at the start.
       records.clear();
@@ -452,7 +449,6 @@ function createHost(
       logReport(report, log);
     },
     probeRegistrant: (registrant) => registrantCalls.probe(registrant),
-    serveCall: (call, ttlMs) => serveCall(api.routes(), call, ttlMs),
     moduleEffects: features.effects,
     spans: tracing?.spans,
     onExit: exit,
@@ -719,6 +715,8 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     environment,
     reportEvent,
     eventJson: reportJson,
+    routes: () => api.routes(),
+    bundleUrl: (path) => new URL(path, import.meta.url),
     host: () => host,
     log,
     importModule: loader.importModule,

@@ -1,5 +1,6 @@
 import { accounts } from './features/accounts/module.ts';
 import { gateway } from './features/gateway/module.ts';
+import { hub } from './features/hub/module.ts';
 import { kv } from './features/kv/module.ts';
 import { sites } from './features/sites/module.ts';
 import { tokens } from './features/tokens/module.ts';
@@ -10,7 +11,7 @@ import { Registry } from './kernel/registry.ts';
  * The pure part of each feature. Hooks are called, and records are restored, in this order. Add new modules at the end,
  * since an interrupted restore skips the batches of records by their numbers.
  */
-const list = [kv, tokens, accounts, sites, gateway, webhook] as const;
+const list = [kv, tokens, accounts, sites, gateway, webhook, hub] as const;
 
 export const modules = new Registry(list);
 

@@ -161,7 +161,7 @@ function bundles() {
       plugins: [lightHttp, noKerberos],
       ...compact,
     })),
-    { ...shared, entryPoints: ['node/runtime/hub/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
+    { ...shared, entryPoints: ['node/features/hub/host/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
     { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...smallest },
     {
       ...program,

@@ -50,7 +50,6 @@ import { Restores } from './requests/backup/restores.ts';
 import { largeCodeInUse } from './requests/flows/code-blobs.ts';
 import { nodeCodeTypes } from './requests/flows/node-code-types.ts';
 import { Queries } from './requests/flows/queries.ts';
-import { HubParts } from './requests/hub/parts.ts';
 import { Operator } from './requests/operator.ts';
 import { ReportedEvents } from './requests/reported-events.ts';
 import { Requests, type TaskEvents } from './requests/requests.ts';
@@ -187,7 +186,6 @@ export class Node {
   readonly #views: Views;
   readonly #restores: Restores;
   readonly #requests: Requests;
-  readonly #hub: HubParts;
   readonly #queries: Queries;
   readonly #backups: Backups;
   readonly #hold = new MessageHold();
@@ -262,7 +260,6 @@ export class Node {
     this.#guard = guard;
     const operator = new Operator(context, decisions, manager, views, this.#fitness, guard);
     this.#operator = operator;
-    this.#hub = new HubParts(context, decisions, hosting);
     this.#queries = new Queries(context, hosting);
     this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
     this.#backups = this.#createBackups();
@@ -284,7 +281,6 @@ export class Node {
       views: this.#views,
       operator: this.#operator,
       autonomy: this.#autonomy,
-      hub: this.#hub,
       queries: this.#queries,
       backups: this.#backups,
       restores: this.#restores,
@@ -298,6 +294,7 @@ export class Node {
   #startModules({ builtinTypes }: NodeInit): void {
     const agents: AgentServices = {
       views: this.#views,
+      hosting: this.#hosting,
       preview: (agent) => this.#manager.term.scheduler.preview(agent),
       guard: this.#guard,
       loads: this.#loads,
@@ -493,7 +490,6 @@ export class Node {
     this.#autonomy.tick();
     this.#backups.tick();
     this.#requests.tick();
-    this.#hub.tick();
     this.#queries.tick();
     this.#restores.uploads.tick();
     this.#guard.tick();
@@ -613,7 +609,6 @@ export class Node {
       }
     },
     agentQueried: (event) => (this.#hosting.onQueried(event) ? undefined : this.#queries.onAnswered(event)),
-    callServed: ({ request, outcome }) => this.#hub.nodeCalls.onServed(request, outcome),
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
     networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),
     registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
@@ -782,7 +777,7 @@ export class Node {
     lastIndex: () => this.#decisions.raft.lastIndex,
     answer: ({ origin, request }, body) => {
       this.#sendTo(origin, { type: 'taskAnswer', body: request === undefined ? body : { ...body, request } });
-      this.#hub.stepWaits.look(body.agent);
+      this.#features.onStep(body.agent);
     },
     progress: ({ origin }, body) => this.#sendTo(origin, { type: 'taskProgress', body }),
     mayAcknowledge: () => this.#decisions.hearsQuorum() && this.#decisions.freshness.isRecent,

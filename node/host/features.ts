@@ -1,10 +1,11 @@
 import { earlierHost } from '../features/earlier/host.ts';
+import { hubHost } from '../features/hub/host.ts';
 import { sitesHost } from '../features/sites/host.ts';
 import { webhookHost } from '../features/webhook/host.ts';
 import type { HostKernel, HostPart } from './host-part.ts';
 
 /** The host's part of each feature, in the order in which they are called. */
-const list = [sitesHost, earlierHost, webhookHost] as const;
+const list = [sitesHost, earlierHost, webhookHost, hubHost] as const;
 
 type Services = ReturnType<(typeof list)[number]> extends infer Part ? AllOf<Part> : never;
 /** The intersection of the `services` of a union of parts. */

@@ -1,4 +1,5 @@
 import type { Server } from 'node:http';
+import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
 import type { EffectOf, ModuleEffectType, Report } from '../core/interface/effect.ts';
 import type { Metric } from '../core/interface/metric.ts';
@@ -19,6 +20,10 @@ export interface HostKernel {
   reportEvent(kind: EventCode, what: string, details: Record<string, unknown>): void;
   /** An event as the API shows it. */
   eventJson(report: Report): unknown;
+  /** This node's HTTP API, which may have to be loaded first. */
+  routes(): FastifyInstance | Promise<FastifyInstance>;
+  /** The place of a file beside the program. */
+  bundleUrl(path: string): URL;
   /** Loads a bundle beside the program, so that a node without the feature spends neither time nor memory on it. */
   importModule<T>(url: string): Promise<T>;
 }

@@ -7,6 +7,15 @@ export const errorOrder: Followers = {
   scopeForbids: ['secretUnknown', 'providerUnknown', 'accountUnknown', 'accountExists', 'tokenUnknown'],
   planOutdated: ['keyUnknown', 'keyChanged', 'kvFull'],
   nodeNameTaken: ['homeIsSelf', 'homeRefuses', 'homeForeign', 'homeUnreachable'],
+  resultDropped: [
+    'messageUnknown',
+    'messageUntimely',
+    'publicKeyUnknown',
+    'proxyFailed',
+    'proxyRefused',
+    'proxyLoop',
+    'circuitOpen',
+  ],
   remoteSiteUnknown: ['siteExists'],
   agentSealed: ['homeUnknown', 'homeExists'],
 };

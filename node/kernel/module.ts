@@ -1,5 +1,6 @@
 import type { Decision } from '../../strategies/strategy.ts';
 import type { DeletionGuard } from '../core/controllers/deletion-guard.ts';
+import type { Hosting } from '../core/hosting/hosting.ts';
 import type { Context } from '../core/interface/context.ts';
 import type { Report } from '../core/interface/effect.ts';
 import type { EventOf, ModuleEventType } from '../core/interface/event.ts';
@@ -86,6 +87,8 @@ export interface Kernel<State = ClusterState> {
 /** What the domain of agents offers to modules. */
 export interface AgentServices {
   views: { agent(id: string): AgentView | undefined };
+  /** The instances on this node. */
+  hosting: Pick<Hosting, 'get'>;
   /** Where the leader would place an agent now. */
   preview(agent: AgentToPlace): Decision;
   /** Reviews the unfinished work of the agents that a command would delete. */
@@ -148,6 +151,10 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   deadlineMs?(): number;
   /** The leader, its term, its readiness or the voters have changed. */
   onLeadershipChanged?(): void;
+  /** An instance on this node has answered a task. */
+  onStep?(agent: string): void;
+  /** May create an unknown agent that a request names. The error, returned if it does, has the request sent again. */
+  createOnUse?(agent: string): ConclaveError | undefined;
   /** Messages to that node may be lost. */
   onDisconnected?(node: NodeId): void;
   /** Refuses the changes that a requester asks for, both at the entry node and at the leader. */
@@ -231,6 +238,17 @@ export class RunningModules {
 
   onLeadershipChanged(): void {
     for (const hooks of this.#hooks) hooks.onLeadershipChanged?.();
+  }
+
+  onStep(agent: string): void {
+    for (const hooks of this.#hooks) hooks.onStep?.(agent);
+  }
+
+  createOnUse(agent: string): ConclaveError | undefined {
+    return this.#hooks
+      .values()
+      .map((hooks) => hooks.createOnUse?.(agent))
+      .find(Boolean);
   }
 
   onDisconnected(node: NodeId): void {

@@ -71,7 +71,7 @@ export function defineOperation<
 >(
   declared: { kind: K; input: Input; output: Output; route?: Route } & Pick<
     OperationKind,
-    'runsOn' | 'isUrgent' | 'isSalted'
+    'runsOn' | 'isUrgent' | 'isSentOnce' | 'isSalted'
   >,
 ): OperationDeclaration<K, FieldsOf<K, Input>, Output, Route> &
   Typed<{ input: Static<TObject<FieldsOf<K, Input>>>; output: Static<Output> }> {

@@ -34,8 +34,13 @@ export interface OperationKind {
    * stands in the audit trail. A `call` is anything else, and has to be safe to run twice.
    */
   kind: 'query' | 'command' | 'call';
-  /** The node that runs a call, or a query without a consistency; `leader` when omitted. `target`: see `Hooks.targets`. */
-  runsOn?: 'leader' | 'self' | 'target';
+  /**
+   * The node that runs a call, or a query without a consistency; `leader` when omitted. `host`: that of the input's
+   * `agent`, for a call that only reads. `target`: see `Hooks.targets`.
+   */
+  runsOn?: 'leader' | 'self' | 'host' | 'target';
+  /** The call is not safe to run twice, so it fails instead of being sent again. */
+  isSentOnce?: true;
   /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */
   isUrgent?: true;
   /** Each attempt of a request gives the input other random bytes, so a retry is recognised by its URL and body. */

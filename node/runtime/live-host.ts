@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { CallRequest } from '../core/hub/operations.ts';
 import { decode, encode, wireVersion, wireVersionOf } from '../core/interface/codec.ts';
 import {
   type Effect,
@@ -36,8 +35,6 @@ export interface LiveHostInit {
   onReport(report: Report): void;
   /** Asks a registrant whether it is there; never rejects. A host that allows no networks needs none. */
   probeRegistrant?(registrant: Registrant): Promise<ReachFailure | undefined>;
-  /** Answers another node's request from this node's HTTP API, within the time; never rejects. */
-  serveCall?(call: CallRequest, ttlMs: number): Promise<Outcome<'nodeCall'>>;
   /** Carry out the effects of modules. */
   moduleEffects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** Records the spans of traced work; undefined while tracing is off. */
@@ -384,8 +381,6 @@ export class LiveHost {
         return this.#init.onReport(effect.report);
       case 'probeRegistrant':
         return void this.#probe(effect.registrant);
-      case 'serveCall':
-        return void this.#serve(effect);
       case 'exit':
         return this.#exit(effect.code, effect.reason);
       case 'persist':
@@ -401,11 +396,6 @@ export class LiveHost {
   async #probe(registrant: Registrant): Promise<void> {
     const failure = await this.#init.probeRegistrant?.(registrant);
     this.#gather({ type: 'registrantProbed', registrant: registrant.id, failure });
-  }
-
-  async #serve({ request, call, ttlMs }: EffectOf<'serveCall'>): Promise<void> {
-    const outcome = (await this.#init.serveCall?.(call, ttlMs)) ?? refusal(errors.notMember({}));
-    this.#gather({ type: 'callServed', request, outcome });
   }
 
   #encoded(

@@ -1,6 +1,7 @@
 import { Type } from 'typebox';
 import { accountRoutes } from '../../features/accounts/http.ts';
 import { gatewayRoutes } from '../../features/gateway/http.ts';
+import { hubRoutes } from '../../features/hub/http.ts';
 import { kvRoutes } from '../../features/kv/http.ts';
 import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
@@ -21,9 +22,6 @@ import { runRoutes } from './flows/run-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
-import { messageRoutes } from './hub/message-routes.ts';
-import { proxyRoutes } from './hub/proxy-routes.ts';
-import { statisticsRoutes } from './hub/statistics-routes.ts';
 import { inspectionRoutes } from './inspection-routes.ts';
 import { metricsRoutes } from './metrics-routes.ts';
 import { nodeRoutes } from './node-routes.ts';
@@ -70,9 +68,7 @@ export const allRoutes: readonly Route[] = [
   ...sitesRoutes,
   ...registrantRoutes,
   ...discoveryRoutes,
-  ...messageRoutes,
-  ...statisticsRoutes,
-  ...proxyRoutes,
+  ...hubRoutes,
   ...eventRoutes,
   ...accountRoutes,
   ...auditRoutes,

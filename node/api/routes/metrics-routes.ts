@@ -1,7 +1,7 @@
 import type { Metric } from '../../core/interface/metric.ts';
+import { hubMetrics } from '../../features/hub/http/statistics.ts';
 import { clusterMetrics } from '../metrics/cluster-metrics.ts';
 import { expositionOf, expositionType } from '../metrics/exposition.ts';
-import { hubMetrics } from './hub/statistics.ts';
 import { perform, type Route } from './route.ts';
 
 /** The route that Prometheus scrapes. */

@@ -26,7 +26,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Groups', /\/cluster\/groups/],
   ['Remote sites'],
   ['Containers', /\/cluster\/(registrants|discovery)/],
-  ['Hub', /\/cluster\/(hub|proxy)\//],
+  ['Hub'],
   ['Events', /\/cluster\/(events|audit)/],
   ['Backups', /\/cluster\/(backups|restore)/],
   ['Keys and values'],

@@ -10,6 +10,7 @@ import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../cor
 import type { Operations } from '../../core/requests/operation-table.ts';
 import type { TraceContext } from '../../core/wire/message.ts';
 import type { SealedSecret, SecretName } from '../../features/gateway/schemas.ts';
+import type { Hub } from '../../features/hub/http/state.ts';
 import type * as Schedules from '../../flows/model/schedule.ts';
 import type { BlobStore } from '../../flows/model/value.ts';
 import type { FlowService } from '../../flows/service/flow-service.ts';
@@ -20,7 +21,6 @@ import type { ReportSource } from '../streams/report-log.ts';
 import type { RunStreams } from '../streams/run-stream.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
-import type { Hub } from './hub/hub.ts';
 import type { Settling } from './orchestration/settling.ts';
 import type { Protocols } from './protocols/exchange.ts';
 import type { SharedReads } from './shared-reads.ts';

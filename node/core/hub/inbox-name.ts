@@ -12,3 +12,9 @@ export const isInbox = (name: string): boolean => name.startsWith(inboxType);
 /** The id of the container that an inbox belongs to; undefined for any other agent. */
 export const containerOf = (agent: string): string | undefined =>
   agent.startsWith(prefix) ? agent.slice(prefix.length) : undefined;
+
+/** Whether the agent is the inbox of a container that is no longer registered. */
+export function isOrphan(state: { registrants: { has(id: string): boolean } }, agent: string): boolean {
+  const container = containerOf(agent);
+  return container !== undefined && !state.registrants.has(container);
+}

@@ -1,5 +1,4 @@
 import { isRaftMessage } from '../../../consensus/message.ts';
-import type { CallRequest } from '../hub/operations.ts';
 import type { KeyRing } from '../model/access/keys.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
 import type { RemoteTarget } from '../model/registrants/remote-spec.ts';
@@ -24,6 +23,17 @@ export interface Write {
  * Exceptions are `wakeAt` and the effects for which `passesWrites` is true: they promise nothing that this node's disk
  * must back.
  */
+/** An HTTP request that travels over the connections between nodes. */
+export interface CallRequest {
+  method: 'GET' | 'POST' | 'PUT' | 'DELETE';
+  /** Path and query. */
+  url: string;
+  headers: Record<string, string>;
+  body: Uint8Array;
+  /** IP address of the client. */
+  address: string;
+}
+
 export type Effect =
   /** Writes one atomic batch and syncs it to disk. The host feeds `persisted` with the id before it goes on. */
   | { type: 'persist'; id: number; writes: Write[] }
@@ -189,4 +199,4 @@ export function precedenceOf(message: Message): Precedence {
 }
 
 /** The effects that the host's part of a feature carries out. */
-export type ModuleEffectType = 'dialHome' | 'sendFrame' | 'closeLink';
+export type ModuleEffectType = 'dialHome' | 'sendFrame' | 'closeLink' | 'serveCall';

@@ -2,7 +2,6 @@ import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import { type ModuleOperation, type ModuleResults } from '../../kernel/declared.ts';
-import type { HubOperation, HubResults } from '../hub/operations.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
 import type { KeyKind, KeysView } from '../model/access/keys.ts';
@@ -155,7 +154,6 @@ export type Operation =
   | RegistrantOperation
   | RestoreOperation
   | TaskOperation
-  | HubOperation
   | FlowOperation
   | MoveOperation
   | CutOperation
@@ -471,7 +469,6 @@ export interface Results
     SealedResults,
     CutResults,
     ScheduleResults,
-    HubResults,
     FlowResults,
     RegistrantResults,
     RestoreResults {

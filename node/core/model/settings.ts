@@ -124,8 +124,6 @@ export interface Settings extends TaskLimits {
   quotas?: Quotas | undefined;
   /** The timeout profile of this node until the log has one. The other settings are those of `lan`. */
   timeoutProfile: TimeoutProfile;
-  /** The code of the hub's inboxes; without it, this node creates none when it leads. */
-  inboxSource?: string | undefined;
   /**
    * The log is compacted into a snapshot when it has grown by this many entries, or by this many bytes; later if the
    * state is much larger.

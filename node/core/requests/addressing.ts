@@ -1,4 +1,4 @@
-import { inboxOf, isInbox } from '../hub/inbox-name.ts';
+import { inboxOf, isInbox, isOrphan } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import type { LoadBoard } from '../membership/load-board.ts';
 import type { Unsent } from '../model/mailbox.ts';
@@ -10,7 +10,6 @@ import type { ClusterState } from '../state-machine/cluster-state.ts';
 import { isInert } from '../state-machine/pauses.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 import type { NodeId } from '../wire/message.ts';
-import { isOrphan } from './hub/inboxes.ts';
 
 const groupMembers = new WeakMap<SiteStatus, ReadonlySet<string>>();
 

@@ -48,8 +48,6 @@ import { checkQuery, type Queries } from './flows/queries.ts';
 import { checkRunNote, noteRun } from './flows/run-notes.ts';
 import { compareCode, groupView, groupViews } from './group-views.ts';
 import type { HostAsks } from './host-asks.ts';
-import { checkInboxes, checkNextStep, checkNodeCall } from './hub/checks.ts';
-import type { HubParts } from './hub/parts.ts';
 import type { Operator } from './operator.ts';
 import { siteAgentExplanation, siteAgentView } from './sites/site-agent-views.ts';
 import { setTimeouts } from './timeouts.ts';
@@ -76,7 +74,6 @@ export interface Parts {
   hostAsks: HostAsks;
   entryNodes: EntryNodes;
   backups: Backups;
-  hub: HubParts;
   queries: Queries;
   keys: KeyRotation;
   restores: Restores;
@@ -218,7 +215,7 @@ const ifThere =
     if (isCreatedOnUse(agent) && at.restores.isUnderWay) return done(refusal(errors.agentNotReady({ agent })));
     const paused = isInbox(agent) && at.decisions.mayLead() ? whyClusterPaused(at.decisions.state) : undefined;
     if (paused !== undefined) return done(refusal(errors.clusterPaused({ reason: paused })));
-    const notYet = at.hub.inboxes.create(agent) ?? createShard(operation, at);
+    const notYet = at.features.createOnUse(agent) ?? createShard(operation, at);
     if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);
   };
@@ -471,18 +468,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     does: 'changesAgent',
     handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.cancelTask(operation, done)),
   },
-  inboxes: {
-    ...query<'inboxes'>(checkInboxes, 'self', ({ topic }, { hub }) => ({ ok: true, result: hub.inboxes.list(topic) })),
-    // A scrape of the metrics asks this, too.
-    isUrgent: true,
-  },
-  nextStep: {
-    check: checkNextStep,
-    target: hostOf,
-    does: 'readsAgent',
-    isUrgent: true,
-    handle: ifThere((operation, { hub }, { request }, done) => hub.stepWaits.add(request, operation, done)),
-  },
   codeBlobs: query(check.checkConsistency, 'self', (_, at) => ({ ok: true, result: codeBlobs(at.decisions.state) })),
   nodeCodeTypes: {
     ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
@@ -506,13 +491,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     handle: ifThere((operation, at, { request }, done) => reportWork(at, request, operation, done)),
   },
   noteRun: command(checkRunNote, noteRun),
-  nodeCall: {
-    check: checkNodeCall,
-    target: ({ node }) => node,
-    does: 'other',
-    isUrgent: true,
-    handle: (operation, { hub }, { request }, done) => hub.nodeCalls.serve(request, operation, done),
-  },
   doorTasks: {
     check: check.checkWaitingTasks,
     target: 'self',
@@ -544,12 +522,15 @@ function entryFor({ kind, check: fields, runsOn = 'leader', isUrgent }: Operatio
         (operation, at) => at.features.query(operation) as Outcome<QueryType>,
       ) as AnyKind,
     command: () => command(fields, (at, operation, by, done) => at.features.command(operation, by, done)),
-    call: (): AnyKind => ({
-      check: fields,
-      target: runsOn === 'target' ? (operation, at, tries) => at.features.targetOf(operation, tries) : runsOn,
-      does: 'other',
-      handle: (operation, at, { request }, done) => at.features.call(operation, request, done),
-    }),
+    call(): AnyKind {
+      const handle: AnyKind['handle'] = (operation, at, { request }, done) =>
+        at.features.call(operation, request, done);
+      if (runsOn === 'host')
+        return { check: fields, target: hostOf as AnyKind['target'], does: 'readsAgent', handle: ifThere(handle) };
+      const target: AnyKind['target'] =
+        runsOn === 'target' ? (operation, at, tries) => at.features.targetOf(operation, tries) : runsOn;
+      return { check: fields, target, does: 'other', handle };
+    },
   };
   return { ...entries[kind](), ...(isUrgent && { isUrgent }) };
 }

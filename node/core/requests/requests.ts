@@ -378,7 +378,7 @@ export class Requests {
     const { nowMs } = this.#context;
     const { operation } = pending;
     const { state } = this.#decisions;
-    if (operation.type === 'nodeCall' && pending.tries > 0) return this.#endIfLost(pending);
+    if (pending.tries > 0 && state.modules.operations.get(operation.type)?.isSentOnce) return this.#endIfLost(pending);
     pending.sentTo = undefined;
     // The tick ends a request whose time is up: it may have waited behind others of its key for all of that time.
     if (nowMs >= pending.deadlineMs || this.#isBehind(pending)) return;

@@ -2,6 +2,7 @@ import type { Autonomy } from '../branches/autonomy.ts';
 import type { Manager } from '../controllers/manager.ts';
 import { whyUnsettled } from '../controllers/settling.ts';
 import type { Hosting } from '../hosting/hosting.ts';
+import { isOrphan } from '../hub/inbox-name.ts';
 import type { Context } from '../interface/context.ts';
 import type {
   AgentsAsked,
@@ -42,7 +43,6 @@ import { versionOf } from '../state-machine/type-version.ts';
 import type { NodeId } from '../wire/message.ts';
 import { AgentCensus } from './agent-census.ts';
 import { AgentOrder } from './agent-order.ts';
-import { isOrphan } from './hub/inboxes.ts';
 import { nodeKey, nodesInOrder, pageOf } from './page.ts';
 import { homeLine, moveFields } from './sites/site-agent-views.ts';
 import { typeView, typeViews } from './type-views.ts';

@@ -180,7 +180,7 @@ test('a leader reports an unknown agent only after a majority has confirmed its 
       read: (done: (leads: boolean) => void) => void reads.push(done),
     },
     autonomy: { hostOf: () => undefined },
-    hub: { inboxes: { create: () => undefined } },
+    features: new RunningModules(),
     peers: { canReach: () => true },
   };
   const requests = new Requests(parts as unknown as ConstructorParameters<typeof Requests>[0]);
@@ -226,7 +226,7 @@ test('an earlier try of a task does not run if it arrives after the request was 
       read: (done: (leads: boolean) => void) => done(true),
     },
     autonomy: { hostOf: () => undefined },
-    hub: { inboxes: { create: () => undefined } },
+    features: new RunningModules(),
     peers: { canReach: () => true },
     receiverOf: (name: string) => name,
   };

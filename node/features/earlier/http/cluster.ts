@@ -1,8 +1,8 @@
-import { addressOf, sendMessage } from '../../../api/routes/hub/messages.ts';
-import { messageStatistics } from '../../../api/routes/hub/statistics.ts';
 import { type Api, base, perform } from '../../../api/routes/route.ts';
 import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { parseExactly } from '../../../core/primitives/exact-json.ts';
+import { addressOf, sendMessage } from '../../hub/http/messages.ts';
+import { messageStatistics } from '../../hub/http/statistics.ts';
 import { move } from './agents.ts';
 import { containersOf, discoveryJson, isActive, resourcesOf, scoreOf } from './containers.ts';
 import {

@@ -9,7 +9,7 @@ import { Cluster } from '../../cluster.ts';
 
 const bundle = { bundle: true, write: false, format: 'iife', globalName: agentGlobalName } as const;
 const inboxSource =
-  buildSync({ entryPoints: ['node/runtime/hub/inbox-agent.ts'], ...bundle }).outputFiles[0]?.text ?? '';
+  buildSync({ entryPoints: ['node/features/hub/host/inbox-agent.ts'], ...bundle }).outputFiles[0]?.text ?? '';
 const ttlMs = 10_000;
 const payload = toBytes(JSON.stringify({ kind: 'answer', receipt: 1, content: { payload: 1 } }));
 

@@ -5,9 +5,9 @@ import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-s
 import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
 import { commandTaskId } from '../../../../node/core/model/task-id.ts';
 import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
-import { orphanKeptMs } from '../../../../node/core/requests/hub/inboxes.ts';
 import { declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
@@ -18,7 +18,7 @@ import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 
 const { outputFiles } = buildSync({
-  entryPoints: ['node/runtime/hub/inbox-agent.ts'],
+  entryPoints: ['node/features/hub/host/inbox-agent.ts'],
   bundle: true,
   write: false,
   format: 'iife',

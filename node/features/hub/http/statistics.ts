@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { type Api, perform } from '../../../api/routes/route.ts';
 import { containerOf } from '../../../core/hub/inbox-name.ts';
 import { type Counts, countNames, countsOf } from '../../../core/hub/inbox-state.ts';
 import { counter, type Metric, type MetricValue } from '../../../core/interface/metric.ts';
-import { type Api, perform } from '../route.ts';
-import { readInboxWithin } from './inbox.ts';
+import { readInboxWithin } from './messages.ts';
 
 const answerMsMax = 3_000;
 /** A scrape has to show a disk that hangs, so it does not wait long for an inbox. */

@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { type Command, Option } from 'commander';
-import type { InboxJson, SentJson, StatisticsJson } from '../../../api/routes/hub/schemas.ts';
-import type { Session } from '../../client/session.ts';
-import { defaultCommand } from '../../options/default-command.ts';
-import { whole } from '../../options/whole-number.ts';
-import { CommandRefused, UsageError } from '../../output/command-error.ts';
-import { print, tableOf } from '../../output/output.ts';
-import { printable } from '../../output/printable.ts';
-import { parseTask } from '../agents/task-commands.ts';
+import type { Session } from '../../cli/client/session.ts';
+import { parseTask } from '../../cli/commands/agents/task-commands.ts';
+import { defaultCommand } from '../../cli/options/default-command.ts';
+import { whole } from '../../cli/options/whole-number.ts';
+import { CommandRefused, UsageError } from '../../cli/output/command-error.ts';
+import { print, tableOf } from '../../cli/output/output.ts';
+import { printable } from '../../cli/output/printable.ts';
+import type { InboxJson, SentJson, StatisticsJson } from './http.ts';
 
 interface SendOptions {
   id?: string;

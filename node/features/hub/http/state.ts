@@ -1,6 +1,11 @@
 import type { CircuitBreakerPolicy } from 'cockatiel';
-import type { CallAnswer } from '../../../core/hub/operations.ts';
-import { ConclaveError, errors } from '../../../core/model/errors.ts';
+import { SharedReads } from '../../../api/routes/shared-reads.ts';
+import type { InboxState } from '../../../core/hub/inbox-state.ts';
+import type { CallRequest } from '../../../core/interface/effect.ts';
+import { ConclaveError } from '../../../core/model/errors.ts';
+import type { NodeId } from '../../../core/wire/message.ts';
+import { hubErrors } from '../errors.ts';
+import type { CallAnswer } from '../module.ts';
 
 export interface BreakerLimits {
   /** Number of failures in a row that open a breaker. */
@@ -10,7 +15,7 @@ export interface BreakerLimits {
   breakersMax: number;
 }
 
-export const breakerLimits: BreakerLimits = { failuresMax: 5, halfOpenAfterMs: 10_000, breakersMax: 1_024 };
+const breakerLimits: BreakerLimits = { failuresMax: 5, halfOpenAfterMs: 10_000, breakersMax: 1_024 };
 
 export interface BreakerView {
   target: string;
@@ -57,7 +62,7 @@ export class Breakers {
       if (!cockatiel.isBrokenCircuitError(error)) throw error;
       breaker.view.refused += 1;
       const retryAfterMs = Math.max(1, Math.ceil(breaker.openedMs + this.#limits.halfOpenAfterMs - performance.now()));
-      throw errors.circuitOpen({ target, retryAfterMs });
+      throw hubErrors.circuitOpen({ target, retryAfterMs });
     }
   }
 
@@ -84,3 +89,32 @@ export class Breakers {
     return [...this.#breakers.values()].map(({ view }) => view).sort((a, b) => (a.target < b.target ? -1 : 1));
   }
 }
+
+/** Calls a container through the guarded client. Rejects with an error whose `kind` is `tooLarge` if the answer is. */
+export type CallContainer = (
+  url: string,
+  call: Pick<CallRequest, 'method' | 'headers'> & {
+    body?: Uint8Array;
+    timeoutMs: number;
+    bytesMax: number;
+    followsRedirects: false;
+  },
+) => Promise<Omit<CallAnswer, 'headers'> & { headers: Record<string, unknown> }>;
+
+/** What the hub's routes need of their node. */
+export interface Hub {
+  self: NodeId;
+  breakers: Breakers;
+  callContainer: CallContainer;
+  inboxReads: SharedReads<{ state: InboxState; sequence: number }>;
+  /** Number of requests that wait for an inbox, and of those that wait for the target of the proxy. */
+  open: { waits: number; proxied: number };
+}
+
+export const createHub = (self: NodeId, callContainer: CallContainer): Hub => ({
+  self,
+  breakers: new Breakers(breakerLimits),
+  callContainer,
+  inboxReads: new SharedReads(),
+  open: { waits: 0, proxied: 0 },
+});

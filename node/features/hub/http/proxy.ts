@@ -1,24 +1,26 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import { type CallAnswer, type CallRequest, callLimits } from '../../../core/hub/operations.ts';
+import { NodeParams } from '../../../api/json/schemas.ts';
+import type { Caller } from '../../../api/routes/access.ts';
+import { findNode } from '../../../api/routes/find-node.ts';
+import { type Api, base, perform, type Route } from '../../../api/routes/route.ts';
+import type { CallRequest } from '../../../core/interface/effect.ts';
 import type { NodeView } from '../../../core/interface/operation.ts';
 import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { noBytes } from '../../../core/primitives/bytes.ts';
-import { NodeParams } from '../../json/schemas.ts';
-import type { Caller } from '../access.ts';
-import { findNode } from '../find-node.ts';
-import { type Api, base, perform, type Route } from '../route.ts';
-import { findContainer } from './inbox.ts';
-import { ContainerName } from './schemas.ts';
-import { headersIn, proxiedHeader, tooLarge } from './serve-call.ts';
+import { defineRoute } from '../../../http/operation-routes.ts';
+import { text } from '../../../kernel/schema.ts';
+import { hubErrors } from '../errors.ts';
+import { type CallAnswer, callLimits, callMethods, headersIn, hub, proxiedHeader, tooLarge } from '../module.ts';
+import { findContainer } from './messages.ts';
 
 export const proxyBase = `${base}/proxy`;
 const nodeCallMs = 30_000;
 /** Shorter than a call to a node, which may have to include it. */
 const containerCallMs = 25_000;
 const proxiedMax = 256;
-const methods = ['GET', 'POST', 'PUT', 'DELETE'] as const;
+export const ContainerName = Type.String({ minLength: 1, maxLength: 128, description: 'id or name of a container' });
 
 const forContainers = /^(accept|content-type|idempotency-key|if-match|if-none-match|x-request-id|trace(parent|state))$/;
 const fromContainers = /^(content-type|allow|retry-after|etag)$/;
@@ -37,7 +39,7 @@ function callOf(request: FastifyRequest, method: CallRequest['method']): CallReq
 
 /** Has a node answer a request. Throws `proxyFailed` if the node is silent. */
 export async function callNode(api: Api, node: NodeView, call: CallRequest, ttlMs = nodeCallMs): Promise<CallAnswer> {
-  const failed = (reason: string) => errors.proxyFailed({ target: `node ${node.name}`, reason });
+  const failed = (reason: string) => hubErrors.proxyFailed({ target: `node ${node.name}`, reason });
   if (node.membership !== 'alive' || !node.reachable) throw failed('this node does not reach it');
   try {
     return await perform(api, { type: 'nodeCall', node: node.id, call, ttlMs });
@@ -47,9 +49,9 @@ export async function callNode(api: Api, node: NodeView, call: CallRequest, ttlM
   }
 }
 
-async function toNode(api: Api, request: FastifyRequest, call: CallRequest): Promise<CallAnswer> {
-  if (proxiedHeader in request.headers) throw errors.proxyLoop({});
-  const node = findNode(await perform(api, { type: 'nodes' }), (request.params as NodeParams).node);
+async function toNode(api: Api, name: string, request: FastifyRequest, call: CallRequest): Promise<CallAnswer> {
+  if (proxiedHeader in request.headers) throw hubErrors.proxyLoop({});
+  const node = findNode(await perform(api, { type: 'nodes' }), name);
   return api.hub.breakers.run(
     `node ${node.name}`,
     () => callNode(api, node, call),
@@ -74,27 +76,27 @@ async function callContainer(api: Api, container: RegistrantView, caller: Caller
     return { ...answer, headers: headersIn(answer.headers, fromContainers) };
   } catch (error) {
     const { kind, message } = error as Error & { kind?: string };
-    if (kind === 'forbidden' || kind === 'outside') throw errors.proxyRefused({ reason: message });
+    if (kind === 'forbidden' || kind === 'outside') throw hubErrors.proxyRefused({ reason: message });
     throw kind === 'tooLarge'
       ? tooLarge()
-      : errors.proxyFailed({ target: `container ${container.id}`, reason: message });
+      : hubErrors.proxyFailed({ target: `container ${container.id}`, reason: message });
   }
 }
 
-async function toContainer(api: Api, request: FastifyRequest, call: CallRequest): Promise<CallAnswer> {
-  const container = await findContainer(api, (request.params as { container: string }).container);
+async function toContainer(api: Api, name: string, request: FastifyRequest, call: CallRequest): Promise<CallAnswer> {
+  const container = await findContainer(api, name);
   const { id, url, via, state } = container;
   // Another container may be served under another path of the same host.
   if (URL.parse(`${url}${call.url}`)?.href.startsWith(new URL(`${url}/`).href) !== true) {
     throw errors.bodyMalformed({ reason: "the path leads out of the container's address" });
   }
   const isBeside = via.includes(api.hub.self);
-  if (!isBeside && proxiedHeader in request.headers) throw errors.proxyLoop({});
+  if (!isBeside && proxiedHeader in request.headers) throw hubErrors.proxyLoop({});
   const target = `container ${id}`;
   const send = async (): Promise<CallAnswer> => {
     if (isBeside) return callContainer(api, container, request.caller as Caller, call);
     const beside = (await perform(api, { type: 'nodes' })).find((node) => via.includes(node.id) && node.reachable);
-    if (beside === undefined) throw errors.proxyFailed({ target, reason: `it is ${state}, and no node reaches it` });
+    if (beside === undefined) throw hubErrors.proxyFailed({ target, reason: `it is ${state}, and no node reaches it` });
     return callNode(api, beside, { ...call, url: `${proxyBase}/containers/${id}${call.url}` });
   };
   return api.hub.breakers.run(target, send, ({ status }) => unavailable.includes(status));
@@ -111,14 +113,14 @@ function passOn(reply: FastifyReply, { status, headers, body }: CallAnswer): Buf
 }
 
 const handlerOf =
-  (method: CallRequest['method'], send: typeof toNode): Route['handle'] =>
-  async (api, request, reply) => {
+  (method: CallRequest['method'], send: typeof toNode) =>
+  async ({ target }: { target: string }, api: Api, request: FastifyRequest, reply: FastifyReply) => {
     const { open } = api.hub;
     if (open.proxied >= proxiedMax)
       throw errors.backlogFull({ what: 'proxied requests at this node', max: proxiedMax });
     open.proxied += 1;
     try {
-      return passOn(reply, await send(api, request, callOf(request, method)));
+      return passOn(reply, await send(api, target, request, callOf(request, method)));
     } finally {
       open.proxied -= 1;
     }
@@ -130,28 +132,36 @@ const limitsText =
   'nor plain text come as `application/octet-stream`.';
 
 /** The routes of the proxy. Their bodies are raw bytes, which the server must not parse. */
-export const proxyRoutes: readonly Route[] = methods.flatMap((method): Route[] => [
-  {
-    method,
-    url: `${proxyBase}/nodes/:node/*`,
-    role: 'read',
-    summary: `Passes a ${method} to the API of a node`,
-    description: `The target checks the caller's token as for any request, and has 27 s. ${limitsText}`,
-    errors: ['nodeUnknown', ...proxyErrors],
-    params: NodeParams,
-    takesBytes: method === 'POST' || method === 'PUT',
-    handle: handlerOf(method, toNode),
-  },
-  {
-    method,
-    url: `${proxyBase}/containers/:container/*`,
-    summary: `Passes a ${method} to a registered container`,
-    description:
-      'The container gets the headers `Conclave-Caller` (percent-encoded) and `Conclave-Role` in place of the token, and has ' +
-      `25 s. ${limitsText}`,
-    errors: ['registrantUnknown', 'registrantAmbiguous', ...proxyErrors],
-    params: Type.Object({ container: ContainerName }),
-    takesBytes: method === 'POST' || method === 'PUT',
-    handle: handlerOf(method, toContainer),
-  },
+export const proxyRoutes: readonly Route[] = callMethods.flatMap((method): Route[] => [
+  defineRoute(
+    hub,
+    { target: NodeParams.properties.node, rest: text() },
+    {
+      method,
+      url: `${proxyBase}/nodes/:node/*`,
+      role: 'read',
+      summary: `Passes a ${method} to the API of a node`,
+      description: `The target checks the caller's token as for any request, and has 27 s. ${limitsText}`,
+      errors: ['nodeUnknown', ...proxyErrors],
+      path: ['target', 'rest'],
+      takesBytes: method === 'POST' || method === 'PUT',
+      handle: handlerOf(method, toNode),
+    },
+  ),
+  defineRoute(
+    hub,
+    { target: ContainerName, rest: text() },
+    {
+      method,
+      url: `${proxyBase}/containers/:container/*`,
+      summary: `Passes a ${method} to a registered container`,
+      description:
+        'The container gets the headers `Conclave-Caller` (percent-encoded) and `Conclave-Role` in place of the token, and has ' +
+        `25 s. ${limitsText}`,
+      errors: ['registrantUnknown', 'registrantAmbiguous', ...proxyErrors],
+      path: ['target', 'rest'],
+      takesBytes: method === 'POST' || method === 'PUT',
+      handle: handlerOf(method, toContainer),
+    },
+  ),
 ]);

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { Breakers } from '../../../node/api/routes/hub/breakers.ts';
-import { serveCall } from '../../../node/api/routes/hub/serve-call.ts';
-import type { CallRequest } from '../../../node/core/hub/operations.ts';
-import { errors } from '../../../node/core/model/errors.ts';
-import { nodeView } from '../fake-node.ts';
-import { registrantView } from '../registrants/registrant-view.ts';
-import { Served } from '../served.ts';
+import type { CallRequest } from '../../../node/core/interface/effect.ts';
+import { hubErrors } from '../../../node/features/hub/errors.ts';
+import { serveCall } from '../../../node/features/hub/host.ts';
+import { Breakers } from '../../../node/features/hub/http/state.ts';
+import { nodeView } from '../../api/fake-node.ts';
+import { registrantView } from '../../api/registrants/registrant-view.ts';
+import { Served } from '../../api/served.ts';
 
 const served = new Served('/api/v1/cluster');
 const answer = { status: 200, headers: {}, body: new Uint8Array(0) };
@@ -61,7 +61,7 @@ describe("a call to this node's API", () => {
 });
 
 describe('circuit breakers', () => {
-  const silent = () => Promise.reject(errors.proxyFailed({ target: 'a', reason: 'it is silent' }));
+  const silent = () => Promise.reject(hubErrors.proxyFailed({ target: 'a', reason: 'it is silent' }));
   const codeOf = (call: Promise<unknown>) =>
     call.then(
       () => 'ok',
@@ -78,7 +78,7 @@ describe('circuit breakers', () => {
 
   test("a client's mistakes do not open a breaker", async () => {
     const breakers = new Breakers({ failuresMax: 1, halfOpenAfterMs: 60_000, breakersMax: 8 });
-    const refused = () => Promise.reject(errors.proxyRefused({ reason: 'too large' }));
+    const refused = () => Promise.reject(hubErrors.proxyRefused({ reason: 'too large' }));
     for (let tries = 0; tries < 2; tries++)
       expect(await codeOf(breakers.run('a', refused, never))).toBe('proxyRefused');
   });

@@ -6,8 +6,8 @@ import { limits } from '../../../node/core/model/settings.ts';
 import { changeBetween } from '../../../node/core/model/state-change.ts';
 import { commandTaskId } from '../../../node/core/model/task-id.ts';
 import { taskLimits } from '../../../node/core/model/task-limits.ts';
+import inbox from '../../../node/features/hub/host/inbox-agent.ts';
 import type { TaskContext } from '../../../node/runtime/agent-api/agent.ts';
-import inbox from '../../../node/runtime/hub/inbox-agent.ts';
 
 const startMs = 1_800_000_000_000;
 const context = { agent: inboxOf('anna-1'), type: 'conclave.inbox', epoch: 1 };

@@ -1,20 +1,14 @@
+import { readFile } from 'node:fs/promises';
 import type { FastifyInstance } from 'fastify';
-import { type CallAnswer, type CallRequest, callLimits } from '../../../core/hub/operations.ts';
-import type { Outcome } from '../../../core/interface/operation.ts';
-import { errors, refusal } from '../../../core/model/errors.ts';
+import type { CallRequest } from '../../core/interface/effect.ts';
+import type { Outcome } from '../../core/interface/operation.ts';
+import { refusal } from '../../core/model/errors.ts';
+import type { HostKernel, HostPart } from '../../host/host-part.ts';
+import { hubErrors } from './errors.ts';
+import { type CallAnswer, callLimits, headersIn, proxiedHeader, tooLarge } from './module.ts';
 
-/** Marks a request that has passed the proxy, which takes it no further than to a container beside this node. */
-export const proxiedHeader = 'conclave-proxied';
 /** Part of a call's time that is left for the way back, so that a slow route is not mistaken for a silent node. */
 const wayBackShare = 0.1;
-
-/** The headers with these names, as far as they have one value. */
-export function headersIn(headers: Record<string, unknown>, names: RegExp): Record<string, string> {
-  const kept = Object.entries(headers).filter(
-    ([name, value]) => names.test(name) && typeof value !== 'object' && value !== undefined,
-  );
-  return Object.fromEntries(kept.map(([name, value]) => [name, String(value)]));
-}
 
 async function answerOf(routes: FastifyInstance | Promise<FastifyInstance>, call: CallRequest): Promise<CallAnswer> {
   const { method, url, headers, body, address } = call;
@@ -29,7 +23,7 @@ async function answerOf(routes: FastifyInstance | Promise<FastifyInstance>, call
   });
   try {
     if (String(response.headers['content-type']).startsWith('text/event-stream')) {
-      throw errors.proxyRefused({ reason: 'the answer is a stream of events' });
+      throw hubErrors.proxyRefused({ reason: 'the answer is a stream of events' });
     }
     const chunks: Buffer[] = [];
     let bytes = 0;
@@ -48,9 +42,6 @@ async function answerOf(routes: FastifyInstance | Promise<FastifyInstance>, call
   }
 }
 
-export const tooLarge = () =>
-  errors.proxyRefused({ reason: `the answer has more than ${callLimits.answerBytesMax} bytes` });
-
 /**
  * Answers a request that another node has passed on. It takes the way of any request, without a socket, so this node
  * itself checks the caller's token. Never rejects.
@@ -63,11 +54,27 @@ export async function serveCall(
   const withinMs = Math.ceil(ttlMs * (1 - wayBackShare));
   const late = Promise.withResolvers<never>();
   using _timer = setTimeout(() => {
-    late.reject(errors.proxyRefused({ reason: `the answer takes longer than ${withinMs} ms` }));
+    late.reject(hubErrors.proxyRefused({ reason: `the answer takes longer than ${withinMs} ms` }));
   }, withinMs);
   try {
     return { ok: true, result: await Promise.race([answerOf(routes, call), late.promise]) };
   } catch (error) {
     return refusal(error);
   }
+}
+
+export function hubHost({ host, routes, bundleUrl }: HostKernel) {
+  let inboxSource: string | undefined;
+  return {
+    async open() {
+      inboxSource = await readFile(bundleUrl('./inbox.mjs'), 'utf8');
+    },
+    settings: () => ({ inboxSource }),
+    effects: {
+      serveCall: ({ request, call, ttlMs }) =>
+        void serveCall(routes(), call, ttlMs).then((outcome) =>
+          host().dispatch({ type: 'callServed', request, outcome }),
+        ),
+    },
+  } satisfies HostPart;
 }

@@ -1,7 +1,7 @@
-import type { InboxState, InboxStatus } from '../../core/hub/inbox-state.ts';
-import { emptyInbox, handleInboxTask } from '../../core/inbox/inbox.ts';
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
-import { defineAgent } from '../agent-api/agent.ts';
+import type { InboxState, InboxStatus } from '../../../core/hub/inbox-state.ts';
+import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
+import { defineAgent } from '../../../runtime/agent-api/agent.ts';
+import { emptyInbox, handleInboxTask } from '../inbox.ts';
 
 export default defineAgent<InboxState, unknown, InboxStatus>({
   init: emptyInbox,

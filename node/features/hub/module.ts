@@ -1,0 +1,272 @@
+import { Type } from 'typebox';
+import type { Hosting } from '../../core/hosting/hosting.ts';
+import { containerOf, inboxType, isOrphan, operatorsInbox } from '../../core/hub/inbox-name.ts';
+import type { Context } from '../../core/interface/context.ts';
+import type { Done, OperationOf, Outcome, Results } from '../../core/interface/operation.ts';
+import type { Decisions } from '../../core/log/decisions.ts';
+import { type ConclaveError, errors, refusal } from '../../core/model/errors.ts';
+import { limits } from '../../core/model/settings.ts';
+import { RecentSet } from '../../core/primitives/recent-set.ts';
+import { whyNoRoomForAgent } from '../../core/state-machine/cluster-limits.ts';
+import { isInert, isPaused } from '../../core/state-machine/pauses.ts';
+import type { Module } from '../../kernel/module.ts';
+import { defineOperation } from '../../kernel/operation.ts';
+import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
+import { hubErrors } from './errors.ts';
+
+const sweepEveryMs = 30_000;
+/** An inbox outlives its container until the last message that the container sent has arrived or expired. */
+export const orphanKeptMs = limits.taskTtlMsMax + 60_000;
+
+/**
+ * The life of inboxes, which the leader decides. Like a virtual actor of Orleans, an inbox is created by its first task
+ * or read, so a cluster that does not use the hub has none.
+ */
+class Inboxes {
+  readonly #context: Context;
+  readonly #log: Decisions;
+  /** Since when this leader has seen each inbox without its container, ms. */
+  #orphans = new Map<string, number>();
+  #sweptMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: Context, log: Decisions) {
+    this.#context = context;
+    this.#log = log;
+  }
+
+  /**
+   * Has the leader create a missing agent if it is an inbox that should exist. Returns the answer to the request that
+   * needs the agent, which is then sent again; undefined if the agent is not to be created here.
+   */
+  create(agent: string): ConclaveError | undefined {
+    const { state } = this.#log;
+    const { inboxSource } = this.#context.settings;
+    const isWanted = agent === operatorsInbox || state.registrants.has(containerOf(agent) ?? '');
+    if (!isWanted || inboxSource === undefined || !this.#log.mayLead()) return undefined;
+    // The request is sent again and again, and each refused command would stay in the log.
+    if (!state.isNameTaken(agent) && whyNoRoomForAgent(state, inboxType) === undefined) {
+      this.#log.proposeOnce('inboxCreate', agent, {
+        kind: 'agentsCreate',
+        agentType: inboxType,
+        source: state.types.has(inboxType) ? undefined : inboxSource,
+        isolation: 'type',
+        name: agent,
+        base: agent,
+        count: 1,
+        strategy: 'least_loaded',
+        capabilities: [],
+        holders: 3,
+      });
+    }
+    return errors.agentNotReady({ agent });
+  }
+
+  list(topic: string | undefined): Results['inboxes'] {
+    const { state } = this.#log;
+    const inboxes = state.agents.ofType(inboxType).map(({ id, placement, topics = [] }) => ({
+      agent: id,
+      isHere: placement?.host === this.#context.self,
+      topics: isOrphan(state, id) ? [] : topics,
+    }));
+    const subscribers =
+      topic === undefined ? [] : [...state.agents.values()].filter((a) => a.topics?.includes(topic) && !isInert(a));
+    return { inboxes, subscribers: subscribers.map(({ id }) => id).filter((id) => !isOrphan(state, id)) };
+  }
+
+  /** Deletes the inboxes whose containers have been gone for long enough. */
+  tick(): void {
+    const { nowMs } = this.#context;
+    if (nowMs - this.#sweptMs < sweepEveryMs) return;
+    this.#sweptMs = nowMs;
+    const { state } = this.#log;
+    const inboxes = this.#log.mayLead() ? state.agents.ofType(inboxType) : [];
+    // A restored inbox cannot send its pending messages yet, so its time begins when the restore is resumed.
+    const orphans = inboxes
+      .filter((inbox) => !inbox.arrival && !isPaused(state, inbox) && isOrphan(state, inbox.id))
+      .map(({ id }) => id);
+    this.#orphans = new Map(orphans.map((agent) => [agent, this.#orphans.get(agent) ?? nowMs]));
+    for (const [agent, sinceMs] of this.#orphans) {
+      if (nowMs - sinceMs < orphanKeptMs) continue;
+      this.#log.proposeOnce('inboxDelete', agent, { kind: 'agentDelete', agent });
+    }
+  }
+}
+
+interface Wait {
+  sequence: number;
+  untilMs: number;
+  done: Done<'nextStep'>;
+}
+
+const waitsOfAgentMax = 256;
+
+/** The requests that wait at this host for an agent's next step, so that their clients need not poll its state. */
+class StepWaits {
+  readonly #context: Context;
+  readonly #hosting: Pick<Hosting, 'get'>;
+  /** By agent and request: a request that is sent again replaces itself. */
+  readonly #waits = new Map<string, Map<string, Wait>>();
+
+  constructor(context: Context, hosting: Pick<Hosting, 'get'>) {
+    this.#context = context;
+    this.#hosting = hosting;
+  }
+
+  add(
+    request: string,
+    { agent, sequence, ttlMs }: Omit<OperationOf<'nextStep'>, 'type'>,
+    done: Done<'nextStep'>,
+  ): void {
+    const waits = this.#waits.get(agent) ?? new Map<string, Wait>();
+    if (waits.size >= waitsOfAgentMax && !waits.has(request)) {
+      return done(refusal(errors.backlogFull({ what: `requests that wait for ${agent}`, max: waitsOfAgentMax })));
+    }
+    this.#waits.set(agent, waits.set(request, { sequence, untilMs: this.#context.nowMs + ttlMs, done }));
+    this.look(agent);
+  }
+
+  /** Answers the requests for an agent that has taken a step, or has left this host. */
+  look(agent: string): void {
+    const waits = this.#waits.get(agent);
+    if (waits === undefined) return;
+    const latest = this.#hosting.get(agent)?.sequence;
+    for (const [request, { sequence, untilMs, done }] of waits) {
+      if (sequence === latest && this.#context.nowMs < untilMs) continue;
+      waits.delete(request);
+      // The entry node itself ends a request whose time is up.
+      if (latest === undefined) done(refusal(errors.agentNotReady({ agent })));
+      else if (sequence !== latest) done({ ok: true, result: { agent } });
+    }
+    if (waits.size === 0) this.#waits.delete(agent);
+  }
+
+  tick(): void {
+    for (const agent of this.#waits.keys()) this.look(agent);
+  }
+}
+
+const runningMax = 64;
+const rememberedMax = 4_096;
+
+/** The HTTP requests that other nodes have passed to this one. The host answers each from its own API. */
+class NodeCalls {
+  readonly #context: Context;
+  readonly #running = new Map<string, Done<'nodeCall'>>();
+  /** The latest requests: one that the network delivers twice is served once. */
+  readonly #seen = new RecentSet(rememberedMax);
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  serve(request: string, { call, ttlMs }: Omit<OperationOf<'nodeCall'>, 'type'>, done: Done<'nodeCall'>): void {
+    if (this.#seen.has(request)) return;
+    this.#seen.add(request);
+    if (this.#running.size >= runningMax) {
+      return done(refusal(errors.backlogFull({ what: 'proxied requests at the target node', max: runningMax })));
+    }
+    this.#running.set(request, done);
+    this.#context.out.push({ type: 'serveCall', request, call, ttlMs });
+  }
+
+  onServed(request: string, outcome: Outcome<'nodeCall'>): void {
+    const done = this.#running.get(request);
+    this.#running.delete(request);
+    done?.(outcome);
+  }
+}
+
+declare module '../../core/model/settings.ts' {
+  interface Settings {
+    /** The code of inboxes. Without it, this node creates none when it leads. */
+    inboxSource?: string | undefined;
+  }
+}
+
+export const callLimits = { requestBytesMax: 1024 * 1024, answerBytesMax: 2 * 1024 * 1024 } as const;
+export const callMethods = ['GET', 'POST', 'PUT', 'DELETE'] as const;
+/** Marks a request that has passed the proxy, which takes it no further than to a container beside this node. */
+export const proxiedHeader = 'conclave-proxied';
+
+export const tooLarge = () =>
+  hubErrors.proxyRefused({ reason: `the answer has more than ${callLimits.answerBytesMax} bytes` });
+
+/** The headers with these names, as far as they have one value. */
+export function headersIn(headers: Record<string, unknown>, names: RegExp): Record<string, string> {
+  const kept = Object.entries(headers).filter(
+    ([name, value]) => names.test(name) && typeof value !== 'object' && value !== undefined,
+  );
+  return Object.fromEntries(kept.map(([name, value]) => [name, String(value)]));
+}
+
+const Ttl = Type.Integer({ minimum: 1, maximum: limits.taskTtlMsMax });
+const CallRequest = Type.Object({
+  method: Type.Enum([...callMethods]),
+  url: Type.String({ pattern: '^/' }),
+  headers: mapOf(text()),
+  body: bytes(callLimits.requestBytesMax),
+  address: text(),
+});
+const CallAnswer = Type.Object({ status: whole(), headers: mapOf(text()), body: bytes(callLimits.answerBytesMax) });
+export type CallAnswer = Type.Static<typeof CallAnswer>;
+
+const declared = {
+  name: 'hub',
+  title: 'Hub',
+  errors: hubErrors,
+  operations: {
+    /** Lists the inboxes, and the agents and inboxes that subscribe to `topic`. Urgent, since a scrape asks it. */
+    inboxes: defineOperation({
+      kind: 'query',
+      runsOn: 'self',
+      isUrgent: true,
+      input: { topic: optional(Id) },
+      output: Type.Object({
+        inboxes: list(Type.Object({ agent: Id, isHere: flag(), topics: list(Id) })),
+        subscribers: list(Id),
+      }),
+    }),
+    /** Answered once the agent's latest step is no longer the one with this sequence number. */
+    nextStep: defineOperation({
+      kind: 'call',
+      runsOn: 'host',
+      isUrgent: true,
+      input: { agent: Id, sequence: whole(), ttlMs: Ttl },
+      output: Type.Object({ agent: Id }),
+    }),
+    /** Has a node answer a request to its own HTTP API. */
+    nodeCall: defineOperation({
+      kind: 'call',
+      runsOn: 'target',
+      isUrgent: true,
+      isSentOnce: true,
+      input: { node: Id, call: CallRequest, ttlMs: Ttl },
+      output: CallAnswer,
+    }),
+  },
+};
+
+/** Messages between containers and agents, and a proxy to nodes and containers. A message is a task for an inbox. */
+export const hub: Module<typeof declared> = {
+  ...declared,
+  start({ context, log, agents }) {
+    const inboxes = new Inboxes(context, log);
+    const stepWaits = new StepWaits(context, agents.hosting);
+    const nodeCalls = new NodeCalls(context);
+    return {
+      handle: {
+        inboxes: ({ topic }) => inboxes.list(topic),
+        nextStep: (input, { id, done }) => stepWaits.add(id, input, done),
+        nodeCall: (input, { id, done }) => nodeCalls.serve(id, input, done),
+      },
+      targets: { nodeCall: ({ node }) => node },
+      events: { callServed: ({ request, outcome }) => nodeCalls.onServed(request, outcome) },
+      createOnUse: (agent) => inboxes.create(agent),
+      onStep: (agent) => stepWaits.look(agent),
+      tick() {
+        inboxes.tick();
+        stepWaits.tick();
+      },
+    };
+  },
+};
