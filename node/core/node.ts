@@ -1,6 +1,6 @@
 import { isRaftMessage, type RaftMessageType } from '../../consensus/message.ts';
 import { type AgentServices, RunningModules } from '../kernel/module.ts';
-import { type Registry } from '../kernel/registry.ts';
+import type { Registry } from '../kernel/registry.ts';
 import { Backups } from './backup/backups.ts';
 import { MessageHold } from './backup/message-hold.ts';
 import { Autonomy } from './branches/autonomy.ts';
@@ -10,8 +10,7 @@ import { TimeoutsController } from './controllers/timeouts-controller.ts';
 import { Hosting, type HostingEvents, runnerEvents } from './hosting/hosting.ts';
 import { type Context, queuedBytes, reportLocally } from './interface/context.ts';
 import type { Effect } from './interface/effect.ts';
-import type { Event, EventOf, EventType } from './interface/event.ts';
-import { type ModuleEventType } from './interface/event.ts';
+import type { Event, EventOf, EventType, ModuleEventType } from './interface/event.ts';
 import type { NodeCodeType } from './interface/flow-operations.ts';
 import type { Done, LeaderView, Operation, Outcome } from './interface/operation.ts';
 import { isTaskAsk } from './interface/operation-check.ts';

@@ -25,6 +25,7 @@ import type { RolloutView, TypeView } from '../../node/core/model/rollout.ts';
 import { toBytes } from '../../node/core/primitives/text.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/features/webhook/host/sender.ts';
 import { backlogMetrics } from '../../node/features/webhook/host.ts';
+import type { ModuleOperation } from '../../node/kernel/declared.ts';
 import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
 import { HostMetrics } from '../../node/runtime/metrics/host-metrics.ts';
 import { cutOf } from '../backup/cut.ts';
@@ -270,7 +271,8 @@ export type ServeOptions = Partial<ServerInit> & { tokenPublicKeyPem?: string };
 
 const restoreStatus = () => ({ cluster: 'c1', restore: undefined, contents: undefined });
 
-const defaults: Required<Answers> = {
+/** A new module needs no answers here: its tests can use a simulated cluster. */
+const defaults: Answers & Required<Omit<Answers, ModuleOperation['type']>> = {
   restoreAgents: ({ agents }) => ({ awaited: agents.map(({ name }) => name) }),
   restoreState: ({ total }) => ({ next: total, isStored: true }),
   restoreBegin: restoreStatus,

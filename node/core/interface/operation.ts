@@ -1,7 +1,7 @@
 import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { type ModuleOperation, type ModuleResults } from '../../kernel/declared.ts';
+import type { ModuleOperation, ModuleResults } from '../../kernel/declared.ts';
 import type { AuditFilter, AuditPage } from '../model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../model/access/invitation.ts';
 import type { KeyKind, KeysView } from '../model/access/keys.ts';

@@ -5,7 +5,7 @@ import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../.
 import { noModules } from '../../kernel/registry.ts';
 import { applyStored } from '../../migrations/log.ts';
 import { migrateSnapshot } from '../../migrations/snapshots.ts';
-import { type Context } from '../interface/context.ts';
+import type { Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
 import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
 import type { Change } from '../model/access/audit.ts';

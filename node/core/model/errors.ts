@@ -1,5 +1,5 @@
 import { rejectedText } from '../../../strategies/rejections.ts';
-import { type ModuleErrorCode } from '../../kernel/declared.ts';
+import type { ModuleErrorCode } from '../../kernel/declared.ts';
 import { timeText } from '../primitives/time-text.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { type ModuleEventCode } from '../../kernel/declared.ts';
+import type { ModuleEventCode } from '../../kernel/declared.ts';
 
 /** Severity of an event. `error`: an operator must act. `warn`: an operator should look. `info`: useful later. */
 export type EventLevel = 'info' | 'warn' | 'error';

@@ -1,6 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import { type ModuleOperation } from '../../kernel/declared.ts';
-import { type RunningModules } from '../../kernel/module.ts';
+import type { ModuleOperation } from '../../kernel/declared.ts';
+import type { RunningModules } from '../../kernel/module.ts';
 import { noModules, type OperationKind, type Registry } from '../../kernel/registry.ts';
 import type { Backups } from '../backup/backups.ts';
 import type { Autonomy } from '../branches/autonomy.ts';

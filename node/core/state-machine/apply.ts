@@ -2,7 +2,7 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import { offers } from '../../../strategies/capability.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { type ModuleCommand } from '../../kernel/declared.ts';
+import type { ModuleCommand } from '../../kernel/declared.ts';
 import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../model/agent-spec.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import { epochHistoryAfter } from '../model/branch.ts';

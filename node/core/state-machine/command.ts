@@ -1,6 +1,6 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { type ModuleCommand } from '../../kernel/declared.ts';
+import type { ModuleCommand } from '../../kernel/declared.ts';
 import { noModules, type Registry } from '../../kernel/registry.ts';
 import type { Change } from '../model/access/audit.ts';
 import type { InvitationCommand } from '../model/access/invitation.ts';
