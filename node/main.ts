@@ -699,8 +699,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
     log.info({ code }, 'asked to stop before it had started: ending');
     process.exit(code);
   };
-  // The handlers are set before any slow step, because the first process of a container has no default handlers for
-  // signals.
+  // Set before any slow step, because the first process of a container has no default handlers for signals.
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => leave());
   const reports = new ReportLog();
   const reportEvent: ReportEvent = (kind, what, details) => {
