@@ -693,6 +693,17 @@ function shutDown({ dataDirectory }: Environment, host: LiveHost, code: number, 
   void Promise.allSettled([...features.parts.map((part) => part.stop?.()), ...over]).then(() => process.exit(endCode));
 }
 
+function eventReporter(environment: Environment, reports: ReportLog, host: () => LiveHost): ReportEvent {
+  return (kind, what, details) => {
+    // All nodes receive the event, so its text names this node.
+    const text = `${environment.name}: ${what}`;
+    const report = { index: 0, atMs: Date.now(), kind, text, details };
+    reports.append(report);
+    logReport(report, log);
+    host().dispatch({ type: 'seen', report });
+  };
+}
+
 async function run(environment: Environment, log: Logger): Promise<void> {
   let leave = (): void => {
     const code = endCode ?? 0;
@@ -702,14 +713,7 @@ async function run(environment: Environment, log: Logger): Promise<void> {
   // Set before any slow step, because the first process of a container has no default handlers for signals.
   for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => leave());
   const reports = new ReportLog();
-  const reportEvent: ReportEvent = (kind, what, details) => {
-    // All nodes receive the event, so its text names this node.
-    const text = `${environment.name}: ${what}`;
-    const report = { index: 0, atMs: Date.now(), kind, text, details };
-    reports.append(report);
-    logReport(report, log);
-    host.dispatch({ type: 'seen', report });
-  };
+  const reportEvent: ReportEvent = eventReporter(environment, reports, () => host);
   features = createHostParts({
     environment,
     reportEvent,
