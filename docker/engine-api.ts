@@ -106,9 +106,9 @@ export class EngineApi {
     });
   }
 
-  /** For a request whose response says nothing beyond its status. */
+  /** For a request whose response says nothing beyond its status. The body may be no JSON: Podman answers `OK`. */
   async send(route: Route, request: EngineRequest = {}): Promise<void> {
-    await this.json(route, request);
+    await this.#inVersion(route, request, async (options) => this.#read(await this.#respond(options)));
   }
 
   stream(route: Route, request: EngineRequest = {}): Promise<IncomingMessage> {

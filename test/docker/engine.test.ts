@@ -162,6 +162,18 @@ describe('a connection to an engine', () => {
     }
   });
 
+  it('a change of a network succeeds when the engine answers with plain text, as Podman does', async () => {
+    const server = createServer(({ method }, response) => response.end(method === 'POST' ? 'OK\n' : '{}'));
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    try {
+      const engine = await connect({ DOCKER_HOST: `tcp://127.0.0.1:${(server.address() as AddressInfo).port}` });
+      await expect(engine.getNetwork('agents').connect({ Container: 'node' })).resolves.toBeUndefined();
+      await expect(engine.getNetwork('agents').disconnect({ Container: 'node' })).resolves.toBeUndefined();
+    } finally {
+      server.close();
+    }
+  });
+
   it('a connection that is accepted without an answer is refused', async () => {
     const { imitation, host } = await start(engine29, join(directory, 'docker.sock'));
     imitation.settings.isSilent = true;
