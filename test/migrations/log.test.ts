@@ -6,7 +6,7 @@ import { firstLogVersion } from '../../node/core/model/settings.ts';
 import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { applyOnce } from '../../node/core/state-machine/apply-once.ts';
 import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
-import { encodeCommand } from '../../node/core/state-machine/command.ts';
+import { type CommandOf, encodeCommand } from '../../node/core/state-machine/command.ts';
 import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
 import { replayEntry } from '../../node/migrations/log.ts';
 import { migrateSnapshot } from '../../node/migrations/snapshots.ts';
@@ -63,6 +63,32 @@ test('the first command of this program ends the old rules, and a key between ol
   const { lastVersion } = state.types.get('t') ?? {};
   replay(state, [encodeCommand({ kind: 'groupSet', group: 'h', replicas: 0, ...spec, atMs: 0 }, modules)]);
   expect([state.logVersion, state.types.get('t')?.lastVersion]).toEqual([firstLogVersion, lastVersion]);
+});
+
+describe('a batch of joins', () => {
+  const profile = { name: 'n', addresses: [], site: '', capabilities: [], admin: '', agentsMax: 1, logVersion: 99 };
+  const batchOf = (count: number): CommandOf<'membersJoin'> => ({
+    kind: 'membersJoin',
+    joiners: Array.from({ length: count }, (_, at) => ({ node: `new${at}`, boot: 1, start: `start${at}`, profile })),
+    atMs: 0,
+  });
+
+  test("of this program is admitted beyond the first release's limit of 1,000 members", () => {
+    const state = replay(new ClusterState(modules), [encodeCommand(batchOf(1_002), modules)]);
+    expect(state.members.size).toBe(1_002);
+  });
+
+  test('of this program keeps a raised cluster version', () => {
+    const version = firstLogVersion + 1;
+    const raise = encodeCommand({ kind: 'logVersionRaise', version, atMs: 0 }, modules);
+    const state = replay(new ClusterState(modules), [raise, encodeCommand(batchOf(2), modules)]);
+    expect(state.logVersion).toBe(version);
+  });
+
+  test('of eefb72b7 does not end the old rules', () => {
+    const state = replay(oldState('deployments that return to kept code'), [JSON.stringify(batchOf(2))]);
+    expect([state.logVersion, state.members.has('new1')]).toEqual([6, true]);
+  });
 });
 
 test('a snapshot of the first release has no audit trail, which has a gap up to its index', () => {

@@ -56,12 +56,19 @@ export function commandsOf(state: ClusterState, command: Command): Iterable<Comm
   return command.kind === 'membersJoin' ? joinsOf(state, command) : [command];
 }
 
-function* joinsOf(state: ClusterState, { joiners, atMs }: CommandOf<'membersJoin'>): Generator<Command> {
+/** Each join keeps the `format` of its batch, since `applyStored` takes a command without one for that of an old log. */
+function* joinsOf(state: ClusterState, { joiners, atMs, format }: CommandOf<'membersJoin'>): Generator<Command> {
   let isFirst = true;
   for (const joiner of joiners) {
     if (whyNotAdmitted(state, joiner) !== undefined) continue;
     if (!isFirst) state.skipTo(state.index + 1);
-    yield { kind: 'memberJoin', ...joiner, atMs, ...(!isFirst && { skipped: state.skipped }) };
+    yield {
+      kind: 'memberJoin',
+      ...joiner,
+      atMs,
+      ...(format !== undefined && { format }),
+      ...(!isFirst && { skipped: state.skipped }),
+    };
     isFirst = false;
   }
 }
