@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (3788ec080df8f66d).
+# Rendered from the chart by scripts/manifests.ts (bf386217f6b816f8).
 ---
 # Source: conclave/templates/network-policy.yaml
 # Limits who connects to the pods. Their own connections are not limited, since agents call models and tools.

@@ -1,4 +1,4 @@
-# Rendered from the chart by scripts/manifests.ts (16b10742a886c537).
+# Rendered from the chart by scripts/manifests.ts (c80fd592b3d4d638).
 ---
 # Source: conclave/templates/network-policy.yaml
 # Limits who connects to the pods. Their own connections are not limited, since agents call models and tools.
