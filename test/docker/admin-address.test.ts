@@ -120,7 +120,7 @@ describe('nodes on a remote engine', () => {
     };
     expect([await upWith({ unsafePlainHttp: true }), await upWith({})]).toEqual([plain, plain]);
     await home.allowPlainHttp(false);
-    await expect(upWith({})).rejects.toThrow(/Other machines may reach.*--rolling/);
+    await expect(upWith({})).rejects.toThrow(/has nodes without HTTPS.*Nothing was changed.*--rolling/);
   });
 
   it.each([

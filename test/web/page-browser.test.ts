@@ -5,6 +5,7 @@ import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { AgentView, NodeView, Operation } from '../../node/core/interface/operation.ts';
 import { ConclaveError, errors } from '../../node/core/model/errors.ts';
+import { nodeKey, nodesInOrder, pageOf } from '../../node/core/requests/page.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../api/fake-node.ts';
 import { hostFlows } from '../api/flows/flow-node.ts';
@@ -64,8 +65,8 @@ describe.skipIf(!existsSync(chromiumPath))(`the page in a browser (needs ${chrom
     nodes = [nodeView(1), nodeView(2, { site: hostile }), nodeView(3)];
     agents = [agentView('counter'), agentView('render', { status: 'pending', host: undefined, reason: hostile })];
     here.node.answers = {
-      nodes: () => nodes,
-      agents: () => agents,
+      nodes: (page) => pageOf(nodes, nodeKey, page, nodesInOrder),
+      agents: (page) => pageOf(agents, ({ id }) => id, page),
       agent: ({ agent }) => agents.find(({ id }) => id === agent) ?? errors.agentUnknown({ agent }),
       explain: ({ agent }) => explanationView(agent, { text: hostile }),
     };
