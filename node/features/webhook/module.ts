@@ -25,7 +25,7 @@ const declared = {
     webhookChanged: clusterEvent('info', 'the webhook was turned on or off, or gets events of other levels'),
     webhookFailing: reportedEvent(
       'warn',
-      "the webhook's receiver does not accept events, with the reason; they wait, and are tried again for a day. Or the webhook is off until all members are upgraded",
+      "the webhook's receiver does not accept events, with the reason; they wait, and are tried again for a day",
     ),
     webhookEventsLost: clusterEvent(
       'error',
