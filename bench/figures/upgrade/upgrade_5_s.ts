@@ -39,7 +39,8 @@ async function upgradeRepeatedly(bench: Bench): Promise<Run[]> {
   const cluster = new LoadedCluster({
     ...place,
     kind: 'processes',
-    dist: bench.distDirectory,
+    // `up` looks for the program in the package of its command line, so a copy of dist/ does not do.
+    dist: join(import.meta.dirname, '..', '..', '..', 'dist'),
     portFirst: await freePortsFrom(5),
   });
   const end = bench.scratch.defer(() => cluster.conclave('down', '--volumes', '--yes'));
