@@ -107,7 +107,7 @@ export class DeletionGuard {
   /** Asks the hosts of agents that are closed at `index`, `asksMax` at a time and all within one time limit. */
   #collect(agents: readonly string[], index: number, done: (losses: Losses) => void): void {
     const untilMs = this.#context.nowMs + reportWithinMs(this.#context.settings);
-    // An agent that never was active has acknowledged nothing, and admits nothing now.
+    // An agent that never was active has acknowledged nothing, and the log refuses to activate it while it is closed.
     const asked = agents.filter((id) => this.#decisions.state.agents.get(id)?.active !== undefined);
     // The host of a sealed copy never reports, so that copy counts as silent without the wait.
     const waiting = asked.values().filter((id) => this.#decisions.state.agents.get(id)?.sealedFor === undefined);

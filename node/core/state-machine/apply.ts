@@ -266,6 +266,8 @@ const appliers: Appliers = {
     const agent = state.agents.get(id);
     if (agent?.placement?.epoch !== epoch) return refuse('the agent was placed again in the meantime');
     if (agent.active?.epoch === epoch) return refuse('the epoch is active already');
+    // The deletion guard does not ask the host of an agent that never was active, so its queued tasks must not run.
+    if (agent.active === undefined && state.closedAgents.has(id)) return refuse('the agent is closed for its deletion');
     const overtaken = whyOvertaken(agent);
     if (overtaken !== undefined) return refuse(overtaken);
     const arrived = agent.migration?.epoch === epoch;

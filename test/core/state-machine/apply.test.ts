@@ -75,6 +75,18 @@ describe('applying a placement', () => {
     expect(log.activate('x', third.epoch).ok).toBe(true);
     expect(log.state.agents.get('x')?.active).toMatchObject({ epoch: third.epoch, host: 'c' });
   });
+
+  test('an agent that is closed for its deletion is recovered, but is not activated for the first time', () => {
+    const log = new Log();
+    log.deploy('x');
+    const first = log.place('x', 'a', ['a', 'b']);
+    log.apply({ kind: 'agentsClose', agents: ['x'] });
+    expect(log.activate('x', first.epoch).ok).toBe(false);
+    log.apply({ kind: 'agentsReopen', agents: ['x'] });
+    expect(log.activate('x', first.epoch).ok).toBe(true);
+    log.apply({ kind: 'agentsClose', agents: ['x'] });
+    expect(log.activate('x', log.place('x', 'b', ['b', 'c']).epoch).ok).toBe(true);
+  });
 });
 
 describe('the name of a deleted agent', () => {
