@@ -91,7 +91,9 @@ export class RestoredFlows {
   }
 
   #note(fact: Fact): void {
-    if (this.#paused.isClusterPaused)
+    // A paused agent may be moved.
+    const isWork = fact.type !== 'switched' || fact.openCalls > 0;
+    if (isWork && this.#paused.isClusterPaused)
       throw new Violation(this.#paused.name, `a flow is at work in the paused cluster: ${fact.type}`);
     if ('at' in fact) this.#results.latestMs = Math.max(this.#results.latestMs, fact.at.wallMs);
     tellAll(this.#checkers, fact);
