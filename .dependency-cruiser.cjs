@@ -1,48 +1,53 @@
 // Which folder may import from which: imports point down in the picture of docs/architecture.md, never sideways or up.
 const ours = '^(bench|bin|consensus|docker|examples|node|scripts|sdk|sim|strategies|test|timeline|web)/';
+const leaves = '^(consensus|strategies)/';
+/** The node without its features. It runs without a host. */
+const core = '^node/((lib|kernel|agents|core)/|node\\.ts$)';
+const outerPart = '(cli|host|http)[./]';
+/** The pure part of each feature. */
+const modules = `^node/(features/[^/]+/(?!${outerPart})|flows/)`;
+/** What every host may know. */
+const pure = [leaves, core, modules, '^node/modules\\.ts$'];
+const hostParts = '^node/(host/|config/|outgoing/|store/|backup/|recover/|restore/|features/[^/]+/host[./])';
+const httpParts = '^node/(http/|features/[^/]+/http[./])';
+const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
+/** Decide without a disk, so that the simulator runs them on its own disks. */
 const recoveryDecisions = '^node/recover/(advice|recovery-plan|survivor)\\.ts$';
-const pureMigrations = '^node/migrations/(log|log-rules|snapshots|store)\\.ts$';
+const pureMigrations = '^node/migrations/[^/]+\\.ts$';
 const readersOfStoredData = [
-  '^node/core/log/(decisions|installation)\\.ts$',
-  '^node/flows/(journal/journal|hosting/flow-agent)\\.ts$',
-  '^node/recover/survivor\\.ts$',
-  '^node/restore/opened-backup\\.ts$',
-  '^node/runtime/store/store\\.ts$',
-  '^sim/checkers/anytime/whole-snapshot\\.ts$',
+  '^node/kernel/log/(decisions|installation)\\.ts$',
+  '/(journal/journal|hosting/flow-agent|survivor|opened-backup|whole-snapshot)\\.ts$',
+  '^node/host/store/store\\.ts$',
 ];
 
-/** Files that run without a host: the kernel, the pure part of each feature, and their list. */
-const kernel = '^node/(core|kernel)/';
-const outerParts = '^node/features/[^/]+/(cli|host|http)(\\.ts$|/)';
-const featureModules = { path: '^node/features/', pathNot: outerParts };
-const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
-const hostParts = '^node/(runtime/|host/|features/[^/]+/host[./])';
-const httpParts = '^node/(api/|http/|features/[^/]+/http[./])';
-/** What every host of the core may know. */
-const pure = '^node/(kernel/|modules\\.ts$|features/[^/]+/(?!(cli|host|http)[./]))';
+/** A feature may import the pure part of the features that it builds on, and of no other. */
+const buildsOn = {};
 
-/** The folders inside a larger one, in order: a file may import from its own folder and those before it. */
+/**
+ * The layers inside a folder, in order: a file may import from its own layer and those before it. The files beside the
+ * folders wire them together. `a|b` is one layer.
+ */
 const orders = {
-  'node/core': [
-    'primitives',
-    'wire',
-    'model',
-    'hub',
-    'interface',
-    'state-machine',
-    'log',
-    'tasks',
-    'replication',
-    'hosting',
-    'membership',
-    'placement',
-    'branches',
-    'controllers',
-    'backup',
-    'requests',
+  node: [
+    'lib',
+    'kernel/wire',
+    'kernel/model|agents/model|core/model',
+    'core/hub',
+    'kernel/interface',
+    'kernel/state|agents/registry|core/state-machine',
+    'kernel/log',
+    'agents/tasks',
+    'agents/replication',
+    'agents/hosting',
+    'kernel/membership',
+    'agents/placement',
+    'agents/branches',
+    'agents/controllers',
+    'core/backup',
+    'kernel/rpc|agents/requests|core/requests',
   ],
   'node/flows': ['model', 'blobs', 'journal', 'hosting', 'service'],
-  'node/api': ['json', 'streams', 'metrics', 'routes', 'protocols'],
+  'node/http': ['json', 'streams', 'metrics', 'routes', 'protocols'],
   'node/cli': [
     'local-cluster',
     'output',
@@ -55,7 +60,7 @@ const orders = {
     'verify',
     'commands',
   ],
-  'node/runtime': [
+  'node/host': [
     'metrics',
     'runner',
     'confinement',
@@ -98,312 +103,160 @@ const orders = {
   ],
 };
 
-const orderRules = Object.entries(orders).flatMap(([folder, names]) =>
-  names.map((name, at) => ({
+const orderRules = Object.entries(orders).flatMap(([folder, layers]) =>
+  layers.map((layer, at) => ({
     name: 'folders-know-those-before',
-    comment: `The order in ${folder}/: ${names.join(', ')}; files beside these folders wire them together.`,
-    severity: 'error',
-    from: { path: `^${folder}/${name}/` },
-    to: { path: `^${folder}/(${[...names.slice(at + 1).map((above) => `${above}/`), '[^/]+\\.tsx?$'].join('|')})` },
+    comment: `The order in ${folder}/: ${layers.join(', ')}.`,
+    from: { path: `^${folder}/(${layer})/` },
+    to: { path: `^${folder}/(${[...layers.slice(at + 1).map((above) => `(${above})/`), '[^/]+\\.tsx?$'].join('|')})` },
   })),
 );
 
+/** Of our own code, the files in `from` may import only what `allowed` matches. */
+const only = (name, comment, from, allowed) => ({
+  name,
+  comment,
+  from: typeof from === 'string' ? { path: from } : from,
+  to: { path: ours, pathNot: allowed },
+});
+
+const never = (name, comment, from, to) => ({ name, comment, from, to });
+
+const featureRules = require('node:fs')
+  .readdirSync(`${__dirname}/node/features`)
+  .map((feature) =>
+    only(
+      'modules-know-kernel-only',
+      'The pure part of a feature knows no host, none of its own outer parts, and only the features in `buildsOn`.',
+      `^node/features/${feature}/(?!${outerPart})`,
+      [
+        leaves,
+        core,
+        pureMigrations,
+        `^node/features/(${[feature, ...(buildsOn[feature] ?? [])].join('|')})/(?!${outerPart})`,
+      ],
+    ),
+  );
+
+const rules = [
+  ...orderRules,
+  ...featureRules,
+  never('no-cycle', 'The part that two files need of each other belongs in a third.', {}, { circular: true }),
+  never('nothing-missing', 'No rule can judge an import that is not resolved.', {}, { couldNotResolve: true }),
+  only('leaves-know-nobody', 'Libraries that a stranger could lift out.', leaves, ['^$1/']),
+  only('core-knows-leaves-only', 'The kernel and agents know no feature: the host gives them the modules.', core, [
+    leaves,
+    core,
+    pureMigrations,
+  ]),
+  only('list-has-modules-only', '', '^node/modules\\.ts$', [core, '^node/features/[^/]+/module\\.ts$']),
+  never(
+    'pure-without-builtins',
+    'I/O, time and randomness come in as events.',
+    { path: pure },
+    { dependencyTypes: ['core'] },
+  ),
+  never('leaves-without-packages', '', { path: leaves }, { path: '(^|/)node_modules/' }),
+  never(
+    'core-with-pure-packages',
+    'Codecs and schemas only.',
+    { path: [core, '^node/features/[^/]+/(?!(cli|host|http)[./])'] },
+    { path: '(^|/)node_modules/', pathNot: '(^|/)node_modules/(pbf|typebox)/' },
+  ),
+  never(
+    'only-readers-know-migrations',
+    'What an earlier release stored is converted where it is read. All other code knows only the present formats.',
+    { pathNot: ['^(node/migrations|node/cli|test)/', ...readersOfStoredData] },
+    { path: '^node/migrations/' },
+  ),
+  only('migrations-are-pure', 'The log applies them, also in the simulator.', pureMigrations, [
+    ...pure,
+    pureMigrations,
+  ]),
+  only('host-knows-no-other-host', 'The host, the API and the simulator do not know each other.', hostParts, [
+    ...pure,
+    hostParts,
+    pureMigrations,
+    '^sdk/flow/',
+    '^docker/engine-api\\.ts$',
+  ]),
+  only('routes-know-no-other-host', '', httpParts, [...pure, httpParts, '^(node/(store|backup)|sdk/flow)/']),
+  only('simulator-knows-no-other-host', '', '^sim/', [
+    ...pure,
+    pureMigrations,
+    recoveryDecisions,
+    '^(sim|node/store|node/backup|sdk/flow|timeline)/',
+  ]),
+  only('recovery-decides-without-disk', '', recoveryDecisions, [...pure, pureMigrations, recoveryDecisions]),
+  only('store-knows-core-only', 'The host and the simulator check records with the same code.', '^node/store/', [
+    core,
+    '^node/store/',
+  ]),
+  never('store-without-disk', '', { path: '^node/store/' }, { dependencyTypes: ['core'], pathNot: '^(node:)?zlib$' }),
+  only('main-stays-inside', '', '^node/main\\.ts$', [...pure, hostParts, httpParts, '^node/start/']),
+  only('start-stands-alone', 'The loader is compiled anew at each start.', '^node/start/', ['^node/start/']),
+  never('nobody-knows-main', '', { pathNot: '^test/' }, { path: '^node/main\\.ts$' }),
+  only('outside-stays-outside', 'docker/ and web/ speak to a node over Docker and HTTP.', '^(docker|web)/', [
+    core,
+    modules,
+    httpParts,
+    '^($1|node/outgoing|sdk/client|timeline)/',
+  ]),
+  only('cli-stays-outside', '', cliParts, [
+    ...pure,
+    cliParts,
+    httpParts,
+    '^(docker|node/(backup|recover|restore)|sdk|sim)/',
+  ]),
+  never(
+    'outside-takes-types-only',
+    'The command line and the page stay small. They share node/lib/ and the texts of settings with the node.',
+    { path: ['^(docker|web)/', cliParts] },
+    {
+      path: [
+        core,
+        '^node/(features/[^/]+/(?!(cli|host|http)[./])|modules\\.ts$|recover/|restore/)',
+        '^sim/',
+        httpParts,
+      ],
+      pathNot: ['^node/lib/', '^node/features/gateway/settings\\.ts$'],
+      dependencyTypesNot: ['type-only'],
+    },
+  ),
+  never(
+    'sdk-takes-types-only',
+    'What users import has nothing of the node in it.',
+    { path: '^sdk/' },
+    { path: ours, pathNot: '^sdk/', dependencyTypesNot: ['type-only'] },
+  ),
+  never(
+    'examples-take-types-only',
+    'An example is code that a user copies: it runs by itself, or with `conclave/flow`.',
+    { path: '^examples/' },
+    { path: ours, pathNot: '^(examples/|sdk/flow/flow\\.ts$)', dependencyTypesNot: ['type-only'] },
+  ),
+  never(
+    'timeline-knows-nobody',
+    'One component for the report and the page.',
+    { path: '^timeline/' },
+    { pathNot: '^timeline/' },
+  ),
+  never(
+    'timeline-in-browsers-only',
+    '',
+    { path: '^(docker|node|sim)/', pathNot: '^sim/report/' },
+    { path: '^timeline/' },
+  ),
+  never(
+    'product-without-tests',
+    '',
+    { path: '^(consensus|docker|examples|node|sim|strategies|web)/' },
+    { path: '^(bench|scripts|test)/' },
+  ),
+];
+
 module.exports = {
-  forbidden: [
-    ...orderRules,
-    {
-      name: 'no-cycle',
-      comment: 'Files that need each other do one job, or the part that both need belongs in a third.',
-      severity: 'error',
-      from: {},
-      to: { circular: true },
-    },
-    {
-      name: 'nothing-missing',
-      comment: 'An import that cannot be resolved is one that no rule here can judge.',
-      severity: 'error',
-      from: {},
-      to: { couldNotResolve: true },
-    },
-    {
-      name: 'leaves-know-nobody',
-      comment: 'consensus/ and strategies/ are libraries that a stranger could lift out.',
-      severity: 'error',
-      from: { path: '^(consensus|strategies)/' },
-      to: { path: ours, pathNot: '^$1/' },
-    },
-    {
-      name: 'timeline-knows-nobody',
-      comment: 'The report of the simulator and the page show the same component, which runs in a browser.',
-      severity: 'error',
-      from: { path: '^timeline/' },
-      to: { pathNot: '^timeline/' },
-    },
-    {
-      name: 'timeline-in-browsers-only',
-      severity: 'error',
-      from: { path: '^(docker|node|sim)/', pathNot: '^sim/report/' },
-      to: { path: '^timeline/' },
-    },
-    {
-      name: 'core-knows-leaves-only',
-      severity: 'error',
-      comment: 'The kernel knows no feature: it gets the list of modules from its host.',
-      from: { path: kernel },
-      to: { path: ours, pathNot: [kernel, '^(node/migrations|consensus|strategies)/'] },
-    },
-    {
-      name: 'only-readers-know-migrations',
-      comment:
-        'What an earlier release stored is converted where it is read. All other code knows only the present formats.',
-      severity: 'error',
-      from: { pathNot: ['^(node/migrations|node/cli|test)/', ...readersOfStoredData] },
-      to: { path: '^node/migrations/' },
-    },
-    {
-      name: 'migrations-are-pure',
-      comment: 'The log applies them, also in the simulator.',
-      severity: 'error',
-      from: { path: pureMigrations },
-      to: { pathNot: ['^(node/core/(primitives|model|state-machine)|node/kernel|consensus)/', pureMigrations] },
-    },
-    {
-      name: 'modules-know-kernel-only',
-      comment: 'The pure part of a feature knows no host, no other feature, and none of its own outer parts.',
-      severity: 'error',
-      from: { ...featureModules, path: '^(node/features/[^/]+)/' },
-      to: { path: ours, pathNot: [kernel, '^(consensus|strategies)/', '^$1/(?!(cli|host|http)[./])'] },
-    },
-    {
-      name: 'modules-without-builtins',
-      severity: 'error',
-      from: featureModules,
-      to: { dependencyTypes: ['core'] },
-    },
-    {
-      name: 'list-has-modules-only',
-      severity: 'error',
-      from: { path: '^node/modules\\.ts$' },
-      to: { pathNot: [kernel, '^node/features/[^/]+/module\\.ts$'] },
-    },
-    {
-      name: 'effects-know-no-other-host',
-      severity: 'error',
-      from: { path: '^node/(host/|features/[^/]+/host[./])' },
-      to: {
-        path: ours,
-        pathNot: [
-          hostParts,
-          pure,
-          '^node/(environment(-error)?|[^/]+-settings)\\.ts$',
-          '^node/(core|flows/model|lib|outgoing)/',
-        ],
-      },
-    },
-    {
-      name: 'routes-know-no-other-host',
-      severity: 'error',
-      from: { path: httpParts },
-      to: {
-        path: ours,
-        pathNot: [httpParts, pure, '^(node/(core|lib|store|backup|flows)|sdk/flow|consensus|strategies)/'],
-      },
-    },
-    {
-      name: 'hosts-know-core-only',
-      comment: 'The runtime, the API and the simulator are hosts of the same core and do not know each other.',
-      severity: 'error',
-      from: { path: '^(node/runtime|sim)/' },
-      to: {
-        path: ours,
-        pathNot: [
-          pure,
-          '^($1|node/core|node/migrations|node/store|node/backup|node/flows|sdk/flow|consensus|strategies|timeline)/',
-          '^node/outgoing/',
-          recoveryDecisions,
-          '^node/lib/',
-          '^docker/engine-api\\.ts$',
-        ],
-      },
-    },
-    {
-      name: 'live-node-knows-no-recovery',
-      severity: 'error',
-      from: { path: '^node/(runtime|api)/' },
-      to: { path: recoveryDecisions },
-    },
-    {
-      name: 'recovery-decides-without-disk',
-      comment: 'The simulator runs these files on its own disks.',
-      severity: 'error',
-      from: { path: recoveryDecisions },
-      to: { pathNot: ['^(node/core|node/migrations|consensus)/', recoveryDecisions, pure] },
-    },
-    {
-      name: 'backup-knows-core-only',
-      comment: 'The format of backups and their stores: the node and the command line use the same code.',
-      severity: 'error',
-      from: { path: '^node/backup/' },
-      to: { path: ours, pathNot: '^node/(backup|core|outgoing)/' },
-    },
-    {
-      name: 'outgoing-knows-primitives-only',
-      severity: 'error',
-      from: { path: '^node/outgoing/' },
-      to: { path: ours, pathNot: '^node/(outgoing|core/primitives)/' },
-    },
-    {
-      name: 'outgoing-on-live-nodes-only',
-      severity: 'error',
-      from: { path: '^(node/api|sim)/' },
-      to: { path: '^node/outgoing/' },
-    },
-    {
-      name: 'flows-know-core-only',
-      comment: 'The runtime and the simulator run the same journal.',
-      severity: 'error',
-      from: { path: '^node/flows/' },
-      to: { path: ours, pathNot: '^node/(flows|migrations|core)/' },
-    },
-    {
-      name: 'sdk-takes-types-only',
-      comment: 'What users import has nothing of the node in it.',
-      severity: 'error',
-      from: { path: '^sdk/' },
-      to: { path: ours, pathNot: '^sdk/', dependencyTypesNot: ['type-only'] },
-    },
-    {
-      name: 'store-knows-core-only',
-      comment: 'How records are stored and checked, without a disk: the runtime and the simulator use the same code.',
-      severity: 'error',
-      from: { path: '^node/store/' },
-      to: { path: ours, pathNot: '^node/(store|core)/' },
-    },
-    {
-      name: 'store-without-disk',
-      comment: 'Checksums are the only thing that it needs of Node.js.',
-      severity: 'error',
-      from: { path: '^node/store/' },
-      to: { dependencyTypes: ['core'], pathNot: '^(node:)?zlib$' },
-    },
-    {
-      name: 'recover-knows-runtime',
-      comment: 'A program of its own that works on the disks of stopped nodes.',
-      severity: 'error',
-      from: { path: '^node/recover/' },
-      to: {
-        path: ours,
-        pathNot: ['^(node/recover|node/migrations|node/backup|node/runtime|node/core|consensus|strategies)/', pure],
-      },
-    },
-    {
-      name: 'restore-knows-core-and-backup',
-      comment: 'A bundle of the command line that decodes what a backup has of the core, and the journals of flows.',
-      severity: 'error',
-      from: { path: '^node/restore/' },
-      to: { path: ours, pathNot: ['^node/(restore|backup|core|migrations|flows/journal)/', pure] },
-    },
-    {
-      name: 'only-main-wires',
-      comment: 'The other files beside node/main.ts may know the core, nothing else.',
-      severity: 'error',
-      from: { path: '^node/[^/]+\\.ts$', pathNot: '^node/main\\.ts$' },
-      to: { path: ours, pathNot: ['^(node/[^/]+\\.ts$|node/core/|consensus/|strategies/)', pure] },
-    },
-    {
-      name: 'main-stays-inside',
-      severity: 'error',
-      from: { path: '^node/main\\.ts$' },
-      to: {
-        path: ours,
-        pathNot: [
-          '^(node/[^/]+\\.ts$|node/(core|runtime|api|backup|flows|outgoing|start)/|consensus/|strategies/)',
-          pure,
-          hostParts,
-        ],
-      },
-    },
-    {
-      name: 'start-stands-alone',
-      comment: 'The loader is compiled anew at each start.',
-      severity: 'error',
-      from: { path: '^node/start/' },
-      to: { path: ours, pathNot: '^node/start/' },
-    },
-    {
-      name: 'nobody-knows-main',
-      severity: 'error',
-      from: { path: '^(bench|consensus|docker|examples|node|sim|strategies|web)/' },
-      to: { path: '^node/main\\.ts$' },
-    },
-    {
-      name: 'outside-stays-outside',
-      comment: 'docker/ and web/ speak to a node over Docker and HTTP.',
-      severity: 'error',
-      from: { path: '^(docker|web)/' },
-      to: { path: ours, pathNot: ['^($1|node/core|node/lib|node/outgoing|sdk/client|timeline)/', httpParts] },
-    },
-    {
-      name: 'cli-stays-outside',
-      severity: 'error',
-      from: { path: cliParts },
-      to: {
-        path: ours,
-        pathNot: [cliParts, httpParts, pure, '^(docker|node/(core|backup|flows|recover|restore)|sdk|sim)/'],
-      },
-    },
-    {
-      name: 'outside-takes-types-only',
-      severity: 'error',
-      comment:
-        'How numbers, files, names, limits and invitations are read, states compared, and losses named, is the same on all sides.',
-      from: { path: ['^(docker|node/backup|web)/', cliParts] },
-      to: {
-        path: ['^(node/(core|recover|restore)|sim)/', httpParts, pure],
-        pathNot: [
-          '^node/core/primitives/(exact-json|file-text|invitation-text|json-differences|loss-text|name-text|site-invitation-text)\\.ts$',
-          '^node/features/gateway/settings\\.ts$',
-        ],
-        dependencyTypesNot: ['type-only'],
-      },
-    },
-    {
-      name: 'examples-take-types-only',
-      comment: 'An example is code that a user copies: it runs by itself, or with `conclave/flow`.',
-      severity: 'error',
-      from: { path: '^examples/' },
-      to: { path: ours, pathNot: '^(examples/|sdk/flow/flow\\.ts$)', dependencyTypesNot: ['type-only'] },
-    },
-    {
-      name: 'product-without-tests',
-      severity: 'error',
-      from: { path: '^(consensus|docker|examples|node|sim|strategies|web)/' },
-      to: { path: '^(bench|scripts|test)/' },
-    },
-    {
-      name: 'pure-without-builtins',
-      comment: 'No I/O, no clock and no randomness of their own: those come in as events.',
-      severity: 'error',
-      from: { path: '^(consensus|strategies|node/core|node/kernel|node/flows)/' },
-      to: { dependencyTypes: ['core'] },
-    },
-    {
-      name: 'leaves-without-packages',
-      severity: 'error',
-      from: { path: '^(consensus|strategies)/' },
-      to: { path: '(^|/)node_modules/' },
-    },
-    {
-      name: 'core-with-pure-packages',
-      comment: 'Codecs and schemas only.',
-      severity: 'error',
-      from: { path: [kernel, pure] },
-      to: {
-        path: '(^|/)node_modules/',
-        pathNot: '(^|/)node_modules/(pbf|typebox)/',
-      },
-    },
-  ],
+  forbidden: rules.map((rule) => ({ ...rule, severity: 'error' })),
   options: {
     // Types count as well. Needs the TypeScript 6 that `typescript` is an alias of.
     tsPreCompilationDeps: true,

@@ -22,8 +22,8 @@ const cluster = ['test/cluster/**/*.test.ts'];
 /** Tests that start agents, containers, a browser, Python or the packed program. */
 const programs = [
   'test/{deploy,docker,examples}/**/*.test.ts',
-  'test/runtime/{confinement,containers,flows,processes,remote,threads,worker-process}/**/*.test.ts',
-  'test/runtime/{agents-end,runner-by-kind,unicode,worker-contract}.test.ts',
+  'test/host/{confinement,containers,flows,processes,remote,threads,worker-process}/**/*.test.ts',
+  'test/host/{agents-end,runner-by-kind,unicode,worker-contract}.test.ts',
   'test/flows/python/*.test.ts',
   'test/cli/local-cluster/*.test.ts',
   'test/cli/commands/sim.test.ts',
@@ -44,7 +44,7 @@ const isolated = [
 const simulations = ['test/sim/{clients,faults,flows,marks,run,scenarios,sites}/**/*.test.ts'];
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = [
-  'test/{consensus,core,kernel,strategies,sim}/**/*.test.ts',
+  'test/{agents,consensus,kernel,lib,strategies,sim}/**/*.test.ts',
   'test/features/{*/module,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
 ];
 
@@ -84,7 +84,7 @@ const waiting = {
   // They often wait, so one worker for each core would leave the cores idle.
   maxWorkers: 4,
   sequence: { groupOrder: 2 },
-  globalSetup: 'test/runtime/bundled-agents.ts',
+  globalSetup: 'test/host/bundled-agents.ts',
 };
 
 /** Tests with real nodes. */

@@ -3,11 +3,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { AgentPrograms } from '../docker/agent-programs.ts';
 import type { Fleet, FleetNode } from '../docker/fleet.ts';
 import { freePort, isPortTaken } from '../docker/host-port.ts';
+import type { Isolation } from '../node/agents/model/agent-spec.ts';
 import type { AgentJson, StatusJson } from '../node/cli/commands/status.ts';
 import { bringUp } from '../node/cli/local-cluster/bring-up.ts';
 import { openFleet } from '../node/cli/local-cluster/fleet.ts';
 import { signToken } from '../node/cli/local-cluster/token.ts';
-import type { Isolation } from '../node/core/model/agent-spec.ts';
 import { type Answer, Client } from './client.ts';
 import type { Bench } from './figure.ts';
 

@@ -36,7 +36,7 @@ async function finalExitCode(engine: Engine, { Id, State, Status }: ContainerInf
   return hold.time >= Date.parse((await container.inspect()).State.StartedAt) ? hold.held : undefined;
 }
 
-/** Reads the line that a held node logs (`node/failure-hold.ts`); undefined for any other line. */
+/** Reads the line that a held node logs (`node/host/failure-hold.ts`); undefined for any other line. */
 function holdIn(line: string): { held: number; time: number } | undefined {
   try {
     const { held, time } = JSON.parse(line) as Record<string, unknown>;

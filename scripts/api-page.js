@@ -1,7 +1,7 @@
 // Writes the table of routes in docs/api.md from the routes of the program: `node scripts/api-page.js`.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { describeApi } from '../node/api/routes/all-routes.ts';
+import { describeApi } from '../node/http/routes/all-routes.ts';
 
 const page = new URL('../docs/api.md', import.meta.url);
 const begin = '<!-- routes: written by scripts/api-page.js -->';

@@ -142,7 +142,7 @@ function bundles() {
     },
     {
       ...program,
-      entryPoints: ['node/runtime/tracing/tracing.ts'],
+      entryPoints: ['node/host/tracing/tracing.ts'],
       outfile: 'dist/tracing.mjs',
       // Unused code can be dropped only from the ES modules of OpenTelemetry. It is three quarters of the bundle.
       mainFields: ['module', 'main'],
@@ -150,7 +150,7 @@ function bundles() {
     },
     {
       ...program,
-      entryPoints: ['node/runtime/backup/node-backups.ts'],
+      entryPoints: ['node/host/backup/node-backups.ts'],
       outfile: 'dist/backup.mjs',
       ...compact,
     },
@@ -162,7 +162,7 @@ function bundles() {
       ...compact,
     })),
     { ...shared, entryPoints: ['node/features/hub/host/inbox-agent.ts'], outfile: 'dist/inbox.mjs', minify: true },
-    { ...program, entryPoints: ['node/api/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...smallest },
+    { ...program, entryPoints: ['node/http/self-signed.ts'], outfile: 'dist/self-signed.mjs', ...smallest },
     {
       ...program,
       entryPoints: ['node/features/earlier/http.ts'],
@@ -171,16 +171,16 @@ function bundles() {
     },
     ...['a2a', 'mcp'].map((name) => ({
       ...program,
-      entryPoints: [`node/api/protocols/${name}/${name}-server.ts`],
+      entryPoints: [`node/http/protocols/${name}/${name}-server.ts`],
       outfile: `dist/${name}.mjs`,
       ...smallest,
     })),
     { ...shared, entryPoints: ['node/start/loader.ts'], outfile: 'dist/node.mjs' },
     { ...shared, entryPoints: ['docker/warm-up.ts'], outfile: 'dist/warm-up.mjs' },
-    { ...shared, entryPoints: ['node/runtime/threads/worker.ts'], outfile: 'dist/worker.mjs' },
-    { ...shared, entryPoints: ['node/runtime/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
-    { ...shared, entryPoints: ['node/runtime/confinement/launcher.ts'], outfile: 'dist/launcher.mjs' },
-    { ...shared, entryPoints: ['node/runtime/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
+    { ...shared, entryPoints: ['node/host/threads/worker.ts'], outfile: 'dist/worker.mjs' },
+    { ...shared, entryPoints: ['node/host/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
+    { ...shared, entryPoints: ['node/host/confinement/launcher.ts'], outfile: 'dist/launcher.mjs' },
+    { ...shared, entryPoints: ['node/host/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
     { ...shared, entryPoints: ['node/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs', ...compact },
     {
       ...program,
@@ -200,7 +200,7 @@ function bundles() {
     { ...shared, entryPoints: ['sdk/flow/executor-program.ts'], outfile: 'dist/executor.mjs' },
     {
       ...program,
-      entryPoints: ['node/runtime/flows/node-flows.ts'],
+      entryPoints: ['node/host/flows/node-flows.ts'],
       outfile: 'dist/flows.mjs',
       ...compact,
     },
@@ -211,10 +211,10 @@ function bundles() {
       plugins: [lightHttp, noKerberos, barePrices],
       ...compact,
     },
-    { ...shared, entryPoints: ['node/runtime/tested-agent.ts'], outfile: 'dist/testing.mjs' },
+    { ...shared, entryPoints: ['node/host/tested-agent.ts'], outfile: 'dist/testing.mjs' },
     {
       ...program,
-      entryPoints: ['node/runtime/discovery/survey.ts'],
+      entryPoints: ['node/host/discovery/survey.ts'],
       outfile: 'dist/survey.mjs',
       ...compact,
     },
@@ -223,7 +223,7 @@ function bundles() {
       // What the command line loads on demand. Each has the kernel and all modules, so they share those in `dist/chunks/`.
       entryPoints: [
         { in: 'sim/main.ts', out: 'sim' },
-        { in: 'node/api/routes/all-routes.ts', out: 'api' },
+        { in: 'node/http/routes/all-routes.ts', out: 'api' },
         { in: 'node/restore/main.ts', out: 'restore' },
         { in: 'node/recover/main.ts', out: 'recover' },
       ],
@@ -355,7 +355,7 @@ function writeDist(files) {
 
 /** The formats that the program knows. "conclave upgrade-nodes" reads them before it starts the program. */
 async function readFormats() {
-  const { outputFiles } = await build({ ...shared, entryPoints: ['node/runtime/program.ts'] });
+  const { outputFiles } = await build({ ...shared, entryPoints: ['node/host/program.ts'] });
   return (await import(`data:text/javascript,${encodeURIComponent(outputFiles[0].text)}`)).formats;
 }
 

@@ -1,4 +1,4 @@
-// Generates node/core/wire/messages.ts from messages.proto if that is newer. Supports only the part of the protocol
+// Generates node/kernel/wire/messages.ts from messages.proto if that is newer. Supports only the part of the protocol
 // buffers language that the file uses: messages of numbers, text, bytes and other messages, repeated fields, and
 // `oneof`.
 import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const self = fileURLToPath(import.meta.url);
-const wire = join(dirname(dirname(self)), 'node', 'core', 'wire');
+const wire = join(dirname(dirname(self)), 'node', 'kernel', 'wire');
 const proto = join(wire, 'messages.proto');
 const generated = join(wire, 'messages.ts');
 

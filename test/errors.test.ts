@@ -1,6 +1,6 @@
 import { globSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { errors } from '../node/core/model/errors.ts';
+import { errors } from '../node/kernel/model/errors.ts';
 import { modules } from '../node/modules.ts';
 
 const errorCodes = [...modules.errors.keys()];

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { backupFormat } from '../node/backup/frames.ts';
-import { wireVersion } from '../node/core/interface/codec.ts';
-import { logVersion } from '../node/core/model/settings.ts';
 import { linkProtocol } from '../node/features/sites/host/protocol.ts';
 import { siteFrameVersion } from '../node/features/sites/link/frames.ts';
-import { protocolVersion } from '../node/runtime/json-rpc/process-protocol.ts';
-import { joinPreamble } from '../node/runtime/network/join-preamble.ts';
+import { protocolVersion } from '../node/host/json-rpc/process-protocol.ts';
+import { joinPreamble } from '../node/host/network/join-preamble.ts';
+import { wireVersion } from '../node/kernel/interface/codec.ts';
+import { logVersion } from '../node/kernel/model/settings.ts';
 import { recordVersion } from '../node/store/record.ts';
 
 const page = readFileSync(new URL('../docs/operations.md', import.meta.url), 'utf8');

@@ -7,8 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { makeToken } from './api/fake-node.ts';
 import { serve } from './cli/run.ts';
+import { makeToken } from './http/fake-node.ts';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const packedBytesMax = 4 * 1024 * 1024;

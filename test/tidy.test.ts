@@ -5,7 +5,7 @@ import * as rules from './tidy-rules.ts';
 
 const root = join(import.meta.dirname, '..');
 const foreign = new Set(['node_modules', 'dist', 'coverage', '.git', '.conclave']);
-const generated = 'node/core/wire/messages.ts';
+const generated = 'node/kernel/wire/messages.ts';
 
 /** Every text file of the project as [path, text]. */
 function readTree(folder = root): [string, string][] {
@@ -21,7 +21,9 @@ function readTree(folder = root): [string, string][] {
 const tree = readTree().filter(([file]) => file !== generated);
 const product = tree.filter(([file]) => /^(consensus|strategies|node|sim|docker|timeline|web)\/.*\.tsx?$/.test(file));
 const pure = product.filter(([file]) =>
-  /^(consensus|strategies|node\/(core|kernel)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//.test(file),
+  /^(consensus|strategies|node\/(core|kernel|agents|lib)|node\/features\/[^/]+(?=\/(?!(cli|host|http)[./])))\//.test(
+    file,
+  ),
 );
 /** The launcher is a program of its own, whose environment is its only input. */
 const insideNode = product.filter(([file]) =>
@@ -106,7 +108,7 @@ const checks: Record<string, Check> = {
     rule: (file) => rules.noGrabBag(file, ''),
     files: tree,
     wrong: ['node/utils.ts', 'node/core/helpers/x.ts', 'sim/misc.ts', 'util.ts'],
-    right: ['node/core/interface/outbox.ts', 'docs/utilisation.md'],
+    right: ['node/kernel/interface/outbox.ts', 'docs/utilisation.md'],
   },
   'nothing is postponed in a comment': {
     rule: rules.nothingPostponed,

@@ -1,4 +1,4 @@
-import type { Isolation } from '../../node/core/model/agent-spec.ts';
+import type { Isolation } from '../../node/agents/model/agent-spec.ts';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { measureParts, type Parts, partsLine } from '../floor.ts';

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Isolation } from '../../node/core/model/agent-spec.ts';
-import { defaultWorkerLimits } from '../../node/runtime/threads/worker-runner.ts';
+import type { Isolation } from '../../node/agents/model/agent-spec.ts';
+import { defaultWorkerLimits } from '../../node/host/threads/worker-runner.ts';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';

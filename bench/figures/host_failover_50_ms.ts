@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { FleetNode } from '../../docker/fleet.ts';
-import type { Isolation } from '../../node/core/model/agent-spec.ts';
+import type { Isolation } from '../../node/agents/model/agent-spec.ts';
 import { Cluster } from '../cluster.ts';
 import type { Bench, Figure, Measured } from '../figure.ts';
 import { measureParts, partsLine } from '../floor.ts';

@@ -1,4 +1,4 @@
-import { limits } from '../../node/core/model/settings.ts';
+import { limits } from '../../node/kernel/model/settings.ts';
 import type { Bench, Figure } from '../figure.ts';
 import { LeaderAlone, threadCpuMs } from '../leader-alone.ts';
 import { rounded } from '../sample.ts';

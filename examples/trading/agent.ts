@@ -1,4 +1,4 @@
-import type { AgentModule } from '../../node/runtime/agent-api/agent.ts';
+import type { AgentModule } from '../../node/host/agent-api/agent.ts';
 
 /** One price of one symbol: a task of this agent. */
 export interface Tick {

@@ -1,11 +1,11 @@
 import { Command, CommanderError, Option } from 'commander';
-import type { EventLevel } from '../core/model/event-codes.ts';
 import { registerAccounts } from '../features/accounts/cli.ts';
 import { registerGateway } from '../features/gateway/cli.ts';
 import { registerHub } from '../features/hub/cli.ts';
 import { registerKvCommands } from '../features/kv/cli.ts';
 import { registerSites } from '../features/sites/cli.ts';
 import { registerToken } from '../features/tokens/cli.ts';
+import type { EventLevel } from '../kernel/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAudit } from './commands/access/audit.ts';

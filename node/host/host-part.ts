@@ -1,14 +1,14 @@
 import type { Server } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
-import type { EffectOf, ModuleEffectType, Report } from '../core/interface/effect.ts';
-import type { Metric } from '../core/interface/metric.ts';
-import type { EventCode } from '../core/model/event-codes.ts';
-import type { Settings } from '../core/model/settings.ts';
-import type { Environment } from '../environment.ts';
-import type { LiveHost } from '../runtime/live-host.ts';
-import type { GuardedClient } from '../runtime/registrants/guarded-client.ts';
-import type { Dialects } from '../runtime/remote/dialect.ts';
+import type { Environment } from '../config/environment.ts';
+import type { EffectOf, ModuleEffectType, Report } from '../kernel/interface/effect.ts';
+import type { Metric } from '../kernel/interface/metric.ts';
+import type { EventCode } from '../kernel/model/event-codes.ts';
+import type { Settings } from '../kernel/model/settings.ts';
+import type { LiveHost } from './live-host.ts';
+import type { GuardedClient } from './registrants/guarded-client.ts';
+import type { Dialects } from './remote/dialect.ts';
 
 /** What the effects of a feature get of a live node. */
 export interface HostKernel {

@@ -1,14 +1,14 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type Static, type TObject, type TProperties, Type } from 'typebox';
-import { orNull } from '../api/json/fields.ts';
-import { numberPattern } from '../api/json/schemas.ts';
-import { type Api, nameOfCaller, type Route, read } from '../api/routes/route.ts';
-import type { Operation } from '../core/interface/operation.ts';
-import type { Fields } from '../core/primitives/plain-json.ts';
 import type { TypeIn } from '../kernel/declared.ts';
+import type { Operation } from '../kernel/interface/operation.ts';
 import type { OperationDeclaration, RouteOptions } from '../kernel/operation.ts';
 import { about, omittableMark } from '../kernel/schema.ts';
+import type { Fields } from '../lib/plain-json.ts';
+import { orNull } from './json/fields.ts';
+import { numberPattern } from './json/schemas.ts';
 import type { Shown } from './route-types.ts';
+import { type Api, nameOfCaller, type Route, read } from './routes/route.ts';
 
 // Routes from declarations. The API's conventions are written here, once: snake_case in bodies and answers, `null` for
 // what is unknown, no unknown fields in a body, and kebab-case in queries, whose numbers and flags are text.

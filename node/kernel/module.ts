@@ -1,25 +1,25 @@
 import type { Decision } from '../../strategies/strategy.ts';
-import type { DeletionGuard } from '../core/controllers/deletion-guard.ts';
-import type { Hosting } from '../core/hosting/hosting.ts';
-import type { Context } from '../core/interface/context.ts';
-import type { Report } from '../core/interface/effect.ts';
-import type { EventOf, ModuleEventType } from '../core/interface/event.ts';
-import type { AgentView, Done, Operation, OperationOf, Outcome } from '../core/interface/operation.ts';
-import type { Decisions } from '../core/log/decisions.ts';
-import type { LoadBoard } from '../core/membership/load-board.ts';
+import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
+import type { Hosting } from '../agents/hosting/hosting.ts';
+import type { AgentToPlace } from '../agents/placement/placement.ts';
 import type { Attributed, RequesterLine } from '../core/model/access/requester.ts';
-import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from '../core/model/errors.ts';
-import type { EventLevel } from '../core/model/event-codes.ts';
-import type { AgentToPlace } from '../core/placement/placement.ts';
 import type { Restores } from '../core/requests/backup/restores.ts';
-import { refuseInLog } from '../core/requests/conclusion.ts';
-import type { EntryNodes } from '../core/requests/entry-nodes.ts';
-import type { Applied } from '../core/state-machine/applied.ts';
-import type { AgentRecord, ClusterState } from '../core/state-machine/cluster-state.ts';
-import type { Command as AnyCommand, Draft } from '../core/state-machine/command.ts';
-import type { NodeId } from '../core/wire/message.ts';
 import type { Typed, TypeIn } from './declared.ts';
+import type { Context } from './interface/context.ts';
+import type { Report } from './interface/effect.ts';
+import type { EventOf, ModuleEventType } from './interface/event.ts';
+import type { AgentView, Done, Operation, OperationOf, Outcome } from './interface/operation.ts';
+import type { Decisions } from './log/decisions.ts';
+import type { LoadBoard } from './membership/load-board.ts';
+import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from './model/errors.ts';
+import type { EventLevel } from './model/event-codes.ts';
 import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
+import { refuseInLog } from './rpc/conclusion.ts';
+import type { EntryNodes } from './rpc/entry-nodes.ts';
+import type { Applied } from './state/applied.ts';
+import type { AgentRecord, ClusterState } from './state/cluster-state.ts';
+import type { Command as AnyCommand, Draft } from './state/command.ts';
+import type { NodeId } from './wire/message.ts';
 
 /**
  * What a module declares. It has no handlers, so the kernel's unions can be derived from its type while the handlers

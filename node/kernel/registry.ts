@@ -1,8 +1,8 @@
-import { type ConclaveError, type ErrorDescription, errors } from '../core/model/errors.ts';
-import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from '../core/model/event-codes.ts';
-import type { Quotas } from '../core/model/settings.ts';
-import type { Fields } from '../core/primitives/plain-json.ts';
-import type { Applied } from '../core/state-machine/applied.ts';
+import type { Fields } from '../lib/plain-json.ts';
+import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
+import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from './model/event-codes.ts';
+import type { Quotas } from './model/settings.ts';
+import type { Applied } from './state/applied.ts';
 
 /** A module's part of the replicated state. A snapshot replaces its content, never the object. */
 export interface Slice {

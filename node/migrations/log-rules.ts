@@ -1,14 +1,14 @@
+import { hasCode } from '../agents/model/type-capability.ts';
+import { pruned } from '../agents/registry/type-version.ts';
 import type { RestoredKeys } from '../core/model/backup/restore.ts';
-import { errors, toErrorBody } from '../core/model/errors.ts';
 import { nodeCodeOf, nodeCodeSource } from '../core/model/flows/node-code.ts';
 import { textForHome } from '../core/model/sites/limits.ts';
-import { hasCode } from '../core/model/type-capability.ts';
-import type { Decided } from '../core/state-machine/apply-once.ts';
 import { restoreKeys } from '../core/state-machine/backup/cluster-restore-apply.ts';
-import type { ClusterState, TypeRecord } from '../core/state-machine/cluster-state.ts';
-import type { Command } from '../core/state-machine/command.ts';
-import { pruned } from '../core/state-machine/type-version.ts';
+import { errors, toErrorBody } from '../kernel/model/errors.ts';
 import type { Slice, Table } from '../kernel/registry.ts';
+import type { Decided } from '../kernel/state/apply-once.ts';
+import type { ClusterState, TypeRecord } from '../kernel/state/cluster-state.ts';
+import type { Command } from '../kernel/state/command.ts';
 
 /** Applies a command by the present rules. */
 export type Apply = (command: Command) => Decided;

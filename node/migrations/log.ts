@@ -1,11 +1,11 @@
 import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import type { RequesterLine } from '../core/model/access/requester.ts';
-import { firstLogVersion } from '../core/model/settings.ts';
-import { commandsOf } from '../core/state-machine/appliers/join-apply.ts';
-import { applyOnce, type Decided } from '../core/state-machine/apply-once.ts';
-import type { ClusterState } from '../core/state-machine/cluster-state.ts';
-import { type Command, decodeCommand } from '../core/state-machine/command.ts';
+import { firstLogVersion } from '../kernel/model/settings.ts';
+import { applyOnce, type Decided } from '../kernel/state/apply-once.ts';
+import type { ClusterState } from '../kernel/state/cluster-state.ts';
+import { type Command, decodeCommand } from '../kernel/state/command.ts';
+import { commandsOf } from '../kernel/state/join-apply.ts';
 import { type Apply, rules } from './log-rules.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { joined } from '../core/primitives/bytes.ts';
-import { fromBytes, toBytes } from '../core/primitives/text.ts';
+import { joined } from '../lib/bytes.ts';
+import { fromBytes, toBytes } from '../lib/text.ts';
 
 /** A snapshot begins with the length of its head. The head is JSON, and the records of agents and keys follow it. */
 const lengthBytes = 4;

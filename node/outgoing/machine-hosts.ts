@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs';
-import { isLoopbackAddress } from '../core/primitives/site-invitation-text.ts';
+import { isLoopbackAddress } from '../lib/site-invitation-text.ts';
 
 /** Returns the default gateway in the text of /proc/net/route, whose addresses are little-endian hexadecimal numbers. */
 export function gatewayIn(routes: string): string | undefined {

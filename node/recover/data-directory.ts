@@ -1,11 +1,11 @@
 import { access } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { peerIdFromPrivateKey } from '@libp2p/peer-id';
-import type { NodeId } from '../core/wire/message.ts';
-import { loadIdentity } from '../runtime/network/identity.ts';
-import type { Store } from '../runtime/runner/ports.ts';
-import { openStore } from '../runtime/store/store.ts';
-import { StoreDamaged } from '../runtime/store/store-errors.ts';
+import { loadIdentity } from '../host/network/identity.ts';
+import type { Store } from '../host/runner/ports.ts';
+import { openStore } from '../host/store/store.ts';
+import { StoreDamaged } from '../host/store/store-errors.ts';
+import type { NodeId } from '../kernel/wire/message.ts';
 import { RecoverRefused, readSurvivor, type StoredSurvivor, type Survivor } from './survivor.ts';
 
 const keepIt = 'Keep this directory as it is, and recover from another one.';

@@ -1,4 +1,4 @@
-import type { Write } from '../core/interface/effect.ts';
+import type { Write } from '../kernel/interface/effect.ts';
 import { type OpenSurvivor, openSurvivor } from './data-directory.ts';
 import { planRecovery, type Recovery, type RecoveryChoices } from './recovery-plan.ts';
 

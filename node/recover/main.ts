@@ -1,7 +1,7 @@
 /** Offline recovery of a cluster that lost its majority for good. Built as dist/recover.mjs. */
 
-export { IdentityDamaged } from '../runtime/network/identity.ts';
-export { StoreBusy, StoreDamaged, StoreFull, StoreOutdated, StoreUnavailable } from '../runtime/store/store-errors.ts';
+export { IdentityDamaged } from '../host/network/identity.ts';
+export { StoreBusy, StoreDamaged, StoreFull, StoreOutdated, StoreUnavailable } from '../host/store/store-errors.ts';
 export type { Inspected, Inspection } from './advice.ts';
 export { RecoverIncomplete, type RecoveryOptions, recover } from './disaster-recovery.ts';
 export { inspect } from './inspection.ts';

@@ -1,13 +1,13 @@
 import { encodeConfiguration } from '../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { Write } from '../core/interface/effect.ts';
-import { keys, writeEntry, writeJson } from '../core/log/records.ts';
-import { founderMark } from '../core/membership/founding.ts';
 import { indexAfterBackup, skippedIndexMax } from '../core/model/backup/restore.ts';
-import { fromBytes, fromJson } from '../core/primitives/text.ts';
-import { type Command, encodeCommand } from '../core/state-machine/command.ts';
-import type { NodeId } from '../core/wire/message.ts';
+import type { Write } from '../kernel/interface/effect.ts';
+import { keys, writeEntry, writeJson } from '../kernel/log/records.ts';
+import { founderMark } from '../kernel/membership/founding.ts';
+import { type Command, encodeCommand } from '../kernel/state/command.ts';
+import type { NodeId } from '../kernel/wire/message.ts';
+import { fromBytes, fromJson } from '../lib/text.ts';
 import {
   byLog,
   endOf,

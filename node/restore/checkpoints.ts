@@ -1,5 +1,5 @@
 import type { BackupRecord } from '../backup/records.ts';
-import { Checkpoint } from '../core/wire/messages.ts';
+import { Checkpoint } from '../kernel/wire/messages.ts';
 
 export interface AgentCheckpoint {
   name: string;

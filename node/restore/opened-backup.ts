@@ -1,14 +1,8 @@
+import { decodeMailbox } from '../agents/model/mailbox.ts';
 import type { BackupHeader, BackupRecord } from '../backup/records.ts';
-import type { OperationOf } from '../core/interface/operation.ts';
-import { type RestoreOperation, restoreChecks } from '../core/interface/restore-operations.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
 import { nodeCodeOf } from '../core/model/flows/node-code.ts';
-import { decodeMailbox } from '../core/model/mailbox.ts';
-import { logVersion, replicatedBytesMax } from '../core/model/settings.ts';
-import { joined } from '../core/primitives/bytes.ts';
-import type { Fields } from '../core/primitives/plain-json.ts';
-import { toJson } from '../core/primitives/text.ts';
 import { hasKeys } from '../core/state-machine/backup/backup-head.ts';
 import {
   accessBatches,
@@ -22,13 +16,19 @@ import {
   savedStepOf,
   withoutMessages,
 } from '../core/state-machine/backup/restore-plan.ts';
-import { ClusterState } from '../core/state-machine/cluster-state.ts';
-import { loadState } from '../core/state-machine/state-snapshot.ts';
-import { Checkpoint } from '../core/wire/messages.ts';
 import { gatewayOf, putCommand } from '../features/gateway/state.ts';
 import { tieBatches } from '../features/sites/log/ties.ts';
 import { sites } from '../features/sites/module.ts';
 import { journalOfCopy } from '../flows/journal/copy.ts';
+import type { OperationOf } from '../kernel/interface/operation.ts';
+import { type RestoreOperation, restoreChecks } from '../kernel/interface/restore-operations.ts';
+import { logVersion, replicatedBytesMax } from '../kernel/model/settings.ts';
+import { ClusterState } from '../kernel/state/cluster-state.ts';
+import { loadState } from '../kernel/state/state-snapshot.ts';
+import { Checkpoint } from '../kernel/wire/messages.ts';
+import { joined } from '../lib/bytes.ts';
+import type { Fields } from '../lib/plain-json.ts';
+import { toJson } from '../lib/text.ts';
 import { migrateSnapshot } from '../migrations/snapshots.ts';
 import { modules } from '../modules.ts';
 import { checkpointsIn } from './checkpoints.ts';

@@ -1,4 +1,4 @@
-import type { Write } from '../core/interface/effect.ts';
+import type { Write } from '../kernel/interface/effect.ts';
 import type { Mark } from './mark.ts';
 import { type Digest, minus, type Origin, plus, seal, unseal } from './record.ts';
 

@@ -1,6 +1,6 @@
 import { formatWithOptions } from 'node:util';
 import { Script } from 'node:vm';
-import { AgentCode, progressPerSMax } from '../../node/core/hosting/agent-code.ts';
+import { AgentCode, progressPerSMax } from '../../node/agents/hosting/agent-code.ts';
 import type { Answer, Program, ProgramContext, Running } from '../engine/program.ts';
 import type { Outside } from '../realm/outside.ts';
 import { Realm } from '../realm/realm.ts';

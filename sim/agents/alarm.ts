@@ -1,4 +1,4 @@
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import type { Program } from '../engine/program.ts';
 
 export const alarmName = 'alarm';

@@ -1,5 +1,5 @@
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import type { Sending } from '../../node/core/tasks/agent-outputs.ts';
+import type { Sending } from '../../node/agents/tasks/agent-outputs.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import type { Program } from '../engine/program.ts';
 
 export type Reply = { ok: true; result: unknown } | { ok: false; error: { code: string; message: string } };

@@ -1,4 +1,4 @@
-import type { VersionChange } from '../../node/core/model/version-change.ts';
+import type { VersionChange } from '../../node/agents/model/version-change.ts';
 import type { Random } from '../engine/random.ts';
 
 /** Behaviour of a version of the counter agent beside counting. */

@@ -1,5 +1,5 @@
-import type { VersionChange } from '../../node/core/model/version-change.ts';
-import type { AgentOutputs } from '../../node/core/tasks/agent-outputs.ts';
+import type { VersionChange } from '../../node/agents/model/version-change.ts';
+import type { AgentOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import type { Answer, Program, ProgramContext, Running } from '../engine/program.ts';
 import { type CounterCode, codeOf, formAfterStart } from './counter-code.ts';
 import type { Derived } from './sent-task.ts';

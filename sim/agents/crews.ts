@@ -1,4 +1,4 @@
-import type { CodeSpec } from '../../node/core/model/agent-spec.ts';
+import type { CodeSpec } from '../../node/agents/model/agent-spec.ts';
 
 /** The types that home orders at its sites, one of each runtime, with their code. All of them count. */
 export const crews = {

@@ -1,4 +1,4 @@
-import type { Address, AgentOutputs, Sending, TimerSetting } from '../../node/core/tasks/agent-outputs.ts';
+import type { Address, AgentOutputs, Sending, TimerSetting } from '../../node/agents/tasks/agent-outputs.ts';
 import type { Answer, Program, ProgramContext, Running } from '../engine/program.ts';
 
 /** Occurrences of a repeating timer. */

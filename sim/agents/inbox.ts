@@ -1,6 +1,6 @@
 import type { InboxState } from '../../node/core/hub/inbox-state.ts';
-import { fromBytes, reasonBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { emptyInbox, handleInboxTask } from '../../node/features/hub/inbox.ts';
+import { fromBytes, reasonBytes, toBytes } from '../../node/lib/text.ts';
 import type { Program } from '../engine/program.ts';
 
 const encode = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));

@@ -1,4 +1,4 @@
-import type { NodeId, Profile } from '../../node/core/wire/message.ts';
+import type { NodeId, Profile } from '../../node/kernel/wire/message.ts';
 import type { Affinity, Constraints } from '../../strategies/need.ts';
 
 /** Requirements of an agent on its node. They are checked here independently of the production code. */

@@ -1,5 +1,5 @@
-import type { TaskOperation } from '../../node/core/interface/operation.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { TaskOperation } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Random } from '../engine/random.ts';
 
 export interface Client {

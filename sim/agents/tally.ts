@@ -1,6 +1,6 @@
-import { decodeMerge } from '../../node/core/hosting/merge-payload.ts';
-import { reasonBytes } from '../../node/core/primitives/text.ts';
-import type { AgentOutputs } from '../../node/core/tasks/agent-outputs.ts';
+import { decodeMerge } from '../../node/agents/hosting/merge-payload.ts';
+import type { AgentOutputs } from '../../node/agents/tasks/agent-outputs.ts';
+import { reasonBytes } from '../../node/lib/text.ts';
 import type { Answer, Program, ProgramContext, Running } from '../engine/program.ts';
 
 /** State of the tally agent: how often each task took effect. */

@@ -1,9 +1,9 @@
-import { keys } from '../../node/core/log/records.ts';
-import { defaultSettings, limits } from '../../node/core/model/settings.ts';
-import { Node } from '../../node/core/node.ts';
-import { joinsIn } from '../../node/core/state-machine/command.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import { defaultSettings, limits } from '../../node/kernel/model/settings.ts';
+import { joinsIn } from '../../node/kernel/state/command.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { modules } from '../../node/modules.ts';
+import { Node } from '../../node/node.ts';
 import { deploymentFor, type ExtensionSettings, installedOn } from '../clients/extensions/extensions.ts';
 import type { Checker } from '../engine/checker.ts';
 import type { Plan } from '../faults/plan.ts';

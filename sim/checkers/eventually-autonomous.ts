@@ -1,6 +1,6 @@
-import type { Results } from '../../node/core/interface/operation.ts';
-import { keys } from '../../node/core/log/records.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Results } from '../../node/kernel/interface/operation.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Losses } from '../oracle/losses.ts';
 import type { World } from '../world/world.ts';
 

@@ -1,6 +1,6 @@
-import type { Outcome } from '../../node/core/interface/operation.ts';
-import { errorCodeOf } from '../../node/core/interface/span.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Outcome } from '../../node/kernel/interface/operation.ts';
+import { errorCodeOf } from '../../node/kernel/interface/span.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Demand, demandOf, noneWaits, requestsTo } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';

@@ -1,8 +1,8 @@
-import type { Write } from '../../node/core/interface/effect.ts';
-import { snapshotRecordIn } from '../../node/core/log/log-records.ts';
-import { keys } from '../../node/core/log/records.ts';
-import type { Settings } from '../../node/core/model/settings.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import { snapshotRecordIn } from '../../node/kernel/log/log-records.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { Settings } from '../../node/kernel/model/settings.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { entryPrefix, logWritesIn } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';

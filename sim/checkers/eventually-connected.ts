@@ -1,4 +1,4 @@
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 

@@ -1,5 +1,5 @@
-import type { Report } from '../../node/core/interface/effect.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import type { CounterState, CounterTask } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { type Observer, Violation } from '../engine/checker.ts';

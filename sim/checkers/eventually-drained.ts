@@ -1,6 +1,6 @@
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { demandOf, requestsTo } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';

@@ -1,11 +1,11 @@
 import { defaultOptions } from '../../consensus/options.ts';
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { Operation } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import { type AgentOutputs, noOutputs } from '../../node/core/tasks/agent-outputs.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { type AgentOutputs, noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
+import type { Operation } from '../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { deploymentOf } from '../clients/deployment.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';

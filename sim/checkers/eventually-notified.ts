@@ -1,6 +1,6 @@
-import type { Report } from '../../node/core/interface/effect.ts';
-import { type EventLevel } from '../../node/core/model/event-codes.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
+import { type EventLevel } from '../../node/kernel/model/event-codes.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { modules } from '../../node/modules.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 

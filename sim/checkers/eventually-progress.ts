@@ -1,6 +1,6 @@
-import type { Operation } from '../../node/core/interface/operation.ts';
-import { noBytes } from '../../node/core/primitives/bytes.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { noBytes } from '../../node/lib/bytes.ts';
 import { type Demand, type Demanding, demandOf, type Majority } from '../clients/demand.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';

@@ -1,7 +1,7 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { ErrorBody, ErrorCode } from '../../node/kernel/model/errors.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { retried } from '../clients/retried.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { valuesOf } from '../faults/mixed-settings.ts';

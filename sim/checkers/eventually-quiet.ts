@@ -1,4 +1,4 @@
-import { keys } from '../../node/core/log/records.ts';
+import { keys } from '../../node/kernel/log/records.ts';
 import { Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 

@@ -1,6 +1,6 @@
-import type { AgentView, StatusView } from '../../node/core/interface/operation.ts';
-import { keys } from '../../node/core/log/records.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { AgentView, StatusView } from '../../node/kernel/interface/operation.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
 import { holderOf, holderPrefix } from '../oracle/written.ts';

@@ -1,5 +1,5 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { NodeId, Profile } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { NodeId, Profile } from '../../node/kernel/wire/message.ts';
 import { spreadType } from '../clients/spread-agents.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';

@@ -1,5 +1,5 @@
-import { keys } from '../../node/core/log/records.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import { termOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';
 

@@ -1,4 +1,4 @@
-import type { Report } from '../../node/core/interface/effect.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { Violation } from '../engine/checker.ts';
 

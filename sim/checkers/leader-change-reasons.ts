@@ -1,5 +1,5 @@
-import type { Effect, Report } from '../../node/core/interface/effect.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Effect, Report } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 

@@ -1,5 +1,5 @@
-import type { Outcome } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
+import type { Outcome } from '../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
 import type { Model, Operation } from './linearizability.ts';
 
 /** An operation on one agent name. `gone` is the second half of a deletion; only the model creates it. */

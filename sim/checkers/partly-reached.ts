@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { World } from '../world/world.ts';
 
 const reachEachOther = ({ network }: World, one: NodeId, other: NodeId): boolean =>

@@ -1,10 +1,10 @@
-import { encode } from '../../node/core/interface/codec.ts';
-import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
 import { encodeRequester } from '../../node/core/model/access/requester.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
 import { defaultProvider } from '../../node/features/gateway/settings.ts';
+import { encode } from '../../node/kernel/interface/codec.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import { decodeOperation } from '../../node/kernel/interface/operation-codec.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { modules } from '../../node/modules.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';

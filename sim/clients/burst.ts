@@ -1,7 +1,7 @@
-import type { Operation } from '../../node/core/interface/operation.ts';
-import { limits, type Settings } from '../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import { backlogBytesMin } from '../../node/core/wire/send-queue.ts';
+import type { Operation } from '../../node/kernel/interface/operation.ts';
+import { limits, type Settings } from '../../node/kernel/model/settings.ts';
+import { backlogBytesMin } from '../../node/kernel/wire/send-queue.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import type { Program } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';

@@ -1,6 +1,6 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';
 import type { World } from '../world/world.ts';

@@ -1,4 +1,4 @@
-import type { OperationOf } from '../../node/core/interface/operation.ts';
+import type { OperationOf } from '../../node/kernel/interface/operation.ts';
 
 /** The request that deploys `count` simulated agents of a type. The agents are named after it. */
 export const deploymentOf = (type: string, count: number, holders: number): OperationOf<'deploy'> => ({

@@ -1,7 +1,7 @@
-import { kindOf } from '../../node/core/model/task-id.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
-import type { Address } from '../../node/core/tasks/agent-outputs.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { kindOf } from '../../node/agents/model/task-id.ts';
+import type { Address } from '../../node/agents/tasks/agent-outputs.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import type { DeskReply, DeskState, DeskTask, DeskTimer, MessageOptions } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';

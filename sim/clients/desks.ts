@@ -1,7 +1,7 @@
-import type { Operation, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import type { Address } from '../../node/core/tasks/agent-outputs.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Address } from '../../node/agents/tasks/agent-outputs.ts';
+import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type DeskState, type DeskTask, type DeskTimer, type MessageOptions, readDesk } from '../agents/desk.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';

@@ -1,8 +1,8 @@
-import type { Operation, Results } from '../../node/core/interface/operation.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
 import { Allowance, covers, limitsOf, loanMs, noShare, plus } from '../../node/features/gateway/loans.ts';
 import type { Provider, Share } from '../../node/features/gateway/schemas.ts';
 import { agentsOfDayMax } from '../../node/features/gateway/settings.ts';
+import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { SimRunner } from '../world/agents.ts';

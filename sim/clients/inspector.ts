@@ -1,7 +1,7 @@
-import type { Operation, OperationOf, Outcome } from '../../node/core/interface/operation.ts';
-import type { Plan, PlanAsked } from '../../node/core/model/plan.ts';
-import { rebalanceWishes } from '../../node/core/model/rebalance.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Plan, PlanAsked } from '../../node/agents/model/plan.ts';
+import { rebalanceWishes } from '../../node/agents/model/rebalance.ts';
+import type { Operation, OperationOf, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';

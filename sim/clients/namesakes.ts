@@ -1,7 +1,7 @@
-import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { ErrorBody, ErrorCode } from '../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import { readTally, type TallyTask } from '../agents/tally.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';

@@ -1,8 +1,8 @@
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { Operation, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import { noBytes } from '../../node/core/primitives/bytes.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { noBytes } from '../../node/lib/bytes.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';

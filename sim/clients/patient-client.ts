@@ -1,6 +1,6 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
 

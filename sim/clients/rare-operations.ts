@@ -1,6 +1,6 @@
 import { inboxType } from '../../node/core/hub/inbox-name.ts';
-import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../node/core/interface/operation.ts';
-import { noBytes } from '../../node/core/primitives/bytes.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import { noBytes } from '../../node/lib/bytes.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { Ledger } from '../oracle/ledger.ts';

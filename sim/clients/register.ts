@@ -1,7 +1,7 @@
-import type { OperationOf, Outcome, Results } from '../../node/core/interface/operation.ts';
 import { encodeRequester, withRetryId } from '../../node/core/model/access/requester.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { OperationOf, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';

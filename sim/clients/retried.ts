@@ -1,4 +1,4 @@
-import type { ErrorCode } from '../../node/core/model/errors.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
 
 /**
  * Errors after which a user repeats a request under the same id: the request had no effect, or its effect is unknown.

@@ -1,6 +1,6 @@
-import type { Report } from '../../node/core/interface/effect.ts';
-import type { AgentView } from '../../node/core/interface/operation.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
+import type { AgentView } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Losses } from '../oracle/losses.ts';
 import type { World } from '../world/world.ts';

@@ -1,7 +1,7 @@
-import type { Results } from '../../node/core/interface/operation.ts';
-import type { Isolation } from '../../node/core/model/agent-spec.ts';
+import type { Isolation } from '../../node/agents/model/agent-spec.ts';
 import type { RemoteSpec } from '../../node/core/model/registrants/remote-spec.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Results } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { type Client, type Derived, operationOf, type SentTask } from '../agents/sent-task.ts';
 import { Violation } from '../engine/checker.ts';

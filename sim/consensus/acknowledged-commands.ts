@@ -1,7 +1,7 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import { readLog } from '../../node/core/log/log-records.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import { readLog } from '../../node/kernel/log/log-records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
 import { hashBehind } from './machine.ts';
 

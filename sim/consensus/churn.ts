@@ -1,7 +1,7 @@
 import { entryKinds } from '../../consensus/entry.ts';
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { Write } from '../../node/core/interface/effect.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { between, type Cut, Reach } from '../engine/reach.ts';

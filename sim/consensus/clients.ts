@@ -1,8 +1,8 @@
-import type { Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../node/core/model/errors.ts';
-import { fromBytes, toJson } from '../../node/core/primitives/text.ts';
-import { briefText } from '../../node/core/wire/brief-bytes.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import { briefText } from '../../node/kernel/wire/brief-bytes.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes, toJson } from '../../node/lib/text.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';
 import type { AcknowledgedCommands } from './acknowledged-commands.ts';

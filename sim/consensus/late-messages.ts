@@ -1,7 +1,7 @@
-import { decode } from '../../node/core/interface/codec.ts';
-import type { Write } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import { decode } from '../../node/kernel/interface/codec.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { logWritesIn } from '../oracle/written.ts';

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import { type SessionLimits, Sessions } from '../../consensus/sessions.ts';
-import { fromBytes, fromJson, toBytes, toJson } from '../../node/core/primitives/text.ts';
+import { fromBytes, fromJson, toBytes, toJson } from '../../node/lib/text.ts';
 
 /** Commands that clients put into the log. */
 export type LogCommand =

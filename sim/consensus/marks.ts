@@ -1,8 +1,8 @@
-import type { Write } from '../../node/core/interface/effect.ts';
-import { type SnapshotRecord, snapshotIndexIn } from '../../node/core/log/log-records.ts';
-import { keys } from '../../node/core/log/records.ts';
-import { fromBytes, fromJson } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import { type SnapshotRecord, snapshotIndexIn } from '../../node/kernel/log/log-records.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes, fromJson } from '../../node/lib/text.ts';
 import { raftMarks } from '../marks/raft.ts';
 import type { Scene } from '../marks/scene.ts';
 import { MarkTable } from '../marks/table.ts';

@@ -1,8 +1,8 @@
 import type { Configuration } from '../../consensus/configuration.ts';
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { Outcome } from '../../node/core/interface/operation.ts';
-import { toBytes, toJson } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { Outcome } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { toBytes, toJson } from '../../node/lib/text.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';

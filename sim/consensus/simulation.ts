@@ -1,6 +1,6 @@
 import { defaultOptions } from '../../consensus/options.ts';
-import type { NodeInit } from '../../node/core/node.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import type { NodeInit } from '../../node/node.ts';
 import { CommittedByMajority } from '../checkers/anytime/committed-by-majority.ts';
 import { DurableBeforeSaid } from '../checkers/anytime/durable-before-said.ts';
 import { ElectedByMajority } from '../checkers/anytime/elected-by-majority.ts';

@@ -1,4 +1,4 @@
-import type { NodeId, Profile } from '../../node/core/wire/message.ts';
+import type { NodeId, Profile } from '../../node/kernel/wire/message.ts';
 
 const hostNumber = (index: number): string => `10.0.${Math.floor(index / 250)}.${(index % 250) + 1}`;
 /** Multiaddress of the machine at `index`, counted from 0. */

@@ -1,7 +1,7 @@
-import type { Effect, EffectOf, Write } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 
 /** An action of the world: on a node, or on the network or its users when `node` is `world`. */
 export interface WorldAct {

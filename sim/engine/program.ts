@@ -1,6 +1,6 @@
-import type { StateChange } from '../../node/core/model/state-change.ts';
-import type { VersionChange } from '../../node/core/model/version-change.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { StateChange } from '../../node/agents/model/state-change.ts';
+import type { VersionChange } from '../../node/agents/model/version-change.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 
 /** Context of an agent instance: the production context, and the clock and random numbers of the simulated world. */
 export interface ProgramContext {

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 
 /** Directions that one fault blocks. The end of the fault unblocks them, unless another fault blocks them too. */
 export type Cut = readonly (readonly [NodeId, NodeId])[];

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 
 /** An event, an effect, or an action of the world. */
 export type Mark = '<-' | '->' | '**';

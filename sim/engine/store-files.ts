@@ -1,4 +1,4 @@
-import type { Write } from '../../node/core/interface/effect.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
 import { Ledger } from '../../node/store/ledger.ts';
 import { LogDamaged, readLog } from '../../node/store/level-log.ts';
 import { MarkSlots, markBytes } from '../../node/store/mark.ts';

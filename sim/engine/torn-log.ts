@@ -1,4 +1,4 @@
-import type { Write } from '../../node/core/interface/effect.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
 import { crc32c, masked } from '../../node/store/crc32c.ts';
 import { Ledger, type Operation } from '../../node/store/ledger.ts';
 import { readLog } from '../../node/store/level-log.ts';

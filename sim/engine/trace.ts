@@ -1,6 +1,6 @@
-import type { Effect, EffectOf, EffectType, Write } from '../../node/core/interface/effect.ts';
-import type { Event, EventOf, EventType } from '../../node/core/interface/event.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Effect, EffectOf, EffectType, Write } from '../../node/kernel/interface/effect.ts';
+import type { Event, EventOf, EventType } from '../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Mark, RecentLines } from './recent-lines.ts';
 
 const lineLengthMax = 260;

@@ -1,6 +1,6 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { World } from '../world/world.ts';
 
 /** Time after which the container runtime restarts a process that ended, ms. */

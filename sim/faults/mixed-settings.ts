@@ -1,4 +1,4 @@
-import { defaultSettings, type Settings, timeoutProfileNames } from '../../node/core/model/settings.ts';
+import { defaultSettings, type Settings, timeoutProfileNames } from '../../node/kernel/model/settings.ts';
 import { Random } from '../engine/random.ts';
 import { leaseDriftMax } from './settings.ts';
 

@@ -1,7 +1,7 @@
 import type { RaftOptions } from '../../consensus/options.ts';
-import { limits as realLimits, type Settings } from '../../node/core/model/settings.ts';
 import type { ShardLimits } from '../../node/flows/blobs/protocol.ts';
 import type { JournalLimits } from '../../node/flows/journal/journal.ts';
+import { limits as realLimits, type Settings } from '../../node/kernel/model/settings.ts';
 import { crewNode } from '../agents/crews.ts';
 import { labelled, type Needs, offersOf } from '../agents/picky.ts';
 import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';

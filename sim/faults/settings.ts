@@ -1,6 +1,6 @@
-import { eventLevels } from '../../node/core/model/event-codes.ts';
-import { defaultSettings, type Settings } from '../../node/core/model/settings.ts';
-import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../node/agents/model/task-limits.ts';
+import { eventLevels } from '../../node/kernel/model/event-codes.ts';
+import { defaultSettings, type Settings } from '../../node/kernel/model/settings.ts';
 import type { Random } from '../engine/random.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Tallies } from '../clients/tallies/tallies.ts';
 import type { Losses } from '../oracle/losses.ts';
 import type { World } from '../world/world.ts';

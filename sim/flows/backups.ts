@@ -1,4 +1,4 @@
-import { decodeMailbox } from '../../node/core/model/mailbox.ts';
+import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
 import type { Run } from '../../node/flows/journal/run.ts';
 import { backupOf } from '../clients/backup/backup-operator.ts';
 import type { Backup } from '../clients/backup/restorer.ts';

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
 import type { CommandResult } from '../../node/flows/model/requests.ts';
 import type { EventPage, RunDetail } from '../../node/flows/model/views.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Told } from './border.ts';
 
 /** The instance of a flow agent whose executor did something. `version`: that of the executor's code. */

@@ -1,6 +1,6 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import type { RunFilter } from '../../node/flows/model/requests.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { Stopwatch, type Timing } from '../checkers/eventually-immediate.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../clients/demand.ts';

@@ -1,4 +1,4 @@
-import { taskLimits } from '../../node/core/model/task-limits.ts';
+import { taskLimits } from '../../node/agents/model/task-limits.ts';
 import { blobLimits } from '../../node/flows/blobs/protocol.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import { Random } from '../engine/random.ts';

@@ -1,7 +1,7 @@
-import type { Operation, Results } from '../../node/core/interface/operation.ts';
-import { commandTaskId } from '../../node/core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
+import { commandTaskId } from '../../node/agents/model/task-id.ts';
 import type { Answers, Command, CommandResult, Query } from '../../node/flows/model/requests.ts';
+import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { type PatientClient, ttlMs } from '../clients/patient-client.ts';
 import { Violation } from '../engine/checker.ts';
 

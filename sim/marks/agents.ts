@@ -1,5 +1,5 @@
-import { defaultSettings } from '../../node/core/model/settings.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { LedgerAgent } from '../oracle/ledger.ts';
 import { because, epochOf, refused } from './observations.ts';
 import type { Scene } from './scene.ts';

@@ -1,4 +1,4 @@
-import { isApart } from '../../node/core/model/branch.ts';
+import { isApart } from '../../node/agents/model/branch.ts';
 import { because } from './observations.ts';
 import { MarkTable } from './table.ts';
 

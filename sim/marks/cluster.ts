@@ -1,6 +1,6 @@
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
-import { keys } from '../../node/core/log/records.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import { described, refused } from './observations.ts';
 import { MarkTable } from './table.ts';
 

@@ -1,8 +1,8 @@
-import type { Effect, EffectOf, Write } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { EventCode } from '../../node/core/model/event-codes.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { EventCode } from '../../node/kernel/model/event-codes.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer, WorldAct } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 import { agentMarks, moveMarks } from './agents.ts';

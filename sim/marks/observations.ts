@@ -1,8 +1,8 @@
-import type { EffectOf, EffectType, Write } from '../../node/core/interface/effect.ts';
-import type { EventOf, EventType } from '../../node/core/interface/event.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { EventCode } from '../../node/core/model/event-codes.ts';
-import type { MessageOf, MessageType, NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf, EffectType, Write } from '../../node/kernel/interface/effect.ts';
+import type { EventOf, EventType } from '../../node/kernel/interface/event.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { EventCode } from '../../node/kernel/model/event-codes.ts';
+import type { MessageOf, MessageType, NodeId } from '../../node/kernel/wire/message.ts';
 import type { WorldAct } from '../engine/checker.ts';
 import type { LoggedDetails } from '../oracle/ledger.ts';
 

@@ -1,6 +1,6 @@
 import { entryKinds } from '../../consensus/entry.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
-import { decodeCommand } from '../../node/core/state-machine/command.ts';
+import { decodeCommand } from '../../node/kernel/state/command.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import { mailerName } from '../agents/mailer.ts';
 import { type LogWrite, logWritesIn } from '../oracle/written.ts';

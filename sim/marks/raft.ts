@@ -1,6 +1,6 @@
 import { defaultOptions } from '../../consensus/options.ts';
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Scene } from './scene.ts';
 import { MarkTable } from './table.ts';
 

@@ -1,6 +1,6 @@
 import type { Entry } from '../../consensus/entry.ts';
-import { keys } from '../../node/core/log/records.ts';
-import type { MessageOf, NodeId } from '../../node/core/wire/message.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
 import { Ledger } from '../oracle/ledger.ts';
 import { entryOf } from '../oracle/written.ts';
 import type { World } from '../world/world.ts';

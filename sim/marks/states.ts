@@ -1,7 +1,7 @@
-import { keys } from '../../node/core/log/records.ts';
-import type { StepName } from '../../node/core/model/branch.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import { StateParts } from '../../node/core/wire/messages.ts';
+import type { StepName } from '../../node/agents/model/branch.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { StateParts } from '../../node/kernel/wire/messages.ts';
 import type { Scene } from './scene.ts';
 import { MarkTable } from './table.ts';
 

@@ -1,8 +1,8 @@
-import type { Operation, Results } from '../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../node/core/interface/operation-codec.ts';
-import { kindOf, readMessageId } from '../../node/core/model/task-id.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
-import type { MessageOf } from '../../node/core/wire/message.ts';
+import { kindOf, readMessageId } from '../../node/agents/model/task-id.ts';
+import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
+import { decodeOperation } from '../../node/kernel/interface/operation-codec.ts';
+import type { MessageOf } from '../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import type { DeskTask } from '../agents/desk.ts';
 import { epochOf, type Observations } from './observations.ts';

@@ -1,4 +1,4 @@
-import type { MessageOf, NodeId } from '../../node/core/wire/message.ts';
+import type { MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
 
 /** The requests with entries that a leader has streamed to one follower, and that are not answered. */
 interface Window {

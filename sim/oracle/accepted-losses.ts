@@ -1,10 +1,10 @@
-import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
-import { decodeMailbox } from '../../node/core/model/mailbox.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
-import { noBytes } from '../../node/core/primitives/bytes.ts';
-import { readHolders, stateOnDisk } from '../../node/core/replication/restored.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import type { TaskResult } from '../../node/core/wire/messages.ts';
+import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
+import { readHolders, stateOnDisk } from '../../node/agents/replication/restored.ts';
+import type { EffectOf, Write } from '../../node/kernel/interface/effect.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import type { TaskResult } from '../../node/kernel/wire/messages.ts';
+import { noBytes } from '../../node/lib/bytes.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';

@@ -1,5 +1,5 @@
-import type { Event } from '../../node/core/interface/event.ts';
-import type { MessageType, NodeId } from '../../node/core/wire/message.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { MessageType, NodeId } from '../../node/kernel/wire/message.ts';
 
 /** Longest time without an answer that is no silence, ms. */
 const gapMsMax = 700;

@@ -1,6 +1,6 @@
-import type { Write } from '../../node/core/interface/effect.ts';
-import { isBranch, readInstanceName } from '../../node/core/model/branch.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { isBranch, readInstanceName } from '../../node/agents/model/branch.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { resultWritesIn } from './results-on-disk.ts';
 

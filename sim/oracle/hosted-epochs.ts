@@ -1,5 +1,5 @@
-import type { Effect } from '../../node/core/interface/effect.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Effect } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 
 /** Tracks the epochs in which each node runs or starts an agent since its last start, by the effects for its runner. */
 export class HostedEpochs {

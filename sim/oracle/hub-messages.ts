@@ -1,8 +1,8 @@
+import { kindOf } from '../../node/agents/model/task-id.ts';
+import { dropsReportedMax } from '../../node/agents/tasks/message-drops.ts';
 import { containerOf, inboxOf, isInbox } from '../../node/core/hub/inbox-name.ts';
 import type { InboxState, Sent } from '../../node/core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Priority } from '../../node/core/hub/message.ts';
-import { kindOf } from '../../node/core/model/task-id.ts';
-import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
 import { correspondentName, type Reply } from '../agents/correspondent.ts';
 import { Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';

@@ -1,9 +1,9 @@
 import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
-import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
-import type { TimeoutProfile } from '../../node/core/model/settings.ts';
-import type { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf, Write } from '../../node/kernel/interface/effect.ts';
+import type { TimeoutProfile } from '../../node/kernel/model/settings.ts';
+import type { ClusterState } from '../../node/kernel/state/cluster-state.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { logWritesIn } from './written.ts';
 

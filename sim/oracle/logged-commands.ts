@@ -1,6 +1,6 @@
 import { entryKinds } from '../../consensus/entry.ts';
-import type { Report, Write } from '../../node/core/interface/effect.ts';
-import { type Command, type CommandOf, decodeCommand } from '../../node/core/state-machine/command.ts';
+import type { Report, Write } from '../../node/kernel/interface/effect.ts';
+import { type Command, type CommandOf, decodeCommand } from '../../node/kernel/state/command.ts';
 import { modules } from '../../node/modules.ts';
 import { logWritesIn } from './written.ts';
 

@@ -1,6 +1,6 @@
-import type { ErrorBody } from '../../node/core/model/errors.ts';
-import { defaultSettings, limits, type Quotas, type Settings } from '../../node/core/model/settings.ts';
-import { type TaskLimits, taskLimits } from '../../node/core/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../node/agents/model/task-limits.ts';
+import type { ErrorBody } from '../../node/kernel/model/errors.ts';
+import { defaultSettings, limits, type Quotas, type Settings } from '../../node/kernel/model/settings.ts';
 
 /**
  * The limits on tasks in a run, and the refusals that the lowered ones explain. The ordinary load does not reach the

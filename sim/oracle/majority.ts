@@ -1,4 +1,4 @@
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { World } from '../world/world.ts';
 import type { Ledger } from './ledger.ts';
 import type { Losses } from './losses.ts';

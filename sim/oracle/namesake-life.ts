@@ -1,5 +1,5 @@
-import { kindOf } from '../../node/core/model/task-id.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
+import { kindOf } from '../../node/agents/model/task-id.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import type { TallyTask } from '../agents/tally.ts';
 
 /** The counts in the states of tallies, by agent. */

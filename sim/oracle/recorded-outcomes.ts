@@ -1,7 +1,7 @@
-import type { EffectOf, Write } from '../../node/core/interface/effect.ts';
-import { isBranch, readInstanceName } from '../../node/core/model/branch.ts';
-import { isOver } from '../../node/core/tasks/result-table.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import { isBranch, readInstanceName } from '../../node/agents/model/branch.ts';
+import { isOver } from '../../node/agents/tasks/result-table.ts';
+import type { EffectOf, Write } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import { resultWritesIn } from './results-on-disk.ts';
 

@@ -1,4 +1,4 @@
-import type { Report } from '../../node/core/interface/effect.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
 
 /** The kinds of reports that change whether a member can take agents. */
 export const memberChanges: ReadonlySet<string> = new Set([

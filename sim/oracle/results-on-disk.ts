@@ -1,7 +1,7 @@
-import type { Write } from '../../node/core/interface/effect.ts';
-import { tableOf } from '../../node/core/log/records.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
-import { type HolderRecord, TaskResult } from '../../node/core/wire/messages.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import { tableOf } from '../../node/kernel/log/records.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { type HolderRecord, TaskResult } from '../../node/kernel/wire/messages.ts';
 import { holderOf, holderPrefix, rememberingLast, resultPrefix } from './written.ts';
 
 /** A write of an agent's result, or of the holder's record that makes the results before it part of a step. */

@@ -1,7 +1,7 @@
-import { keys } from '../../node/core/log/records.ts';
-import { decodeMailbox } from '../../node/core/model/mailbox.ts';
-import type { Settings } from '../../node/core/model/settings.ts';
-import { readHolders, stateOnDisk } from '../../node/core/replication/restored.ts';
+import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
+import { readHolders, stateOnDisk } from '../../node/agents/replication/restored.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import type { Settings } from '../../node/kernel/model/settings.ts';
 import type { World } from '../world/world.ts';
 import { journalOf } from './journal-of.ts';
 import type { Ledger } from './ledger.ts';

@@ -1,8 +1,8 @@
-import type { Write } from '../../node/core/interface/effect.ts';
-import { type SnapshotRecord, snapshotRecordIn } from '../../node/core/log/log-records.ts';
-import { keys } from '../../node/core/log/records.ts';
-import { fromBytes, fromJson } from '../../node/core/primitives/text.ts';
-import { Entry, HolderRecord } from '../../node/core/wire/messages.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import { type SnapshotRecord, snapshotRecordIn } from '../../node/kernel/log/log-records.ts';
+import { keys } from '../../node/kernel/log/records.ts';
+import { Entry, HolderRecord } from '../../node/kernel/wire/messages.ts';
+import { fromBytes, fromJson } from '../../node/lib/text.ts';
 
 /** Prefix of the keys of log entries on a disk. */
 export const entryPrefix = keys.entry(0).slice(0, -16);

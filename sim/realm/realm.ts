@@ -1,6 +1,6 @@
 import { types } from 'node:util';
 import { constants, createContext, Script } from 'node:vm';
-import { cancelled, reasonOf, type Surroundings } from '../../node/core/hosting/agent-code.ts';
+import { cancelled, reasonOf, type Surroundings } from '../../node/agents/hosting/agent-code.ts';
 import { installAbsent } from './absent.ts';
 import { installChance } from './chance.ts';
 import { installClock } from './clock.ts';

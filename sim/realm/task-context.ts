@@ -1,4 +1,4 @@
-import type { TaskContext } from '../../node/core/hosting/agent-code.ts';
+import type { TaskContext } from '../../node/agents/hosting/agent-code.ts';
 import type { Tools } from './outside.ts';
 
 type Tell = (value: unknown) => string | undefined;

@@ -1,4 +1,4 @@
-import type { TimeoutProfile } from '../../node/core/model/settings.ts';
+import type { TimeoutProfile } from '../../node/kernel/model/settings.ts';
 import { type QuietCost, quietCost } from '../checkers/eventually-quiet.ts';
 import { World } from '../world/world.ts';
 

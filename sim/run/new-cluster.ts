@@ -1,9 +1,9 @@
-import type { Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorBody } from '../../node/core/model/errors.ts';
-import { decodeMailbox } from '../../node/core/model/mailbox.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
+import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
 import { lacksCheckpoint } from '../../node/core/state-machine/backup/restore-plan.ts';
-import type { Checkpoint, NodeId } from '../../node/core/wire/message.ts';
+import type { Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { ErrorBody } from '../../node/kernel/model/errors.ts';
+import type { Checkpoint, NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { countsIn } from '../checkers/anytime/backup/sound-backup.ts';

@@ -1,5 +1,5 @@
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Instant, Node, NodeInit } from '../../node/core/node.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Instant, Node, NodeInit } from '../../node/node.ts';
 import type { SimNode } from '../world/host.ts';
 import type { Simulation } from './simulation.ts';
 

@@ -1,6 +1,6 @@
-import type { Effect } from '../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Effect } from '../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer, WorldAct } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 import type { RecordedEvent, RecordedSpan, RecordedTraffic, Recording } from './recording.ts';

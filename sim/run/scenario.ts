@@ -1,5 +1,5 @@
-import type { AgentView, Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { AgentView, Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { awaitSettled } from '../checkers/eventually-settled.ts';
 import type { GuestSettings } from '../clients/guests.ts';
 import type { WorkloadSettings } from '../clients/workload.ts';

@@ -1,8 +1,8 @@
 import { inboxType } from '../../node/core/hub/inbox-name.ts';
-import type { Operation } from '../../node/core/interface/operation.ts';
-import { defaultSettings, timeoutProfiles } from '../../node/core/model/settings.ts';
-import { Node, type NodeInit } from '../../node/core/node.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation } from '../../node/kernel/interface/operation.ts';
+import { defaultSettings, timeoutProfiles } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { Node, type NodeInit } from '../../node/node.ts';
 import { correspondent, correspondentName } from '../agents/correspondent.ts';
 import { counterUntil } from '../agents/counter.ts';
 import { desk } from '../agents/desk.ts';

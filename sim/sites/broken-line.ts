@@ -1,8 +1,8 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import { defaultSettings, timeoutProfiles } from '../../node/core/model/settings.ts';
 import type { HomeView } from '../../node/core/model/sites/home.ts';
 import type { SiteView } from '../../node/core/model/sites/site.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import { defaultSettings, timeoutProfiles } from '../../node/kernel/model/settings.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import { Violation } from '../engine/checker.ts';
 import { valuesOf } from '../faults/mixed-settings.ts';
 import type { LineBreak, Plan } from '../faults/plan.ts';

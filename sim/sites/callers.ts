@@ -1,9 +1,9 @@
-import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
-import type { ErrorBody, ErrorCode } from '../../node/core/model/errors.ts';
-import { defaultSettings, limits as fixedLimits } from '../../node/core/model/settings.ts';
 import { siteLimits } from '../../node/core/model/sites/limits.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import type { ErrorBody, ErrorCode } from '../../node/kernel/model/errors.ts';
+import { defaultSettings, limits as fixedLimits } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import { ownAgent } from '../checkers/anytime/sites/sites-checker.ts';
 import { excusingRepeats } from '../clients/repeats.ts';

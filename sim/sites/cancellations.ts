@@ -1,4 +1,4 @@
-import type { Outcome } from '../../node/core/interface/operation.ts';
+import type { Outcome } from '../../node/kernel/interface/operation.ts';
 import { Violation } from '../engine/checker.ts';
 import type { AcknowledgedTasks } from '../oracle/acknowledged-tasks.ts';
 

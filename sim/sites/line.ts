@@ -1,6 +1,6 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
 import type { SiteKey } from '../../node/core/model/sites/site.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Random } from '../engine/random.ts';
 import type { LinkTransport } from '../world/links.ts';
 import type { World } from '../world/world.ts';

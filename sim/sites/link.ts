@@ -1,5 +1,5 @@
 import { siteLimits } from '../../node/core/model/sites/limits.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { World } from '../world/world.ts';
 
 /** `up` is from a site to its home. */

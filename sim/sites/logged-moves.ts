@@ -1,5 +1,5 @@
-import type { Report } from '../../node/core/interface/effect.ts';
-import type { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
+import type { ClusterState } from '../../node/kernel/state/cluster-state.ts';
 
 /** What home's log says of a move. */
 export interface MoveEvent {

@@ -1,4 +1,4 @@
-import { fromBytes } from '../../node/core/primitives/text.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import { namesake } from '../checkers/anytime/sites/sites-checker.ts';
 import { MarkTable } from '../marks/table.ts';
 

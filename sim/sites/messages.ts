@@ -1,6 +1,6 @@
-import type { Results } from '../../node/core/interface/operation.ts';
-import { fromBytes } from '../../node/core/primitives/text.ts';
-import { dropsReportedMax } from '../../node/core/tasks/message-drops.ts';
+import { dropsReportedMax } from '../../node/agents/tasks/message-drops.ts';
+import type { Results } from '../../node/kernel/interface/operation.ts';
+import { fromBytes } from '../../node/lib/text.ts';
 import type { CounterState } from '../agents/counter.ts';
 import type { Derived } from '../agents/sent-task.ts';
 import { type Cause, Delivered } from '../checkers/eventually-delivered.ts';

@@ -1,7 +1,7 @@
-import type { Effect, Report } from '../../node/core/interface/effect.ts';
-import { fromBytes, fromJson } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
 import type { HomeFrame, SiteFrame } from '../../node/features/sites/link/frames.ts';
+import type { Effect, Report } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { fromBytes, fromJson } from '../../node/lib/text.ts';
 import { home, onEntry } from '../checkers/anytime/sites/sites-checker.ts';
 import type { SitesWorld } from './sites-world.ts';
 

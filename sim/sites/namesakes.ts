@@ -1,6 +1,6 @@
-import { toBytes } from '../../node/core/primitives/text.ts';
 import { declarationOf } from '../../node/core/state-machine/backup/restore-plan.ts';
-import { Checkpoint } from '../../node/core/wire/messages.ts';
+import { Checkpoint } from '../../node/kernel/wire/messages.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import type { IntentOnce } from '../checkers/anytime/sites/intent-once.ts';
 import { namesake, namesakeGroup } from '../checkers/anytime/sites/sites-checker.ts';
 import { backupOf } from '../clients/backup/backup-operator.ts';

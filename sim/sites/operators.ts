@@ -1,7 +1,7 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { Allowance } from '../../node/core/model/sites/allowance.ts';
 import { allowanceDefault, runtimes } from '../../node/core/model/sites/allowance.ts';
 import type { Order } from '../../node/core/model/sites/intent.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import { sourceOf } from '../agents/counter-code.ts';
 import { crews } from '../agents/crews.ts';
 import { constraintsOf } from '../agents/picky.ts';

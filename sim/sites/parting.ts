@@ -1,4 +1,4 @@
-import type { AgentView, Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import type { Parted } from '../checkers/anytime/sites/parted.ts';
 import { onEntry } from '../checkers/anytime/sites/sites-checker.ts';
 import { Violation } from '../engine/checker.ts';

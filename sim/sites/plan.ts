@@ -1,5 +1,5 @@
-import { defaultSettings, type Settings, timeoutProfiles } from '../../node/core/model/settings.ts';
-import type { TaskLimits } from '../../node/core/model/task-limits.ts';
+import type { TaskLimits } from '../../node/agents/model/task-limits.ts';
+import { defaultSettings, type Settings, timeoutProfiles } from '../../node/kernel/model/settings.ts';
 import type { TallySettings } from '../clients/tallies/tallies.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../faults/catalog.ts';

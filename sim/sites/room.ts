@@ -1,5 +1,5 @@
 import { majorityOf } from '../../consensus/quorum.ts';
-import type { Operation } from '../../node/core/interface/operation.ts';
+import type { Operation } from '../../node/kernel/interface/operation.ts';
 import type { Affinity } from '../../strategies/need.ts';
 import type { Needs } from '../agents/picky.ts';
 import { filler } from '../checkers/anytime/sites/sites-checker.ts';

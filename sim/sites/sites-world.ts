@@ -1,6 +1,6 @@
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { Allowance } from '../../node/core/model/sites/allowance.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';
 import { Violation } from '../engine/checker.ts';

@@ -1,11 +1,11 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { Event, ReturnCause } from '../../node/core/interface/event.ts';
-import { changeBetween } from '../../node/core/model/state-change.ts';
-import { isRollback, noWayBack, type VersionChange } from '../../node/core/model/version-change.ts';
-import type { Instant } from '../../node/core/node.ts';
-import { joined, noBytes } from '../../node/core/primitives/bytes.ts';
-import { reasonBytes, whyIn } from '../../node/core/primitives/text.ts';
-import { taskTimeMs, whyLate } from '../../node/core/tasks/task-time.ts';
+import { changeBetween } from '../../node/agents/model/state-change.ts';
+import { isRollback, noWayBack, type VersionChange } from '../../node/agents/model/version-change.ts';
+import { taskTimeMs, whyLate } from '../../node/agents/tasks/task-time.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { Event, ReturnCause } from '../../node/kernel/interface/event.ts';
+import { joined, noBytes } from '../../node/lib/bytes.ts';
+import { reasonBytes, whyIn } from '../../node/lib/text.ts';
+import type { Instant } from '../../node/node.ts';
 import type { Answer, Program, ProgramHost, Running } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 

@@ -1,7 +1,7 @@
-import type { Report } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
 import type { ProofKind, Proofs } from '../../node/core/model/access/proof.ts';
-import type { NodeId, Proof } from '../../node/core/wire/message.ts';
+import type { Report } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { NodeId, Proof } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Timeline } from '../engine/timeline.ts';
 import { signingKey } from './keys.ts';

@@ -1,18 +1,18 @@
-import { decode, encode } from '../../node/core/interface/codec.ts';
+import type { ReachFailure, Registrant } from '../../node/core/model/registrants/registrant.ts';
+import { decode, encode } from '../../node/kernel/interface/codec.ts';
 import {
   type Effect,
   type EffectOf,
   passesWrites,
   precedenceOf,
   type Write,
-} from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Operation } from '../../node/core/interface/operation.ts';
-import type { KeysInit } from '../../node/core/membership/key-rotation.ts';
-import type { ReachFailure, Registrant } from '../../node/core/model/registrants/registrant.ts';
-import type { Instant, NodeInit } from '../../node/core/node.ts';
-import type { Message, NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
+} from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Operation } from '../../node/kernel/interface/operation.ts';
+import type { KeysInit } from '../../node/kernel/membership/key-rotation.ts';
+import type { Message, NodeId, Profile, TraceContext } from '../../node/kernel/wire/message.ts';
 import { modules } from '../../node/modules.ts';
+import type { Instant, NodeInit } from '../../node/node.ts';
 import { Clock } from '../engine/clock.ts';
 import { type Disk, DiskDamaged, type Unsynced } from '../engine/disk.ts';
 import { Inbox } from '../engine/inbox.ts';

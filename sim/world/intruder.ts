@@ -1,7 +1,7 @@
-import type { Effect } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import { encodeOperation } from '../../node/core/interface/operation-codec.ts';
-import { type Instant, Node } from '../../node/core/node.ts';
+import type { Effect } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import { encodeOperation } from '../../node/kernel/interface/operation-codec.ts';
+import { type Instant, Node } from '../../node/node.ts';
 import { joinKeys } from './credentials.ts';
 
 const operation = encodeOperation({ type: 'rotateKey', kind: 'join', publicKey: joinKeys.wrong });

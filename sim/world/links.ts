@@ -1,5 +1,5 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
 
 /** The transport between a site and its home, as the machines at both ends use it. */
 export interface LinkTransport {

@@ -1,8 +1,8 @@
-import type { Effect } from '../../node/core/interface/effect.ts';
-import type { Event, EventOf } from '../../node/core/interface/event.ts';
-import { type Instant, Node, type NodeInit } from '../../node/core/node.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
-import type { NodeId } from '../../node/core/wire/message.ts';
+import type { Effect } from '../../node/kernel/interface/effect.ts';
+import type { Event, EventOf } from '../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { toBytes } from '../../node/lib/text.ts';
+import { type Instant, Node, type NodeInit } from '../../node/node.ts';
 
 /** The id of the task that a stolen node sends. No client has it. */
 export const forgedTask = 'forged';

@@ -1,7 +1,7 @@
-import type { EffectOf } from '../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import { Node } from '../../node/core/node.ts';
-import type { NodeId, Profile, TraceContext } from '../../node/core/wire/message.ts';
+import type { EffectOf } from '../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { NodeId, Profile, TraceContext } from '../../node/kernel/wire/message.ts';
+import { Node } from '../../node/node.ts';
 import { stepsAside } from '../../node/store/quarantine.ts';
 import { addressIndexOf, addressOf, profileOf } from '../engine/addresses.ts';
 import { type Observer, Violation, type WorldAct } from '../engine/checker.ts';

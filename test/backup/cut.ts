@@ -1,8 +1,8 @@
+import { StateBytes } from '../../node/agents/replication/state-bytes.ts';
 import { CheckpointBytes } from '../../node/core/backup/checkpoint-bytes.ts';
-import type { OperationOf } from '../../node/core/interface/operation.ts';
 import type { Cut } from '../../node/core/model/backup/cut.ts';
-import { StateBytes } from '../../node/core/replication/state-bytes.ts';
-import type { TaskResult } from '../../node/core/wire/message.ts';
+import type { OperationOf } from '../../node/kernel/interface/operation.ts';
+import type { TaskResult } from '../../node/kernel/wire/message.ts';
 
 /** The answers of a cluster whose agents have these states, and all these results. */
 export function cutOf(states: readonly Uint8Array[], results: TaskResult[] = [], missing: Cut['missing'] = []) {

@@ -6,12 +6,12 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { readBackup } from '../../node/backup/reader.ts';
 import { backupName } from '../../node/backup/stores/names.ts';
 import { summarizeBackup } from '../../node/backup/summary.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
 import type { BackupSchedule, ScheduledBackups } from '../../node/core/model/backup/schedule.ts';
-import { dueMsOf } from '../../node/runtime/backup/due-times.ts';
-import { createNodeBackups } from '../../node/runtime/backup/node-backups.ts';
-import { BackupsOnDemand } from '../../node/runtime/backup/on-demand.ts';
-import { type ScheduleHost, takeNextBackup } from '../../node/runtime/backup/scheduled-backup.ts';
+import { dueMsOf } from '../../node/host/backup/due-times.ts';
+import { createNodeBackups } from '../../node/host/backup/node-backups.ts';
+import { BackupsOnDemand } from '../../node/host/backup/on-demand.ts';
+import { type ScheduleHost, takeNextBackup } from '../../node/host/backup/scheduled-backup.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import { cutOf } from './cut.ts';
 
 const hour = 3_600_000;

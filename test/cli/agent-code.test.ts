@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { readDeclaration } from '../../node/cli/commands/declaration.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { largeCodeOf } from '../../node/core/model/flows/blob-references.ts';
-import { agentTypeView, agentView, rolloutView } from '../api/fake-node.ts';
+import { agentTypeView, agentView, rolloutView } from '../http/fake-node.ts';
 import { atNode } from './run.ts';
 
 const here = atNode();

@@ -6,7 +6,7 @@ import { Writable } from 'node:stream';
 import type { FastifyInstance } from 'fastify';
 import { afterAll, afterEach, beforeAll, beforeEach } from 'vitest';
 import { runCommandLine } from '../../node/cli/program.ts';
-import { FakeNode, makeToken, type ServeOptions } from '../api/fake-node.ts';
+import { FakeNode, makeToken, type ServeOptions } from '../http/fake-node.ts';
 
 /** A console that records its output. */
 export class Printed extends Writable {

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { connectEngine } from '../../docker/engine.ts';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { describeWithDocker } from '../docker-engine.ts';
-import { engineSocket, nodeImage } from '../runtime/containers/container-image.ts';
-import { processCounter } from '../runtime/process-agents.ts';
+import { engineSocket, nodeImage } from '../host/containers/container-image.ts';
+import { processCounter } from '../host/process-agents.ts';
 import { Testbed } from './harness/testbed.ts';
 
 interface TaskJson {

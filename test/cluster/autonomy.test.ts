@@ -2,8 +2,8 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { hostOf } from '../../docker/container.ts';
 import type { DockerFleet } from '../../docker/docker-fleet.ts';
 import { unlessStatus } from '../../docker/engine-api.ts';
-import type { agentJson } from '../../node/api/json/views.ts';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
+import type { agentJson } from '../../node/http/json/views.ts';
 import { describeWithDocker } from '../docker-engine.ts';
 import { Testbed } from './harness/testbed.ts';
 

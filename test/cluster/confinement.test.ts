@@ -8,10 +8,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ensureOwnBase } from '../../docker/base-image.ts';
 import { connectEngine } from '../../docker/engine.ts';
 import { connect } from '../../node/cli/library/connect.ts';
-import { firstAbi, landlockAbi } from '../../node/runtime/confinement/landlock.ts';
-import { openLibc } from '../../node/runtime/confinement/libc.ts';
+import { firstAbi, landlockAbi } from '../../node/host/confinement/landlock.ts';
+import { openLibc } from '../../node/host/confinement/libc.ts';
 import { describeWithDocker } from '../docker-engine.ts';
-import { buildImage, findPython, importPython } from '../python.ts';
 import {
   type Attempt,
   alsoInChild,
@@ -19,7 +18,8 @@ import {
   inJavaScript,
   inPython,
   type Outcomes,
-} from '../runtime/confinement/attempts.ts';
+} from '../host/confinement/attempts.ts';
+import { buildImage, findPython, importPython } from '../python.ts';
 import { Testbed } from './harness/testbed.ts';
 
 const python = findPython();

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { identityFileName, loadIdentity } from '../../node/runtime/network/identity.ts';
+import { identityFileName, loadIdentity } from '../../node/host/network/identity.ts';
 import { EngineImitation } from '../docker/engine-imitation.ts';
 import { freePorts } from '../ports.ts';
 import { damageStore, newNode, start, untilReady } from './harness/node-process.ts';

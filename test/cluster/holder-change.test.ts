@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, describe, expect, test } from 'vitest';
 import { connectEngine } from '../../docker/engine.ts';
 import { dockerAvailable } from '../docker-engine.ts';
-import { engineSocket, nodeImage } from '../runtime/containers/container-image.ts';
+import { engineSocket, nodeImage } from '../host/containers/container-image.ts';
 import { say, settled } from './harness/storm.ts';
 import { Testbed } from './harness/testbed.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { HistoryJson, MailboxJson, OutputJson } from '../../node/api/json/inspection-json.ts';
-import { processCounter } from '../runtime/process-agents.ts';
+import type { HistoryJson, MailboxJson, OutputJson } from '../../node/http/json/inspection-json.ts';
+import { processCounter } from '../host/process-agents.ts';
 import { Testbed } from './harness/testbed.ts';
 
 const diarySource = `

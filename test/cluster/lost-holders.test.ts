@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { agentJson } from '../../node/api/json/views.ts';
+import type { agentJson } from '../../node/http/json/views.ts';
 import { Testbed } from './harness/testbed.ts';
 
 type AgentJson = ReturnType<typeof agentJson>;

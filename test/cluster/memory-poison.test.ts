@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import type { agentTasksJson } from '../../node/api/json/views.ts';
+import type { agentTasksJson } from '../../node/http/json/views.ts';
 import { Testbed } from './harness/testbed.ts';
 
 /** Counts its tasks. One kind of task fills memory in a way that no limit of a thread stops. */

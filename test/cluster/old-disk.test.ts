@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { FleetNode } from '../../docker/fleet.ts';
 import { exitedEarly } from '../../node/cli/local-cluster/bring-up.ts';
-import { openStore } from '../../node/runtime/store/store.ts';
+import { openStore } from '../../node/host/store/store.ts';
 import { Testbed } from './harness/testbed.ts';
 
 interface EventJson {

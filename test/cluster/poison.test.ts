@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { agentTasksJson } from '../../node/api/json/views.ts';
-import { limits } from '../../node/core/model/settings.ts';
+import type { agentTasksJson } from '../../node/http/json/views.ts';
+import { limits } from '../../node/kernel/model/settings.ts';
 import { Testbed } from './harness/testbed.ts';
 
 /**

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import type { typeJson } from '../../node/api/routes/type-routes.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
+import type { typeJson } from '../../node/http/routes/type-routes.ts';
 import { Printed } from '../cli/run.ts';
 import { Testbed } from './harness/testbed.ts';
 

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { allRoutes } from '../../node/api/routes/all-routes.ts';
-import { readEnvironment } from '../../node/environment.ts';
+import { readEnvironment } from '../../node/config/environment.ts';
+import { allRoutes } from '../../node/http/routes/all-routes.ts';
 import { allOptions, chart, headerOf, plainManifests, render } from '../../scripts/manifests.ts';
 import { checkSchema } from './schema-check.ts';
 

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { readEnvironment } from '../../node/environment.ts';
-import { lastingExitCodes } from '../../node/failure-hold.ts';
+import { readEnvironment } from '../../node/config/environment.ts';
+import { lastingExitCodes } from '../../node/host/failure-hold.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');

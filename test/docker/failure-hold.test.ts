@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pino } from 'pino';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { FailureNote, holdAfterFailure } from '../../node/failure-hold.ts';
+import { FailureNote, holdAfterFailure } from '../../node/host/failure-hold.ts';
 
 const minuteMs = 60_000;
 

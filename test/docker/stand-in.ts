@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { formats } from '../../node/runtime/program.ts';
+import { formats } from '../../node/host/program.ts';
 
 /**
  * A program with only the outside of a node: environment, secrets, HTTP, SIGTERM, and connections to the other nodes.

@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
+import { readContainerSpec } from '../../node/agents/model/container-spec.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { readContainerSpec } from '../../node/core/model/container-spec.ts';
-import { createContainerRunner } from '../../node/runtime/containers/container-runner.ts';
+import { createContainerRunner } from '../../node/host/containers/container-runner.ts';
 import { describeWithDocker } from '../docker-engine.ts';
+import { engineSocket } from '../host/containers/container-image.ts';
+import { RunnerStage } from '../host/runner-stage.ts';
 import { buildImage, findPython, importPython } from '../python.ts';
-import { engineSocket } from '../runtime/containers/container-image.ts';
-import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const folder = fileURLToPath(new URL('../../examples/conversation-container', import.meta.url));
 const base = 'conclave-test-python:1';

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { createProcesses } from '../runtime/agents-kit.ts';
-import { RunnerStage } from '../runtime/runner-stage.ts';
+import { createProcesses } from '../host/agents-kit.ts';
+import { RunnerStage } from '../host/runner-stage.ts';
 
 const folder = fileURLToPath(new URL('../../examples/conversation', import.meta.url));
 

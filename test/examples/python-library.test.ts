@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { packPython } from '../../node/cli/packaging/python-pack.ts';
+import { createConfinement, createProcesses } from '../host/agents-kit.ts';
+import { RunnerStage } from '../host/runner-stage.ts';
 import { findPython } from '../python.ts';
-import { createConfinement, createProcesses } from '../runtime/agents-kit.ts';
-import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const python = findPython();
 const library = new URL('../../examples/trading-python/conclave_agent.py', import.meta.url);

@@ -2,16 +2,16 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { AgentState } from '../../node/core/hosting/agent-state.ts';
-import { lengthOfChunks, StateChunks } from '../../node/core/hosting/state-chunks.ts';
-import { whatIsTooLarge } from '../../node/core/hosting/state-size.ts';
-import { defaultSettings } from '../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
-import { type ProcessLimits } from '../../node/runtime/processes/process-runner.ts';
-import type { StartedInstance } from '../../node/runtime/runner/ports.ts';
+import { AgentState } from '../../node/agents/hosting/agent-state.ts';
+import { lengthOfChunks, StateChunks } from '../../node/agents/hosting/state-chunks.ts';
+import { whatIsTooLarge } from '../../node/agents/hosting/state-size.ts';
+import { type ProcessLimits } from '../../node/host/processes/process-runner.ts';
+import type { StartedInstance } from '../../node/host/runner/ports.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
+import { createProcesses } from '../host/agents-kit.ts';
+import { byType, type OrderedRunner, ordering } from '../host/runner-stage.ts';
 import { findPython } from '../python.ts';
-import { createProcesses } from '../runtime/agents-kit.ts';
-import { byType, type OrderedRunner, ordering } from '../runtime/runner-stage.ts';
 
 const python = findPython();
 const copyIn = (example: string) =>

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
+import { createProcesses } from '../host/agents-kit.ts';
+import { RunnerStage } from '../host/runner-stage.ts';
 import { findPython } from '../python.ts';
-import { createProcesses } from '../runtime/agents-kit.ts';
-import { RunnerStage } from '../runtime/runner-stage.ts';
 
 const protocol = fileURLToPath(new URL('../../examples/trading-python/conclave_agent.py', import.meta.url));
 const python = findPython();

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import trading, { type Book } from '../../examples/trading/agent.ts';
-import type { AgentContext, TaskContext } from '../../node/runtime/agent-api/agent.ts';
+import type { AgentContext, TaskContext } from '../../node/host/agent-api/agent.ts';
 
 /** A row of the input: a task for the agent, unchanged. */
 export interface Tick {

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import trading, { type Book, type Quote } from '../../examples/trading/agent.ts';
-import { TaskRefused, type TestedAgent, testAgent } from '../../node/runtime/tested-agent.ts';
+import { TaskRefused, type TestedAgent, testAgent } from '../../node/host/tested-agent.ts';
 
 describe('a desk of the trading agent', () => {
   let desk: TestedAgent<Book, unknown, Quote>;

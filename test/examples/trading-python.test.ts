@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
+import { createProcesses } from '../host/agents-kit.ts';
+import { bytes, RunnerStage } from '../host/runner-stage.ts';
 import { findPython } from '../python.ts';
-import { createProcesses } from '../runtime/agents-kit.ts';
-import { bytes, RunnerStage } from '../runtime/runner-stage.ts';
 import { bookAfter, differences, expectedStatistics, readTicks } from './reference.ts';
 
 const folder = fileURLToPath(new URL('../../examples/trading-python', import.meta.url));

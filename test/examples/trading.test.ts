@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { describe, expect, test } from 'vitest';
 import trading from '../../examples/trading/agent.ts';
-import { createWorkerRunner } from '../../node/runtime/threads/worker-runner.ts';
-import { byType, type OrderedRunner, ordering } from '../runtime/runner-stage.ts';
+import { createWorkerRunner } from '../../node/host/threads/worker-runner.ts';
+import { byType, type OrderedRunner, ordering } from '../host/runner-stage.ts';
 import { stateAfter } from '../state-after.ts';
 import { bookAfter, differences, expectedStatistics, readTicks, type Tick, taskContext } from './reference.ts';
 
@@ -152,7 +152,7 @@ test('the deployed trading agent ends in the same state in its own thread, after
       },
       agentFailed: ({ epoch, reason }) => reject(new Error(`epoch ${epoch}: ${reason}`)),
     });
-    const workerUrl = new URL('../../node/runtime/threads/worker.ts', import.meta.url);
+    const workerUrl = new URL('../../node/host/threads/worker.ts', import.meta.url);
     const runner: OrderedRunner = ordering(createWorkerRunner({ workerUrl, directory, onReport }));
     runner.start({ ...agent, epoch: 1, state: undefined });
   }).finally(() => rm(directory, { recursive: true, force: true }));

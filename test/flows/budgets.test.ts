@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
-import { toBytes } from '../../node/core/primitives/text.ts';
 import type { ModelCall, Verdict } from '../../node/flows/model/model-call.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import { type FlowOptions, flow, type Run } from '../../sdk/flow/flow.ts';
 import permitJournals from './permit-journals.json' with { type: 'json' };
 import { SmallCluster } from './small-cluster.ts';

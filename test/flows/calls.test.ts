@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { runJson } from '../../node/api/json/run-json.ts';
 import { runSpanMs } from '../../node/cli/output/run-text.ts';
+import { runJson } from '../../node/http/json/run-json.ts';
 import { flow, type Run, type StepContext } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { Journal } from '../../node/flows/journal/journal.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 

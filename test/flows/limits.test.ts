@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { messageId } from '../../node/core/model/task-id.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
+import { messageId } from '../../node/agents/model/task-id.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import { flow, type Run } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 

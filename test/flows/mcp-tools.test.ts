@@ -6,8 +6,8 @@ import { createMcpHandler, McpServer } from '@modelcontextprotocol/server';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { startMockProvider } from '../../examples/mock-provider/provider.ts';
-import { FakeNode } from '../api/fake-node.ts';
-import { hostFlows } from '../api/flows/flow-node.ts';
+import { FakeNode } from '../http/fake-node.ts';
+import { hostFlows } from '../http/flows/flow-node.ts';
 
 /** A server with one tool that reads and one that changes something. Returns its address. */
 async function startShop(calls: string[]): Promise<string> {

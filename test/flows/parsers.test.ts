@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { manifestIn, whatIsWrongWithManifest } from '../../node/flows/model/manifest.ts';
-import { readReport } from '../../node/runtime/flows/reports.ts';
+import { readReport } from '../../node/host/flows/reports.ts';
 import { msOf } from '../../sdk/flow/duration.ts';
 import { nextTry } from '../../sdk/flow/failures.ts';
 

@@ -1,10 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { toBytes } from '../../node/core/primitives/text.ts';
 import { blobLimits } from '../../node/flows/blobs/protocol.ts';
 import type { Blobs } from '../../node/flows/model/value.ts';
-import type { ProcessEvents } from '../../node/runtime/flows/executor-processes.ts';
-import { ProcessExecutor } from '../../node/runtime/flows/process-executor.ts';
+import type { ProcessEvents } from '../../node/host/flows/executor-processes.ts';
+import { ProcessExecutor } from '../../node/host/flows/process-executor.ts';
+import { toBytes } from '../../node/lib/text.ts';
 
 /** An executor whose process reads its input only when the test says so. */
 async function stage(put: Blobs['put'] = undefined as never) {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../node/core/model/errors.ts';
 import { FlowService } from '../../node/flows/service/flow-service.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../node/kernel/model/errors.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseExactly } from '../../node/core/primitives/exact-json.ts';
-import { whyNotJson } from '../../node/core/primitives/plain-json.ts';
-import { toBytes } from '../../node/core/primitives/text.ts';
 import { whyRounded } from '../../node/flows/model/value.ts';
+import { parseExactly } from '../../node/lib/exact-json.ts';
+import { whyNotJson } from '../../node/lib/plain-json.ts';
+import { toBytes } from '../../node/lib/text.ts';
 import { flow, type Run } from '../../sdk/flow/flow.ts';
 import { strictJson } from '../../sdk/flow/json.ts';
 import { SmallCluster } from './small-cluster.ts';

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../node/core/model/errors.ts';
-import { limits } from '../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../node/core/primitives/text.ts';
 import { flowLimits } from '../../node/flows/model/limits.ts';
 import type { RunDetail } from '../../node/flows/model/views.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../node/kernel/model/errors.ts';
+import { limits } from '../../node/kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { flow, type Run } from '../../sdk/flow/flow.ts';
 import { SmallCluster } from './small-cluster.ts';
 

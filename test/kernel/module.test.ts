@@ -1,17 +1,17 @@
 import { Type } from 'typebox';
 import { describe, expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
-import { errors } from '../../node/core/model/errors.ts';
-import { Operations } from '../../node/core/requests/operation-table.ts';
-import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
-import type { Draft } from '../../node/core/state-machine/command.ts';
-import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
 import { kv } from '../../node/features/kv/module.ts';
 import { tokens } from '../../node/features/tokens/module.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import { errors } from '../../node/kernel/model/errors.ts';
 import { type Kernel, RunningModules } from '../../node/kernel/module.ts';
 import { defineOperation } from '../../node/kernel/operation.ts';
 import { type AnyModule, Registry } from '../../node/kernel/registry.ts';
+import { Operations } from '../../node/kernel/rpc/operation-table.ts';
 import { bytes, Id, optional, whole } from '../../node/kernel/schema.ts';
+import { ClusterState } from '../../node/kernel/state/cluster-state.ts';
+import type { Draft } from '../../node/kernel/state/command.ts';
+import { encodeState, loadState } from '../../node/kernel/state/state-snapshot.ts';
 
 const start = () => ({ handle: {} });
 const output = Type.Object({});

@@ -9,9 +9,9 @@ import { join, resolve } from 'node:path';
 import { brotliCompressSync } from 'node:zlib';
 import { nodeCodeSource } from '../../node/core/model/flows/node-code.ts';
 import { allowanceDefault } from '../../node/core/model/sites/allowance.ts';
-import type { Applied } from '../../node/core/state-machine/applied.ts';
-import type { Command, Draft } from '../../node/core/state-machine/command.ts';
-import { Log } from '../core/state-machine/rollout-log.ts';
+import type { Applied } from '../../node/kernel/state/applied.ts';
+import type { Command, Draft } from '../../node/kernel/state/command.ts';
+import { Log } from '../agents/registry/rollout-log.ts';
 
 /** `commands`: the data of the entries from index 1 on. `snapshot`: its bytes as Latin-1. */
 export type OldLogs = Record<string, { commands: string[]; snapshot: string }>;
@@ -192,7 +192,7 @@ const stories: Record<string, [version: number, tell: (log: Log) => void]> = {
   ],
 };
 
-const ofRelease = (file: string) => import(join(resolve(process.argv[2] ?? ''), 'node/core/state-machine', file));
+const ofRelease = (file: string) => import(join(resolve(process.argv[2] ?? ''), 'node/agents/registry', file));
 const { ClusterState } = await ofRelease('cluster-state.ts');
 const { applyOnce } = await ofRelease('apply-once.ts');
 const { encodeCommand } = await ofRelease('command.ts');

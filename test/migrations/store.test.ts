@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { expect, test } from 'vitest';
-import { openStore } from '../../node/runtime/store/store.ts';
+import { openStore } from '../../node/host/store/store.ts';
 import { headKey } from '../../node/store/ledger.ts';
 import { recordVersion } from '../../node/store/record.ts';
 

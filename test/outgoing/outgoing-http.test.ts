@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { makeSelfSigned } from '../../node/api/self-signed.ts';
+import { makeSelfSigned } from '../../node/http/self-signed.ts';
 import { OutgoingHttp } from '../../node/outgoing/outgoing-http.ts';
 import { startForwardProxy } from '../forward-proxy.ts';
+import { startProxy } from '../host/sites/tunnel-proxy.ts';
 import { freePorts } from '../ports.ts';
-import { startProxy } from '../runtime/sites/tunnel-proxy.ts';
 
 const certificate = await makeSelfSigned(['models.test']);
 const server = createServer(certificate, async (request, response) => response.end(`got ${await text(request)}`));

@@ -1,7 +1,7 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { closedNumber, instanceName } from '../../node/core/model/branch.ts';
+import { closedNumber, instanceName } from '../../node/agents/model/branch.ts';
 import { inspect } from '../../node/recover/inspection.ts';
 import { highestEpoch } from '../../node/recover/survivor.ts';
 import { commandFor, fill, recordsOf, recoverFrom, remains, removeMachines } from './machines.ts';

@@ -5,18 +5,18 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id';
 import { encodeConfiguration } from '../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
 import { Raft } from '../../consensus/raft.ts';
-import type { Write } from '../../node/core/interface/effect.ts';
-import { LogRecords } from '../../node/core/log/log-records.ts';
-import { keys, writeEntry, writeHolder, writeJson } from '../../node/core/log/records.ts';
-import { restore } from '../../node/core/replication/restored.ts';
-import { apply } from '../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
-import { decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
-import { encodeState } from '../../node/core/state-machine/state-snapshot.ts';
+import { restore } from '../../node/agents/replication/restored.ts';
+import { loadIdentity } from '../../node/host/network/identity.ts';
+import { openStore } from '../../node/host/store/store.ts';
+import type { Write } from '../../node/kernel/interface/effect.ts';
+import { LogRecords } from '../../node/kernel/log/log-records.ts';
+import { keys, writeEntry, writeHolder, writeJson } from '../../node/kernel/log/records.ts';
+import { apply } from '../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../node/kernel/state/cluster-state.ts';
+import { decodeCommand, encodeCommand } from '../../node/kernel/state/command.ts';
+import { encodeState } from '../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../node/modules.ts';
 import { type RecoveryOptions, recover } from '../../node/recover/disaster-recovery.ts';
-import { loadIdentity } from '../../node/runtime/network/identity.ts';
-import { openStore } from '../../node/runtime/store/store.ts';
 
 const made: string[] = [];
 

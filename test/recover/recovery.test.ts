@@ -4,22 +4,22 @@ import { peerIdFromPrivateKey } from '@libp2p/peer-id';
 import { afterEach, describe, expect, test } from 'vitest';
 import { encodeConfiguration } from '../../consensus/configuration.ts';
 import { entryKinds } from '../../consensus/entry.ts';
-import { keys, writeEntry } from '../../node/core/log/records.ts';
-import { type AgentLoss, restoredAtIndexOf } from '../../node/core/model/agent-loss.ts';
+import { type AgentLoss, restoredAtIndexOf } from '../../node/agents/model/agent-loss.ts';
+import { restore } from '../../node/agents/replication/restored.ts';
+import { senderOf } from '../../node/agents/tasks/mail.ts';
 import { indexAfterBackup } from '../../node/core/model/backup/restore.ts';
-import { restore } from '../../node/core/replication/restored.ts';
-import { apply } from '../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../node/core/state-machine/cluster-state.ts';
-import { type Command, decodeCommand, encodeCommand } from '../../node/core/state-machine/command.ts';
-import { encodeState, loadState } from '../../node/core/state-machine/state-snapshot.ts';
-import { senderOf } from '../../node/core/tasks/mail.ts';
+import { loadIdentity } from '../../node/host/network/identity.ts';
+import { openStore } from '../../node/host/store/store.ts';
+import { keys, writeEntry } from '../../node/kernel/log/records.ts';
+import { apply } from '../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../node/kernel/state/cluster-state.ts';
+import { type Command, decodeCommand, encodeCommand } from '../../node/kernel/state/command.ts';
+import { encodeState, loadState } from '../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../node/modules.ts';
 import { inspect } from '../../node/recover/inspection.ts';
 import { type Recovery } from '../../node/recover/recovery-plan.ts';
 import { salvage } from '../../node/recover/snapshots.ts';
 import { stateAfter } from '../../node/recover/survivor.ts';
-import { loadIdentity } from '../../node/runtime/network/identity.ts';
-import { openStore } from '../../node/runtime/store/store.ts';
 import {
   agent,
   commandFor,

@@ -1,5 +1,5 @@
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Operation, Outcome } from '../../node/core/interface/operation.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import { awaitSettled } from '../../sim/checkers/eventually-settled.ts';
 import type { Workload, WorkloadSettings } from '../../sim/clients/workload.ts';
 import { Violation } from '../../sim/engine/checker.ts';

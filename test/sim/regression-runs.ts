@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { limits } from '../../node/core/model/settings.ts';
+import { limits } from '../../node/kernel/model/settings.ts';
 import { runConsensusPlan } from '../../sim/consensus/run.ts';
 import type { Plan } from '../../sim/faults/plan.ts';
 import { runFlowsPlan, runPlan } from '../../sim/run/run.ts';

@@ -1,7 +1,7 @@
-import type { Effect } from '../../node/core/interface/effect.ts';
-import type { Event } from '../../node/core/interface/event.ts';
-import type { Instant, NodeInit } from '../../node/core/node.ts';
-import type { Message, NodeId } from '../../node/core/wire/message.ts';
+import type { Effect } from '../../node/kernel/interface/effect.ts';
+import type { Event } from '../../node/kernel/interface/event.ts';
+import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
+import type { Instant, NodeInit } from '../../node/node.ts';
 import type { SimNode } from '../../sim/world/host.ts';
 import { World, type WorldOptions } from '../../sim/world/world.ts';
 

@@ -1,5 +1,5 @@
-import type { Operation, Outcome, Results } from '../../node/core/interface/operation.ts';
 import type { Allowance } from '../../node/core/model/sites/allowance.ts';
+import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';
 import { createClusters, type NamedSimulation } from '../../sim/run/sites/clusters.ts';

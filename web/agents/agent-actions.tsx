@@ -1,4 +1,4 @@
-import { lossesOf, lossesText, type UnfinishedWork } from '../../node/core/primitives/loss-text.ts';
+import { lossesOf, lossesText, type UnfinishedWork } from '../../node/lib/loss-text.ts';
 import { pause } from '../../sdk/client/connection.ts';
 import { goTo, linkTo } from '../client/address.ts';
 import type { Agent } from '../client/answers.ts';

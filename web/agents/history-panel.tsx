@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { HistoryJson } from '../../node/api/json/inspection-json.ts';
+import type { HistoryJson } from '../../node/http/json/inspection-json.ts';
 import { agentPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Answered } from '../parts/answered.tsx';

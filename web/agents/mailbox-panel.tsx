@@ -1,4 +1,4 @@
-import type { MailboxJson } from '../../node/api/json/inspection-json.ts';
+import type { MailboxJson } from '../../node/http/json/inspection-json.ts';
 import { linkTo } from '../client/address.ts';
 import { agentPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';

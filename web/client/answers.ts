@@ -1,5 +1,6 @@
 // The answers of the HTTP API, as the schemas of the node describe them.
 import type { Static } from 'typebox';
+import type { HomeAnswer, SiteAnswer } from '../../node/features/sites/http/site-json.ts';
 import type {
   AgentAnswer,
   DecisionAnswer,
@@ -7,9 +8,9 @@ import type {
   NodeAnswer,
   StateAnswer,
   TasksAnswer,
-} from '../../node/api/json/answers.ts';
-import type { PlanAnswer, PlanBody } from '../../node/api/json/plan-json.ts';
-import type { ChartRow, RunChartAnswer } from '../../node/api/json/run-chart-json.ts';
+} from '../../node/http/json/answers.ts';
+import type { PlanAnswer, PlanBody } from '../../node/http/json/plan-json.ts';
+import type { ChartRow, RunChartAnswer } from '../../node/http/json/run-chart-json.ts';
 import type {
   ApprovalsAnswer,
   FlowAnswer,
@@ -17,10 +18,9 @@ import type {
   RunDetailAnswer,
   RunEventAnswer,
   RunsAnswer,
-} from '../../node/api/json/run-json.ts';
-import type { ExplanationAnswer } from '../../node/api/routes/explain-routes.ts';
-import type { SummaryAnswer } from '../../node/api/routes/summary-routes.ts';
-import type { HomeAnswer, SiteAnswer } from '../../node/features/sites/http/site-json.ts';
+} from '../../node/http/json/run-json.ts';
+import type { ExplanationAnswer } from '../../node/http/routes/explain-routes.ts';
+import type { SummaryAnswer } from '../../node/http/routes/summary-routes.ts';
 
 export type Agent = Static<typeof AgentAnswer>;
 export type AgentState = Static<typeof StateAnswer>;

@@ -1,4 +1,4 @@
-import type { EventCode } from '../../node/core/model/event-codes.ts';
+import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import type { EventKind, TimelineEvent } from '../../timeline/model/history.ts';
 import type { ClusterEvent } from '../client/answers.ts';
 import type { NodeNames } from './node-names.ts';

@@ -1,4 +1,4 @@
-import type { EventCode } from '../../node/core/model/event-codes.ts';
+import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import type { Move, Span, SpanKind } from '../../timeline/model/history.ts';
 import type { ClusterNode } from '../client/answers.ts';
 import { Absences } from './absences.ts';

@@ -1,4 +1,4 @@
-import type { EventCode } from '../../node/core/model/event-codes.ts';
+import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import { type Mark, textIn, textsIn } from './marks.ts';
 import type { NodeNames } from './node-names.ts';
 

@@ -1,6 +1,6 @@
-import { limits, logVersion } from '../../../node/core/model/settings.ts';
-import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import type { NodeId, Profile } from '../../../node/core/wire/message.ts';
+import { limits, logVersion } from '../../../node/kernel/model/settings.ts';
+import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { NodeId, Profile } from '../../../node/kernel/wire/message.ts';
 
 export const profileOf = (name: string): Profile => ({
   name,

@@ -1,16 +1,16 @@
 import { isRaftMessage } from '../../../consensus/message.ts';
-import type { Context } from '../../../node/core/interface/context.ts';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import { Outbox } from '../../../node/core/interface/outbox.ts';
-import { Decisions } from '../../../node/core/log/decisions.ts';
-import { readLog } from '../../../node/core/log/log-records.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
-import { Node } from '../../../node/core/node.ts';
-import { toBytes, toJson } from '../../../node/core/primitives/text.ts';
+import type { Store } from '../../../node/host/runner/ports.ts';
+import type { Context } from '../../../node/kernel/interface/context.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import { Outbox } from '../../../node/kernel/interface/outbox.ts';
+import { Decisions } from '../../../node/kernel/log/decisions.ts';
+import { readLog } from '../../../node/kernel/log/log-records.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { toBytes, toJson } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
-import type { Store } from '../../../node/runtime/runner/ports.ts';
+import { Node } from '../../../node/node.ts';
 import { idOf, profileOf } from './full-state.ts';
 import type { Turns } from './turns.ts';
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { defaultSettings, limits } from '../../../node/core/model/settings.ts';
-import { openStore } from '../../../node/runtime/store/store.ts';
+import { openStore } from '../../../node/host/store/store.ts';
+import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import type { Bench, Figure } from '../../figure.ts';
 import { rounded } from '../../sample.ts';
 import { fillState } from './full-state.ts';

@@ -1,6 +1,6 @@
 import { type Fleet, FleetError, isRemoved } from '../../../docker/fleet.ts';
-import type { nodeJson } from '../../api/json/views.ts';
-import type { wireVersion } from '../../core/interface/codec.ts';
+import type { nodeJson } from '../../http/json/views.ts';
+import type { wireVersion } from '../../kernel/interface/codec.ts';
 import { unannouncedProtocol } from '../../migrations/cli/earlier-releases.ts';
 import { openRequest, readText } from '../local-cluster/http-request.ts';
 

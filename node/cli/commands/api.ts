@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type * as Api from '../../api/routes/all-routes.ts';
+import type * as Api from '../../http/routes/all-routes.ts';
 import type { Session } from '../client/session.ts';
 import { codesText, isNamed, namesIn, objectText, overviewText, routesIn, routeText } from '../output/api-text.ts';
 import { UsageError } from '../output/command-error.ts';

@@ -1,5 +1,5 @@
-import type { ConstraintsBody } from '../../api/json/constraints-json.ts';
-import type { groupJson } from '../../api/routes/group-routes.ts';
+import type { ConstraintsBody } from '../../http/json/constraints-json.ts';
+import type { groupJson } from '../../http/routes/group-routes.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Declaration, DeclaredGroup } from './declaration.ts';
 

@@ -2,8 +2,8 @@ import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { isPair, isScalar, parseDocument, visit } from 'yaml';
-import type { ConstraintsBody } from '../../api/json/constraints-json.ts';
-import { fileText, isGarbled, withLineFeeds } from '../../core/primitives/file-text.ts';
+import type { ConstraintsBody } from '../../http/json/constraints-json.ts';
+import { fileText, isGarbled, withLineFeeds } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { typePattern } from '../packaging/bundle.ts';
 

@@ -1,4 +1,4 @@
-import { type Losses, lossesOf, lossesText, noWork, type UnfinishedWork } from '../../core/primitives/loss-text.ts';
+import { type Losses, lossesOf, lossesText, noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import { CallRefused } from '../output/command-error.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { nodeDrainJson } from '../../api/json/views.ts';
+import type { nodeDrainJson } from '../../http/json/views.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';

@@ -1,5 +1,5 @@
-import type { reportJson } from '../../api/json/report-json.ts';
-import type { EventLevel } from '../../core/model/event-codes.ts';
+import type { reportJson } from '../../http/json/report-json.ts';
+import type { EventLevel } from '../../kernel/model/event-codes.ts';
 import type { Client } from '../client/client.ts';
 import { type Console, colors } from '../output/output.ts';
 import { printable } from '../output/printable.ts';

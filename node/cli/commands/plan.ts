@@ -1,7 +1,7 @@
 import { readFile, stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import { fileText } from '../../core/primitives/file-text.ts';
+import { fileText } from '../../lib/file-text.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
 import { type DeployOptions, deploymentOf, withDeployOptions } from '../options/deploy-options.ts';

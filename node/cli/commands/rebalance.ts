@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import type { RebalanceJson } from '../../api/routes/rebalance-routes.ts';
+import type { RebalanceJson } from '../../http/routes/rebalance-routes.ts';
 import type { Session } from '../client/session.ts';
 import { print } from '../output/output.ts';
 

@@ -1,7 +1,7 @@
-import type { FullAgent, nodeJson, statusJson } from '../../api/json/views.ts';
 import type { windDown } from '../../core/model/flows/node-code.ts';
 import { siteAgentLines } from '../../features/sites/cli/site-agent-text.ts';
 import { homeLineText } from '../../features/sites/cli/site-text.ts';
+import type { FullAgent, nodeJson, statusJson } from '../../http/json/views.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { confinementOf } from '../output/confinement-text.ts';
 import { decisionLines } from '../output/decision-lines.ts';

@@ -4,7 +4,7 @@ import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
 import { FleetError, type FleetNode, type OnProgress } from '../../../docker/fleet.ts';
 import { joinAddressText } from '../../../docker/join-address.ts';
 import { readNote } from '../../../docker/program.ts';
-import type { InvitationContent } from '../../core/primitives/invitation-text.ts';
+import type { InvitationContent } from '../../lib/invitation-text.ts';
 import { checkProtocolOf } from '../client/greeting.ts';
 import { trustMembers } from '../client/member-trust.ts';
 import { type BringUpOptions, type BroughtUp, bringUp } from '../local-cluster/bring-up.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import type { typeJson } from '../../api/routes/type-routes.ts';
 import { atOption, upgradeAt } from '../../features/sites/cli/intents.ts';
+import type { typeJson } from '../../http/routes/type-routes.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';

@@ -12,9 +12,9 @@ import {
   type OnProgress,
 } from '../../../docker/fleet.ts';
 import { agentVariablesName } from '../../../docker/node-settings.ts';
-import type { StatusView } from '../../core/interface/operation.ts';
-import { fileText, withLineFeeds } from '../../core/primitives/file-text.ts';
 import { gatewayBypassIn } from '../../features/gateway/settings.ts';
+import type { StatusView } from '../../kernel/interface/operation.ts';
+import { fileText, withLineFeeds } from '../../lib/file-text.ts';
 import type { Home, HomeNote } from './home.ts';
 import { claimHome } from './home-claim.ts';
 import { checkJoinKey, refreshNetworkKey } from './home-keys.ts';

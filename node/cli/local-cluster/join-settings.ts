@@ -4,7 +4,7 @@ import { type Fleet, FleetError, type JoinAddress, type UpResult } from '../../.
 import { isPortTaken } from '../../../docker/host-port.ts';
 import { boundHostOf, hasOtherSettings, joinAddressText, joinPortDefault } from '../../../docker/join-address.ts';
 import { rollingAdvice } from '../../../docker/kept-settings.ts';
-import { addressText, endpointOf } from '../../core/primitives/invitation-text.ts';
+import { addressText, endpointOf } from '../../lib/invitation-text.ts';
 import type { Home } from './home.ts';
 
 const connectMsMax = 3_000;

@@ -1,7 +1,7 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
-import { fileText } from '../../core/primitives/file-text.ts';
+import { fileText } from '../../lib/file-text.ts';
 
 /** What the user gave to check the certificates of nodes. */
 export interface GivenTrust {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { ConstraintsBody } from '../../api/json/constraints-json.ts';
+import type { ConstraintsBody } from '../../http/json/constraints-json.ts';
 import { UsageError } from '../output/command-error.ts';
 import { whole } from './whole-number.ts';
 

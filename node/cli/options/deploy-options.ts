@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Isolation, Partition } from '../../core/model/agent-spec.ts';
+import type { Isolation, Partition } from '../../agents/model/agent-spec.ts';
 import type { Client } from '../client/client.ts';
 import { type Module, readModule } from '../packaging/bundle.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';

@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import type { Readable } from 'node:stream';
-import { fileText } from '../../core/primitives/file-text.ts';
-import { InvitationUnreadable, invitationLengthMax } from '../../core/primitives/invitation-text.ts';
+import { fileText } from '../../lib/file-text.ts';
+import { InvitationUnreadable, invitationLengthMax } from '../../lib/invitation-text.ts';
 import { UsageError } from '../output/command-error.ts';
 
 /**

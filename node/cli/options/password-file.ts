@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { fileText, isGarbled } from '../../core/primitives/file-text.ts';
+import { fileText, isGarbled } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 
 /** Reads a password as an editor or a shell saved it. Throws `UsageError`, which has nothing of the file's content. */

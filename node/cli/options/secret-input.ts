@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { FleetError } from '../../../docker/fleet.ts';
-import { fileText, isGarbled } from '../../core/primitives/file-text.ts';
+import { fileText, isGarbled } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { type Console, exitCodes } from '../output/output.ts';
 

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
 import type * as Simulator from '../../../sim/main.ts';
-import { fileText, isGarbled, withLineFeeds } from '../../core/primitives/file-text.ts';
+import { fileText, isGarbled, withLineFeeds } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { quoted } from '../output/shell-word.ts';
 import { similarName } from '../output/similar-name.ts';

@@ -1,5 +1,5 @@
 import { Help } from 'commander';
-import type { describeApi } from '../../api/routes/all-routes.ts';
+import type { describeApi } from '../../http/routes/all-routes.ts';
 
 type Document = ReturnType<typeof describeApi>;
 

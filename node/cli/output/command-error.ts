@@ -1,4 +1,4 @@
-import type { ErrorBody } from '../../core/model/errors.ts';
+import type { ErrorBody } from '../../kernel/model/errors.ts';
 
 /** Thrown when the cluster refused a request, with the cluster's own error. */
 export class CallRefused extends Error {

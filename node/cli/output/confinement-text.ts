@@ -1,4 +1,4 @@
-import type { nodeJson } from '../../api/json/views.ts';
+import type { nodeJson } from '../../http/json/views.ts';
 import { namesText } from './program-text.ts';
 
 export interface ConfinementReport {

@@ -1,4 +1,4 @@
-import type { agentJson } from '../../api/json/views.ts';
+import type { agentJson } from '../../http/json/views.ts';
 
 export type DecisionJson = NonNullable<ReturnType<typeof agentJson>['decision']>;
 

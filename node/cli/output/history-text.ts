@@ -1,5 +1,5 @@
-import type { HistoryJson } from '../../api/json/inspection-json.ts';
-import { type Difference, differencesBetween } from '../../core/primitives/json-differences.ts';
+import type { HistoryJson } from '../../http/json/inspection-json.ts';
+import { type Difference, differencesBetween } from '../../lib/json-differences.ts';
 import { bytesText, colors } from './output.ts';
 import { printable } from './printable.ts';
 

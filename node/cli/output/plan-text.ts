@@ -1,4 +1,4 @@
-import type { planJson } from '../../api/json/plan-json.ts';
+import type { planJson } from '../../http/json/plan-json.ts';
 import { bytesText, colors, plural, tableOf } from './output.ts';
 import { printable } from './printable.ts';
 

@@ -1,5 +1,5 @@
-import type { ChartRow, RunChartAnswer } from '../../api/json/run-chart-json.ts';
-import type { RunAnswer, RunEventAnswer } from '../../api/json/run-json.ts';
+import type { ChartRow, RunChartAnswer } from '../../http/json/run-chart-json.ts';
+import type { RunAnswer, RunEventAnswer } from '../../http/json/run-json.ts';
 import { colors } from './output.ts';
 import { printable, printableJson } from './printable.ts';
 import { clipped, columnsOf } from './terminal-text.ts';

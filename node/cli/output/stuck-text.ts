@@ -1,4 +1,4 @@
-import type { agentJson } from '../../api/json/views.ts';
+import type { agentJson } from '../../http/json/views.ts';
 
 /** Explains why an agent cannot recover automatically, what is left of it, and what an operator can do. */
 export function stuckText(agent: string, stuck: ReturnType<typeof agentJson>['stuck']): string {

@@ -2,7 +2,7 @@ import { existsSync, statSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
-import { fileText } from '../../core/primitives/file-text.ts';
+import { fileText } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Console } from '../output/output.ts';
 import { bundleTarget } from './bundle-target.ts';

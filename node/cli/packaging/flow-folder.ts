@@ -1,8 +1,8 @@
 import { existsSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileText } from '../../core/primitives/file-text.ts';
 import type { Code } from '../../flows/model/manifest.ts';
+import { fileText } from '../../lib/file-text.ts';
 import { pythonFile } from './python-pack.ts';
 
 /** A folder whose code defines flows. */

@@ -1,8 +1,8 @@
 import type { BuildResult } from 'esbuild';
-import type { FlowsBody, FlowsDeployed } from '../../api/routes/flows/deploy-routes.ts';
 import { flowLimits } from '../../flows/model/limits.ts';
 import { type Code, type FlowSpec, whatIsWrongWithManifest } from '../../flows/model/manifest.ts';
 import { whatIsWrongWithSchedule } from '../../flows/model/schedule.ts';
+import type { FlowsBody, FlowsDeployed } from '../../http/routes/flows/deploy-routes.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import { UsageError } from '../output/command-error.ts';

@@ -1,6 +1,6 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileText, isGarbled, withLineFeeds } from '../../core/primitives/file-text.ts';
+import { fileText, isGarbled, withLineFeeds } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 
 export const pythonFile = 'agent.py';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Fleet, FleetError, type FleetNode, isRemoved, type OnProgress } from '../../../docker/fleet.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
-import type { planJson } from '../../api/json/plan-json.ts';
+import type { planJson } from '../../http/json/plan-json.ts';
 import { readToken } from '../client/access.ts';
 import { Client } from '../client/client.ts';
 import { isHealthy, lastOutputOf, timeoutMsDefault } from '../local-cluster/bring-up.ts';

@@ -1,4 +1,4 @@
-import type { statusJson } from '../../api/json/views.ts';
+import type { statusJson } from '../../http/json/views.ts';
 import { namesText } from '../output/program-text.ts';
 
 export type Status = ReturnType<typeof statusJson>;

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { FullAgent } from '../../api/json/views.ts';
+import type { FullAgent } from '../../http/json/views.ts';
 import type { Client } from '../client/client.ts';
 import { shortId } from '../output/cluster-table.ts';
 import { CallRefused } from '../output/command-error.ts';

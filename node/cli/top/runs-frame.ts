@@ -1,4 +1,4 @@
-import type { ApprovalAnswer, RunAnswer } from '../../api/json/run-json.ts';
+import type { ApprovalAnswer, RunAnswer } from '../../http/json/run-json.ts';
 import { colors } from '../output/output.ts';
 import {
   chartLines,

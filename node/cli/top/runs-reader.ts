@@ -1,6 +1,6 @@
-import type { RunChartAnswer } from '../../api/json/run-chart-json.ts';
-import type { ApprovalAnswer, ApprovalsAnswer, FlowsAnswer, RunAnswer, RunsAnswer } from '../../api/json/run-json.ts';
-import { parseExactly } from '../../core/primitives/exact-json.ts';
+import type { RunChartAnswer } from '../../http/json/run-chart-json.ts';
+import type { ApprovalAnswer, ApprovalsAnswer, FlowsAnswer, RunAnswer, RunsAnswer } from '../../http/json/run-json.ts';
+import { parseExactly } from '../../lib/exact-json.ts';
 import { runPath } from '../client/run-path.ts';
 import { type RunsSnapshot, runsListedMax } from './snapshot.ts';
 import type { Source } from './source.ts';

@@ -1,7 +1,7 @@
-import type { reportJson } from '../../api/json/report-json.ts';
-import type { RunChartAnswer } from '../../api/json/run-chart-json.ts';
-import type { ApprovalAnswer, RunAnswer } from '../../api/json/run-json.ts';
-import type { FullAgent, nodeJson } from '../../api/json/views.ts';
+import type { reportJson } from '../../http/json/report-json.ts';
+import type { RunChartAnswer } from '../../http/json/run-chart-json.ts';
+import type { ApprovalAnswer, RunAnswer } from '../../http/json/run-json.ts';
+import type { FullAgent, nodeJson } from '../../http/json/views.ts';
 import type { Traffic } from './traffic.ts';
 
 export type NodeJson = ReturnType<typeof nodeJson>;

@@ -1,4 +1,4 @@
-import type { FullAgent } from '../../api/json/views.ts';
+import type { FullAgent } from '../../http/json/views.ts';
 import { CallRefused, CommandRefused } from '../output/command-error.ts';
 import { plural } from '../output/output.ts';
 import type { PlanJson } from '../output/plan-text.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { nodeJson } from '../../api/json/views.ts';
+import type { nodeJson } from '../../http/json/views.ts';
 import type { Client, ClientOptions } from '../client/client.ts';
 import type { Fleet } from '../local-cluster/fleet.ts';
 import type { Probe } from './probe.ts';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import type { FullAgent } from '../../api/json/views.ts';
+import type { FullAgent } from '../../http/json/views.ts';
 import { pathOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import { CallRefused } from '../output/command-error.ts';

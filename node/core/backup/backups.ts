@@ -1,10 +1,10 @@
-import { reportLocally } from '../interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../interface/operation.ts';
+import { reportLocally } from '../../kernel/interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
+import { type ErrorBody, errors, refusal } from '../../kernel/model/errors.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import { backupLimits } from '../model/backup/cut.ts';
-import { type ErrorBody, errors, refusal } from '../model/errors.ts';
 import { unfinishedRestore } from '../state-machine/backup/restore-apply.ts';
-import { nameOf } from '../state-machine/member-name.ts';
-import type { NodeId } from '../wire/message.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from './cut-attempt.ts';
 import { cutTimes } from './cut-times.ts';
 import { Pins, type PinsInit } from './pins.ts';

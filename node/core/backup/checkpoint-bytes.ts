@@ -1,7 +1,7 @@
+import type { Kept } from '../../agents/replication/holder.ts';
+import { Checkpoint } from '../../kernel/wire/messages.ts';
+import { joined, noBytes } from '../../lib/bytes.ts';
 import { backupLimits } from '../model/backup/cut.ts';
-import { joined, noBytes } from '../primitives/bytes.ts';
-import type { Kept } from '../replication/holder.ts';
-import { Checkpoint } from '../wire/messages.ts';
 
 const lengthBytes = 4;
 

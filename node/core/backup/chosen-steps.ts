@@ -1,10 +1,10 @@
+import { isFork } from '../../agents/model/branch.ts';
+import { firstVersion } from '../../agents/model/mailbox.ts';
+import { sealingOf } from '../../agents/registry/sealing.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import type { AgentStep, BackupContents } from '../model/backup/contents.ts';
-import { isFork } from '../model/branch.ts';
-import { firstVersion } from '../model/mailbox.ts';
 import { countOf, firstKindOf } from '../state-machine/backup/cluster-restore-apply.ts';
-import type { AgentRecord, ClusterState } from '../state-machine/cluster-state.ts';
-import { sealingOf } from '../state-machine/sealing.ts';
-import type { NodeId } from '../wire/message.ts';
 
 /** A step, and the node that has pinned it. */
 export type PinnedStep = AgentStep & { node: NodeId };

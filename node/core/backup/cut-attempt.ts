@@ -1,17 +1,17 @@
-import type { Context } from '../interface/context.ts';
-import type { Done, OperationOf } from '../interface/operation.ts';
+import { isStranded } from '../../agents/placement/placement.ts';
+import { hasRecoveryQuorum } from '../../agents/registry/sealing.ts';
+import { hasDroppedCode } from '../../agents/registry/type-version.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
+import { type ErrorBody, errors, toErrorBody } from '../../kernel/model/errors.ts';
+import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import { StateEncoder } from '../../kernel/state/state-snapshot.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import type { MissingAgent } from '../model/backup/contents.ts';
 import type { Cut, CutAnswer, CutStep } from '../model/backup/cut.ts';
-import { type ErrorBody, errors, toErrorBody } from '../model/errors.ts';
 import { blobOfSource } from '../model/flows/blob-references.ts';
-import { isStranded } from '../placement/placement.ts';
 import { backupHead } from '../state-machine/backup/backup-head.ts';
-import type { AgentRecord, ClusterState, Member, TypeRecord } from '../state-machine/cluster-state.ts';
-import { nameOf } from '../state-machine/member-name.ts';
-import { hasRecoveryQuorum } from '../state-machine/sealing.ts';
-import { StateEncoder } from '../state-machine/state-snapshot.ts';
-import { hasDroppedCode } from '../state-machine/type-version.ts';
-import type { NodeId } from '../wire/message.ts';
 import { contentsOf, type PinnedStep, stepOfHolders } from './chosen-steps.ts';
 import { cutTimes } from './cut-times.ts';
 

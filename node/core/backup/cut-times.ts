@@ -1,4 +1,4 @@
-import type { Settings } from '../model/settings.ts';
+import type { Settings } from '../../kernel/model/settings.ts';
 
 /**
  * The time limits of a cut, ms. Messages between agents wait for a few round trips, and for these only after a fault.

@@ -1,4 +1,4 @@
-import type { Done, Operation } from '../interface/operation.ts';
+import type { Done, Operation } from '../../kernel/interface/operation.ts';
 import { isOfBlobs } from '../model/flows/blob-shards.ts';
 
 /**

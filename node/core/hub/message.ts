@@ -1,4 +1,4 @@
-import { limits } from '../model/settings.ts';
+import { limits } from '../../kernel/model/settings.ts';
 
 /** The priorities of messages, each with the priority of the tasks that carry it. */
 export const taskPriorities = { low: 2, normal: 5, high: 7, critical: 9 } as const;

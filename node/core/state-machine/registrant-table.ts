@@ -1,6 +1,6 @@
+import type { NodeId } from '../../kernel/wire/message.ts';
 import { belongsTo } from '../model/access/owner.ts';
 import type { AllowedNetworks, Registrant, RegistrantState, Registration } from '../model/registrants/registrant.ts';
-import type { NodeId } from '../wire/message.ts';
 
 export interface StoredRegistrants {
   records: Registrant[];

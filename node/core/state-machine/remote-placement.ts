@@ -3,7 +3,12 @@ import { whyInfeasible } from '../../../strategies/feasibility.ts';
 import type { NodeProfile } from '../../../strategies/planner/slot.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Usage } from '../../../strategies/usage.ts';
-import type { AgentSpec } from '../model/agent-spec.ts';
+import type { AgentSpec } from '../../agents/model/agent-spec.ts';
+import { withUsage } from '../../agents/registry/reservations.ts';
+import type { Applied } from '../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Registrant } from '../model/registrants/registrant.ts';
 import { sizeCapabilities } from '../model/registrants/registrant.ts';
 import {
@@ -12,11 +17,6 @@ import {
   registrantNeedOf,
   remoteSpecOf,
 } from '../model/registrants/remote-spec.ts';
-import type { NodeId } from '../wire/message.ts';
-import type { Applied } from './applied.ts';
-import type { AgentRecord, ClusterState } from './cluster-state.ts';
-import { nameOf } from './member-name.ts';
-import { withUsage } from './reservations.ts';
 
 /** The room of a registrant that names none. */
 const agentsMaxDefault = 1_000;

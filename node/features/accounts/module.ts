@@ -1,12 +1,12 @@
 import { type Static, Type } from 'typebox';
 import { roles } from '../../core/model/access/roles.ts';
-import { defineError, defineErrors, errors } from '../../core/model/errors.ts';
-import { clusterEvent } from '../../core/model/event-codes.ts';
-import { type Applied, accepted, refuse, rejected } from '../../core/state-machine/applied.ts';
+import { defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
+import { clusterEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { Table } from '../../kernel/registry.ts';
 import { list, matching, number, optional, text } from '../../kernel/schema.ts';
+import { type Applied, accepted, refuse, rejected } from '../../kernel/state/applied.ts';
 
 export const accountsMax = 256;
 export const accountNamePattern = /^[A-Za-z0-9][A-Za-z0-9._@+-]{0,127}$/;

@@ -1,7 +1,7 @@
 import { type Static, Type } from 'typebox';
-import { perform, type Route, refuseAbove } from '../../api/routes/route.ts';
-import { errors } from '../../core/model/errors.ts';
 import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import { perform, type Route, refuseAbove } from '../../http/routes/route.ts';
+import { errors } from '../../kernel/model/errors.ts';
 import { flag, optional } from '../../kernel/schema.ts';
 import { gateway, providersRoute, secretsRoute } from './module.ts';
 import {

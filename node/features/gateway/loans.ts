@@ -1,7 +1,7 @@
-import type { Context } from '../../core/interface/context.ts';
-import type { Decisions } from '../../core/log/decisions.ts';
-import type { NodeId } from '../../core/wire/message.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
 import type { CommandCall } from '../../kernel/module.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Borrowing, Provider, Share } from './schemas.ts';
 import { loansMax, perMinuteMax, returnedMax } from './settings.ts';
 

@@ -1,11 +1,11 @@
 import { Type } from 'typebox';
-import type { Decisions } from '../../core/log/decisions.ts';
-import { type ConclaveError, defineError, defineErrors, errors } from '../../core/model/errors.ts';
-import { clusterEvent } from '../../core/model/event-codes.ts';
-import { accepted, refuse, rejected, unreported } from '../../core/state-machine/applied.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { type ConclaveError, defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
+import { clusterEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { described, Id, list, number, optional } from '../../kernel/schema.ts';
+import { accepted, refuse, rejected, unreported } from '../../kernel/state/applied.ts';
 import { covers, type LendCommand, Lender, limitsOf, noShare } from './loans.ts';
 import {
   borrowing,

@@ -1,8 +1,8 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
-import type { AgentRecord, ClusterState } from '../../core/state-machine/cluster-state.ts';
-import type { NodeId } from '../../core/wire/message.ts';
 import type { Slice } from '../../kernel/registry.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import { type Loan, LoanBook } from './loans.ts';
 import type { Provider, SecretFacts, SecretKey, SecretName, SecretView } from './schemas.ts';
 import { defaultProvider, providersMax, secretsMax } from './settings.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../core/wire/message.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
 import type { UsageBatch, UsageRow } from './schemas.ts';
 import { agentsOfDayMax, formerMembersMax, usageDaysMax, usageRowsMax } from './settings.ts';
 

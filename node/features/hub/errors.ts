@@ -1,4 +1,4 @@
-import { defineError, defineErrors } from '../../core/model/errors.ts';
+import { defineError, defineErrors } from '../../kernel/model/errors.ts';
 
 /** Apart from `module.ts`, whose schemas the bundle of the earlier system's API must not contain. */
 export const hubErrors = defineErrors({

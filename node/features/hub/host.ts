@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import type { FastifyInstance } from 'fastify';
-import type { CallRequest } from '../../core/interface/effect.ts';
-import type { Outcome } from '../../core/interface/operation.ts';
-import { refusal } from '../../core/model/errors.ts';
 import type { HostKernel, HostPart } from '../../host/host-part.ts';
+import type { CallRequest } from '../../kernel/interface/effect.ts';
+import type { Outcome } from '../../kernel/interface/operation.ts';
+import { refusal } from '../../kernel/model/errors.ts';
 import { hubErrors } from './errors.ts';
 import { type CallAnswer, callLimits, headersIn, proxiedHeader, tooLarge } from './module.ts';
 

@@ -1,19 +1,19 @@
 import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import { TopicsBody } from '../../api/json/schemas.ts';
-import type { Caller } from '../../api/routes/access.ts';
-import { type Api, base, perform, type Route } from '../../api/routes/route.ts';
 import { containerOf, inboxOf } from '../../core/hub/inbox-name.ts';
 import type { Answer, PublicKey, Sent, Waiting } from '../../core/hub/inbox-state.ts';
 import { type Content, hubLimits, messageIdPattern, priorities, taskPriorities } from '../../core/hub/message.ts';
-import type { CallRequest } from '../../core/interface/effect.ts';
 import { belongsTo, ownerOf } from '../../core/model/access/owner.ts';
-import { errors } from '../../core/model/errors.ts';
-import { noBytes } from '../../core/primitives/bytes.ts';
-import { fromBytes } from '../../core/primitives/text.ts';
+import { TopicsBody } from '../../http/json/schemas.ts';
 import { defineRoute } from '../../http/operation-routes.ts';
 import type { JsonOf } from '../../http/route-types.ts';
+import type { Caller } from '../../http/routes/access.ts';
+import { type Api, base, perform, type Route } from '../../http/routes/route.ts';
+import type { CallRequest } from '../../kernel/interface/effect.ts';
+import { errors } from '../../kernel/model/errors.ts';
 import { flag, Id, list, mapOf, number, omittable, optional, text, whole } from '../../kernel/schema.ts';
+import { noBytes } from '../../lib/bytes.ts';
+import { fromBytes } from '../../lib/text.ts';
 import { hubErrors } from './errors.ts';
 import {
   type Address,

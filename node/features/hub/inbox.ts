@@ -1,3 +1,5 @@
+import { kindOf } from '../../agents/model/task-id.ts';
+import type { Sending, TimerSetting } from '../../agents/tasks/agent-outputs.ts';
 import { containerOf, isInbox } from '../../core/hub/inbox-name.ts';
 import {
   type Answer,
@@ -17,10 +19,8 @@ import {
   priorityOf,
   taskPriorities,
 } from '../../core/hub/message.ts';
-import { kindOf } from '../../core/model/task-id.ts';
-import { whyNotJson } from '../../core/primitives/plain-json.ts';
-import { toBytes } from '../../core/primitives/text.ts';
-import type { Sending, TimerSetting } from '../../core/tasks/agent-outputs.ts';
+import { whyNotJson } from '../../lib/plain-json.ts';
+import { toBytes } from '../../lib/text.ts';
 
 /** One task of an inbox: the state that it changes in place, and the messages that leave with the new state. */
 export interface Step {

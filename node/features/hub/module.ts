@@ -1,17 +1,17 @@
 import { Type } from 'typebox';
-import type { Hosting } from '../../core/hosting/hosting.ts';
+import type { Hosting } from '../../agents/hosting/hosting.ts';
+import { isInert, isPaused } from '../../agents/registry/pauses.ts';
 import { containerOf, inboxType, isOrphan, operatorsInbox } from '../../core/hub/inbox-name.ts';
-import type { Context } from '../../core/interface/context.ts';
-import type { Done, OperationOf, Outcome, Results } from '../../core/interface/operation.ts';
-import type { Decisions } from '../../core/log/decisions.ts';
-import { type ConclaveError, errors, refusal } from '../../core/model/errors.ts';
-import { limits } from '../../core/model/settings.ts';
-import { RecentSet } from '../../core/primitives/recent-set.ts';
-import { whyNoRoomForAgent } from '../../core/state-machine/cluster-limits.ts';
-import { isInert, isPaused } from '../../core/state-machine/pauses.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
+import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
+import { RecentSet } from '../../lib/recent-set.ts';
 import { hubErrors } from './errors.ts';
 
 const sweepEveryMs = 30_000;
@@ -176,7 +176,7 @@ class NodeCalls {
   }
 }
 
-declare module '../../core/model/settings.ts' {
+declare module '../../kernel/model/settings.ts' {
   interface Settings {
     /** The code of inboxes. Without it, this node creates none when it leads. */
     inboxSource?: string | undefined;

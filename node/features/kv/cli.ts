@@ -8,8 +8,8 @@ import type { Session } from '../../cli/client/session.ts';
 import { whole } from '../../cli/options/whole-number.ts';
 import { UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import type { Results } from '../../core/interface/operation.ts';
 import type { AnswerOf } from '../../http/route-types.ts';
+import type { Results } from '../../kernel/interface/operation.ts';
 
 const indexMax = 999_999_999_999_999;
 /** Limit for pages, enough for ten times as many keys as the cluster accepts. */

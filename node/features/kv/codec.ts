@@ -1,6 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
 import type { Codec } from '../../kernel/registry.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
 
 /** Fields that all changes of the key-value space have in common. */
 interface KvChange {

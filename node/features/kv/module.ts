@@ -1,11 +1,11 @@
 import { Type } from 'typebox';
-import { type ConclaveError, defineError, defineErrors, errors } from '../../core/model/errors.ts';
-import { clusterEvent } from '../../core/model/event-codes.ts';
-import { type Applied, accepted, rejected } from '../../core/state-machine/applied.ts';
+import { type ConclaveError, defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
+import { clusterEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import { bytes, flag, list, number, optional, text, where, whole } from '../../kernel/schema.ts';
+import { type Applied, accepted, rejected } from '../../kernel/state/applied.ts';
 import { type KvCommand, kvCodec } from './codec.ts';
 
 export const kvLimits = {

@@ -1,15 +1,15 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import type { Context } from '../../core/interface/context.ts';
-import type { AgentView, Done, OperationOf, Outcome } from '../../core/interface/operation.ts';
-import type { Decisions } from '../../core/log/decisions.ts';
-import { errors, refusal } from '../../core/model/errors.ts';
 import { hasEnded } from '../../core/model/sites/move.ts';
-import { lostIn } from '../../core/primitives/loss-text.ts';
-import { conclude } from '../../core/requests/conclusion.ts';
 import { siteAgentView } from '../../core/requests/sites/site-agent-views.ts';
-import type { Result } from '../../core/state-machine/applied.ts';
-import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
 import { atSite, isMoving } from '../../core/state-machine/sites/site-names.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { AgentView, Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../kernel/model/errors.ts';
+import { conclude } from '../../kernel/rpc/conclusion.ts';
+import type { Result } from '../../kernel/state/applied.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { lostIn } from '../../lib/loss-text.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { intentsOf } from './log/site-apply.ts';
 

@@ -1,5 +1,5 @@
-import { defineError, defineErrors } from '../../core/model/errors.ts';
-import { clusterEvent, reportedEvent } from '../../core/model/event-codes.ts';
+import { defineError, defineErrors } from '../../kernel/model/errors.ts';
+import { clusterEvent, reportedEvent } from '../../kernel/model/event-codes.ts';
 
 export const sitesErrors = defineErrors({
   homeIsSelf: defineError<{ site: string }>(

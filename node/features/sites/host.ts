@@ -1,6 +1,6 @@
+import { sitePortRefused } from '../../config/site-settings.ts';
 import type { HostKernel, HostPart } from '../../host/host-part.ts';
-import { namesAt } from '../../runtime/network/dns-servers.ts';
-import { sitePortRefused } from '../../site-settings.ts';
+import { namesAt } from '../../host/network/dns-servers.ts';
 import type { LinkEffect } from './host/link-node.ts';
 import { LinksOnDemand } from './host/links-on-demand.ts';
 

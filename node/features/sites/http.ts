@@ -1,4 +1,4 @@
-import type { Route } from '../../api/routes/route.ts';
+import type { Route } from '../../http/routes/route.ts';
 import { homeRoutes } from './http/home-routes.ts';
 import { siteJoinRoutes } from './http/join-routes.ts';
 import { siteRoutes } from './http/site-routes.ts';

@@ -1,8 +1,8 @@
-import { errors } from '../../core/model/errors.ts';
 import { allowanceDefault, changedAllowance } from '../../core/model/sites/allowance.ts';
 import type { HomeCommand } from '../../core/model/sites/home.ts';
 import type { MoveCommand } from '../../core/model/sites/move.ts';
 import type { SiteCommand } from '../../core/model/sites/site.ts';
+import { errors } from '../../kernel/model/errors.ts';
 import type { AgentServices, Hooks, Module } from '../../kernel/module.ts';
 import { SiteAgentRequests } from './agent-requests.ts';
 import { sitesErrors, sitesEvents } from './codes.ts';

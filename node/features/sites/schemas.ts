@@ -1,4 +1,12 @@
 import { type TProperties, type TSchema, Type } from 'typebox';
+import { namePattern } from '../../agents/model/constraints.ts';
+import { hasCode } from '../../agents/model/type-capability.ts';
+import { tokenNameLengthMax } from '../../core/model/access/roles.ts';
+import { type Account, type SiteCall, siteAgentStatuses } from '../../core/model/sites/account.ts';
+import { type Allowance, runtimes } from '../../core/model/sites/allowance.ts';
+import type { Order } from '../../core/model/sites/intent.ts';
+import { siteLimits } from '../../core/model/sites/limits.ts';
+import type { MoveOrder } from '../../core/model/sites/move.ts';
 import {
   type Check,
   checkConsent,
@@ -7,20 +15,12 @@ import {
   checkUpgrade,
   isId,
   isIndex,
-} from '../../core/interface/operation-check.ts';
-import { checkCode, checkRestoredAgent } from '../../core/interface/restored-checks.ts';
-import { tokenNameLengthMax } from '../../core/model/access/roles.ts';
-import { namePattern } from '../../core/model/constraints.ts';
-import { limits } from '../../core/model/settings.ts';
-import { type Account, type SiteCall, siteAgentStatuses } from '../../core/model/sites/account.ts';
-import { type Allowance, runtimes } from '../../core/model/sites/allowance.ts';
-import type { Order } from '../../core/model/sites/intent.ts';
-import { siteLimits } from '../../core/model/sites/limits.ts';
-import type { MoveOrder } from '../../core/model/sites/move.ts';
-import { hasCode } from '../../core/model/type-capability.ts';
-import { nodeNamePattern, nodeNameRule } from '../../core/primitives/name-text.ts';
-import { isObject } from '../../core/primitives/plain-json.ts';
+} from '../../kernel/interface/operation-check.ts';
+import { checkCode, checkRestoredAgent } from '../../kernel/interface/restored-checks.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
+import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
+import { isObject } from '../../lib/plain-json.ts';
 import type { RestoredTie } from './log/ties.ts';
 
 // The forms of what comes from users, from backups, and from the other end of a link, which is not trusted.

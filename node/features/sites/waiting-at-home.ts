@@ -1,13 +1,13 @@
-import type { Done, OperationOf, Outcome } from '../../core/interface/operation.ts';
-import { errors, refusal } from '../../core/model/errors.ts';
+import { outcomeFromSite } from '../../core/requests/sites/site-answers.ts';
+import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
+import { errors, refusal } from '../../kernel/model/errors.ts';
 import {
   type EntryNodeAnswers,
   type EntryNodes,
   waitingTasksOf,
   withEntryNodes,
-} from '../../core/requests/entry-nodes.ts';
-import { outcomeFromSite } from '../../core/requests/sites/site-answers.ts';
-import type { ClusterState } from '../../core/state-machine/cluster-state.ts';
+} from '../../kernel/rpc/entry-nodes.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { callSite, type SiteParts } from './requests.ts';
 
 type Parts = SiteParts & { entryNodes: EntryNodes };

@@ -1,9 +1,9 @@
 import { Type } from 'typebox';
-import type { Caller } from '../../api/routes/access.ts';
-import { base, perform, type Route } from '../../api/routes/route.ts';
 import { rights } from '../../core/model/access/roles.ts';
 import { defineRoute, routeOf } from '../../http/operation-routes.ts';
 import type { JsonOf } from '../../http/route-types.ts';
+import type { Caller } from '../../http/routes/access.ts';
+import { base, perform, type Route } from '../../http/routes/route.ts';
 import { claims, shared, tokenFields, tokens, tokensUrl } from './module.ts';
 
 const Claims = Type.Object(claims);

@@ -1,13 +1,13 @@
 import { type Static, Type } from 'typebox';
 import { decodeRequester } from '../../core/model/access/requester.ts';
 import { grantText, rights, roles, tokenNameLengthMax } from '../../core/model/access/roles.ts';
-import { defineError, defineErrors, errors } from '../../core/model/errors.ts';
-import { clusterEvent } from '../../core/model/event-codes.ts';
-import { accepted, refuse, rejected } from '../../core/state-machine/applied.ts';
+import { defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
+import { clusterEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { Table } from '../../kernel/registry.ts';
 import { Id, list, number, optional, text, whole } from '../../kernel/schema.ts';
+import { accepted, refuse, rejected } from '../../kernel/state/applied.ts';
 
 export const tokensMax = 1_000;
 /** An expired token stays listed for this long, since a node whose clock is behind would accept it again. */

@@ -1,5 +1,5 @@
-import type { Report } from '../../core/interface/effect.ts';
-import { type EventLevel, eventLevels } from '../../core/model/event-codes.ts';
+import type { Report } from '../../kernel/interface/effect.ts';
+import { type EventLevel, eventLevels } from '../../kernel/model/event-codes.ts';
 import type { Slice } from '../../kernel/registry.ts';
 
 export const webhookLimits = {

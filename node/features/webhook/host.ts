@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { gauge, type Metric } from '../../core/interface/metric.ts';
-import { type EventLevel, eventLevels } from '../../core/model/event-codes.ts';
-import { fileText } from '../../core/primitives/file-text.ts';
-import type { VariableReader } from '../../environment.ts';
-import { EnvironmentError } from '../../environment-error.ts';
+import type { VariableReader } from '../../config/environment.ts';
+import { EnvironmentError } from '../../config/environment-error.ts';
 import type { HostKernel, HostPart } from '../../host/host-part.ts';
+import { gauge, type Metric } from '../../kernel/interface/metric.ts';
+import { type EventLevel, eventLevels } from '../../kernel/model/event-codes.ts';
+import { fileText } from '../../lib/file-text.ts';
 import { OutgoingHttp } from '../../outgoing/outgoing-http.ts';
 import type { WebhookBacklog } from './backlog.ts';
 import { answerWithinMs, cloudEventOf, deliver, type Receiver, WebhookSender } from './host/sender.ts';

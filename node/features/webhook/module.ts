@@ -1,16 +1,16 @@
 import { Type } from 'typebox';
-import type { Context } from '../../core/interface/context.ts';
-import type { Report } from '../../core/interface/effect.ts';
-import type { Decisions } from '../../core/log/decisions.ts';
-import { errors, refusal } from '../../core/model/errors.ts';
-import { clusterEvent, type EventLevel, reportedEvent } from '../../core/model/event-codes.ts';
-import { accepted, refuse, unreported } from '../../core/state-machine/applied.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Report } from '../../kernel/interface/effect.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../kernel/model/errors.ts';
+import { clusterEvent, type EventLevel, reportedEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { flag, text, whole } from '../../kernel/schema.ts';
+import { accepted, refuse, unreported } from '../../kernel/state/applied.ts';
 import { WebhookBacklog, type WebhookProgress, webhookLimits } from './backlog.ts';
 
-declare module '../../core/model/settings.ts' {
+declare module '../../kernel/model/settings.ts' {
   interface Settings {
     /** The lowest level of the events that this node sends to a webhook when it leads; undefined: it has no webhook. */
     webhookLevel?: EventLevel | undefined;

@@ -1,5 +1,5 @@
-import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
-import { ConclaveError, statusOf } from '../../core/model/errors.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import { ConclaveError, statusOf } from '../../kernel/model/errors.ts';
 
 export type Ask = (operation: Operation) => Promise<Outcome>;
 

@@ -1,6 +1,6 @@
-import type { Operation, Outcome } from '../../core/interface/operation.ts';
 import { hashIn } from '../../core/model/flows/blob-references.ts';
-import { toBytes } from '../../core/primitives/text.ts';
+import type { Operation, Outcome } from '../../kernel/interface/operation.ts';
+import { toBytes } from '../../lib/text.ts';
 import type { BlobRef } from '../model/value.ts';
 import { removePrefix, type ShardLimits } from './protocol.ts';
 

@@ -1,5 +1,5 @@
 import { sourceIn } from '../../core/model/flows/blob-references.ts';
-import { limits } from '../../core/model/settings.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import { blobLimits } from './protocol.ts';
 
 /** For the command line, which uploads the code that is too large for the log. */

@@ -1,4 +1,4 @@
-import { errors } from '../../core/model/errors.ts';
+import { errors } from '../../kernel/model/errors.ts';
 
 /** The time limit of a request to a shard. Its wait for room counts only while the shard answers nothing. */
 export const ttlMs = 30_000;

@@ -1,6 +1,6 @@
+import { commandTaskId } from '../../agents/model/task-id.ts';
 import { shardsMax } from '../../core/model/flows/blob-shards.ts';
-import { limits } from '../../core/model/settings.ts';
-import { commandTaskId } from '../../core/model/task-id.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import type { BlobRef } from '../model/value.ts';
 
 export const blobLimits = {

@@ -1,4 +1,4 @@
-import { fromBytes } from '../../core/primitives/text.ts';
+import { fromBytes } from '../../lib/text.ts';
 import type { Answers, Query } from '../model/requests.ts';
 import type { BlobRef } from '../model/value.ts';
 import { type Ask, resultOf } from './ask.ts';

@@ -1,7 +1,7 @@
-import { ConclaveError, errors } from '../../core/model/errors.ts';
 import { blobsType, shardName, shardOf, shardsMax } from '../../core/model/flows/blob-shards.ts';
-import { noBytes } from '../../core/primitives/bytes.ts';
-import { fromBytes } from '../../core/primitives/text.ts';
+import { ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { noBytes } from '../../lib/bytes.ts';
+import { fromBytes } from '../../lib/text.ts';
 import { type Ask, resultOf } from './ask.ts';
 import { type PartRequest, PartWindow, type PartWindowInit, ttlMs } from './part-window.ts';
 import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';

@@ -1,5 +1,5 @@
-import { noBytes } from '../../core/primitives/bytes.ts';
-import { toBytes } from '../../core/primitives/text.ts';
+import { noBytes } from '../../lib/bytes.ts';
+import { toBytes } from '../../lib/text.ts';
 import type { NodeAgent, NodeAgentStep } from '../model/node-agent.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
 import { headerBytes, headerOf, recordBytes } from './parts.ts';

@@ -1,4 +1,4 @@
-import { ConclaveError } from '../../core/model/errors.ts';
+import { ConclaveError } from '../../kernel/model/errors.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Callee } from '../journal/lifecycle.ts';
 import type { Run } from '../journal/run.ts';

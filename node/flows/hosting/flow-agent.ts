@@ -1,9 +1,16 @@
-import { isId } from '../../core/interface/operation-check.ts';
-import { ConclaveError, errors, toErrorBody } from '../../core/model/errors.ts';
+import {
+  agentsIn,
+  commandTaskId,
+  isFlush,
+  kindOf,
+  type MessageName,
+  type TaskKind,
+} from '../../agents/model/task-id.ts';
+import type { TimerSetting } from '../../agents/tasks/agent-outputs.ts';
 import { windDown } from '../../core/model/flows/node-code.ts';
-import { agentsIn, commandTaskId, isFlush, kindOf, type MessageName, type TaskKind } from '../../core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
-import type { TimerSetting } from '../../core/tasks/agent-outputs.ts';
+import { isId } from '../../kernel/interface/operation-check.ts';
+import { ConclaveError, errors, toErrorBody } from '../../kernel/model/errors.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
 import { recordsToMigrate } from '../../migrations/journal.ts';
 import { recoverBudget } from '../journal/budget.ts';
 import { obey } from '../journal/commands.ts';

@@ -1,6 +1,6 @@
-import type { Outcome } from '../../core/interface/operation.ts';
-import { flushTaskPrefix as prefix } from '../../core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import { flushTaskPrefix as prefix } from '../../agents/model/task-id.ts';
+import type { Outcome } from '../../kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
 import type { FlowPorts } from './ports.ts';
 
 const payload = toBytes('null');

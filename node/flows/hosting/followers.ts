@@ -1,4 +1,4 @@
-import { toBytes } from '../../core/primitives/text.ts';
+import { toBytes } from '../../lib/text.ts';
 import type { Journal } from '../journal/journal.ts';
 import type { Views } from '../journal/views.ts';
 import { flowLimits } from '../model/limits.ts';

@@ -1,4 +1,4 @@
-import type { Outcome, TaskOperation } from '../../core/interface/operation.ts';
+import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import type { FlowType } from '../model/directory.ts';
 import type { FromExecutor, ToExecutor } from '../model/executor-protocol.ts';
 import type { Code } from '../model/manifest.ts';

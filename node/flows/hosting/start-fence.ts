@@ -1,4 +1,4 @@
-import { type ConclaveError, errors } from '../../core/model/errors.ts';
+import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { newestOf } from '../model/directory.ts';
 import type { FlowPorts } from './ports.ts';
 

@@ -1,4 +1,4 @@
-import { ConclaveError, errors } from '../../core/model/errors.ts';
+import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Manifest, settingsOf } from '../model/manifest.ts';
 import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';

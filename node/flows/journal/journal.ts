@@ -1,4 +1,4 @@
-import { type Timed, TimeHeap } from '../../core/primitives/time-heap.ts';
+import { type Timed, TimeHeap } from '../../lib/time-heap.ts';
 import { isRetiredRecord } from '../../migrations/journal.ts';
 import { flowLimits } from '../model/limits.ts';
 import { RecordLog, type RecordLogLimits } from './record-log.ts';

@@ -1,6 +1,6 @@
-import type { StateChange } from '../../core/model/state-change.ts';
-import { joined, noBytes } from '../../core/primitives/bytes.ts';
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import type { StateChange } from '../../agents/model/state-change.ts';
+import { joined, noBytes } from '../../lib/bytes.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
 import type { JournalRecord } from './records.ts';
 
 /** Whole lines of the state. */

@@ -1,4 +1,4 @@
-import { FairQuota } from '../../core/primitives/fair-quota.ts';
+import { FairQuota } from '../../lib/fair-quota.ts';
 import { type Link, peerOf } from './run.ts';
 
 /** The limit that the simulator lowers. */

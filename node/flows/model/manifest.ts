@@ -1,6 +1,6 @@
-import { isId } from '../../core/interface/operation-check.ts';
 import { nodeCodeSource, settingsIn } from '../../core/model/flows/node-code.ts';
-import { isObject, isWhole } from '../../core/primitives/plain-json.ts';
+import { isId } from '../../kernel/interface/operation-check.ts';
+import { isObject, isWhole } from '../../lib/plain-json.ts';
 import { flowLimits } from './limits.ts';
 import { type BlobRef, blobRefPattern, isInline } from './value.ts';
 

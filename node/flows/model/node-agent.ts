@@ -1,5 +1,5 @@
-import type { StateChange } from '../../core/model/state-change.ts';
-import type { AgentOutputs } from '../../core/tasks/agent-outputs.ts';
+import type { StateChange } from '../../agents/model/state-change.ts';
+import type { AgentOutputs } from '../../agents/tasks/agent-outputs.ts';
 
 /** What a task has done. The change may only follow from the state after the step before. */
 export interface NodeAgentStep extends Partial<AgentOutputs> {

@@ -1,5 +1,5 @@
-import type { FlowWork, unfinishedQuery } from '../../core/model/deletion.ts';
-import type { ErrorBody } from '../../core/model/errors.ts';
+import type { FlowWork, unfinishedQuery } from '../../agents/model/deletion.ts';
+import type { ErrorBody } from '../../kernel/model/errors.ts';
 import type { BlobRef, Value } from './value.ts';
 import type { ApprovalView, EventPage, RunDetail, RunStatus, RunSummary } from './views.ts';
 

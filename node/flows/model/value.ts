@@ -1,4 +1,4 @@
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
 import { flowLimits } from './limits.ts';
 
 /** Names a blob. The same bytes may have several references, but each ends with their SHA-256 in hexadecimal. */

@@ -1,10 +1,10 @@
-import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../core/interface/operation.ts';
-import { isId } from '../../core/interface/operation-check.ts';
-import { ConclaveError, type ErrorBody, errors, statusOf } from '../../core/model/errors.ts';
+import { commandTaskId } from '../../agents/model/task-id.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
-import { limits } from '../../core/model/settings.ts';
-import { commandTaskId } from '../../core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../core/primitives/text.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import { isId } from '../../kernel/interface/operation-check.ts';
+import { ConclaveError, type ErrorBody, errors, statusOf } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
 import {
   Directory,
   type FlowAgentEntry,

@@ -1,8 +1,8 @@
-import type { Effect, EffectOf, Report, Write } from '../../../node/core/interface/effect.ts';
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { taskLimits } from '../../../node/core/model/task-limits.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
-import type { TaskResult } from '../../../node/core/wire/messages.ts';
+import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import type { Effect, EffectOf, Report, Write } from '../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
+import type { TaskResult } from '../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { HostedEpochs } from '../../oracle/hosted-epochs.ts';
 import type { Ledger } from '../../oracle/ledger.ts';

@@ -1,9 +1,9 @@
 import { decodeConfiguration } from '../../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import { majorityOf } from '../../../consensus/quorum.ts';
-import type { Effect, Report } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { MessageType, NodeId } from '../../../node/core/wire/message.ts';
+import type { Effect, Report } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { MessageType, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { entryOf, entryPrefix } from '../../oracle/written.ts';
 

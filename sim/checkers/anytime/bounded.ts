@@ -1,7 +1,7 @@
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import { defaultSettings, limits, type Settings } from '../../../node/core/model/settings.ts';
-import { taskLimits } from '../../../node/core/model/task-limits.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import { defaultSettings, limits, type Settings } from '../../../node/kernel/model/settings.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { World } from '../../world/world.ts';
 

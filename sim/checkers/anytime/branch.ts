@@ -1,10 +1,10 @@
-import type { Write } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { isBranch, readInstanceName } from '../../../node/core/model/branch.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
-import { BranchRecord } from '../../../node/core/wire/messages.ts';
+import { isBranch, readInstanceName } from '../../../node/agents/model/branch.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
+import { BranchRecord } from '../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Losses } from '../../oracle/losses.ts';
 import { ResultsOnDisk } from '../../oracle/results-on-disk.ts';

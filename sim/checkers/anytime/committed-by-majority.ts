@@ -1,10 +1,10 @@
 import { decodeConfiguration, encodeConfiguration } from '../../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import { majorityOf } from '../../../consensus/quorum.ts';
-import type { Write } from '../../../node/core/interface/effect.ts';
-import type { SnapshotRecord } from '../../../node/core/log/log-records.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import type { SnapshotRecord } from '../../../node/kernel/log/log-records.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { logWritesIn } from '../../oracle/written.ts';
 

@@ -1,6 +1,6 @@
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import { holderOf } from '../../oracle/written.ts';

@@ -1,8 +1,8 @@
-import type { Write } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import type { Message, MessageOf, NodeId } from '../../../node/core/wire/message.ts';
-import type { HolderRecord } from '../../../node/core/wire/messages.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { Message, MessageOf, NodeId } from '../../../node/kernel/wire/message.ts';
+import type { HolderRecord } from '../../../node/kernel/wire/messages.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { entryOf, holderWritesIn, logWritesIn } from '../../oracle/written.ts';
 

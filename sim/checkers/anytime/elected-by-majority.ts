@@ -1,9 +1,9 @@
 import { decodeConfiguration } from '../../../consensus/configuration.ts';
 import { entryKinds } from '../../../consensus/entry.ts';
 import { majorityOf } from '../../../consensus/quorum.ts';
-import { snapshotRecordIn } from '../../../node/core/log/log-records.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import { snapshotRecordIn } from '../../../node/kernel/log/log-records.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { entryOf } from '../../oracle/written.ts';
 

@@ -1,7 +1,7 @@
-import type { Effect, EffectOf } from '../../../node/core/interface/effect.ts';
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { type AcceptedLosses, totalIn } from '../../oracle/accepted-losses.ts';
 import { HostedEpochs } from '../../oracle/hosted-epochs.ts';

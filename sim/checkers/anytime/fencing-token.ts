@@ -1,6 +1,6 @@
-import type { Effect, EffectOf } from '../../../node/core/interface/effect.ts';
-import { isBranch } from '../../../node/core/model/branch.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { isBranch } from '../../../node/agents/model/branch.ts';
+import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
 /**

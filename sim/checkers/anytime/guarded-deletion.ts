@@ -1,6 +1,6 @@
-import type { Effect, EffectOf, Report, Write } from '../../../node/core/interface/effect.ts';
-import { isFlush, kindOf } from '../../../node/core/model/task-id.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { isFlush, kindOf } from '../../../node/agents/model/task-id.ts';
+import type { Effect, EffectOf, Report, Write } from '../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import { LoggedCommands } from '../../oracle/logged-commands.ts';

@@ -1,6 +1,6 @@
-import type { Effect, EffectOf } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { HostedEpochs } from '../../oracle/hosted-epochs.ts';
 import type { Ledger } from '../../oracle/ledger.ts';

@@ -1,5 +1,5 @@
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation, type WorldAct } from '../../engine/checker.ts';
 
 /** Longer than it takes from the end of a fault until the last suspicion that it caused has no effect any more, ms. */

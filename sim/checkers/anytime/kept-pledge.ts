@@ -1,8 +1,8 @@
-import type { Write } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { fromBytes, fromJson } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes, fromJson } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
 interface Pledger {

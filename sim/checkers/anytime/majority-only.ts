@@ -1,5 +1,5 @@
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 

@@ -1,5 +1,5 @@
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
 /** The range of the rounds that a node has received from one sender in one term. */

@@ -1,4 +1,4 @@
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
 /**

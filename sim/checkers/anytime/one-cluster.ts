@@ -1,4 +1,4 @@
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
 /** All frames of a world carry the same cluster id, or none yet: a cluster is founded exactly once. */

@@ -1,5 +1,5 @@
-import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { hashBytes } from '../../engine/trace.ts';
 import { type LogWrite, logWritesIn } from '../../oracle/written.ts';

@@ -1,5 +1,5 @@
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { whatIsMissing, whyWrongCompany } from '../../agents/picky.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Eligibility } from '../../oracle/eligibility.ts';

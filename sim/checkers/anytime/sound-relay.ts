@@ -1,5 +1,5 @@
 import type { RelayReport } from '../../../consensus/message.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 
 /** Assignments that are kept for each relay. A report on an older one is not judged. */

@@ -1,9 +1,9 @@
 import { crc32 } from 'node:zlib';
-import type { Write } from '../../../node/core/interface/effect.ts';
-import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import { snapshotDataOf } from '../../../node/kernel/log/log-records.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import { entryOf, logWritesIn } from '../../oracle/written.ts';
 

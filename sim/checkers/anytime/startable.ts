@@ -1,7 +1,7 @@
-import type { NodeInit } from '../../../node/core/node.ts';
-import { noBytes } from '../../../node/core/primitives/bytes.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { noBytes } from '../../../node/lib/bytes.ts';
 import { modules } from '../../../node/modules.ts';
+import type { NodeInit } from '../../../node/node.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { World } from '../../world/world.ts';
 

@@ -1,9 +1,9 @@
 import type { Entry } from '../../../consensus/entry.ts';
-import type { Write } from '../../../node/core/interface/effect.ts';
-import { snapshotDataOf } from '../../../node/core/log/log-records.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import { loadState } from '../../../node/core/state-machine/state-snapshot.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import { snapshotDataOf } from '../../../node/kernel/log/log-records.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { loadState } from '../../../node/kernel/state/state-snapshot.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { replayEntry } from '../../../node/migrations/log.ts';
 import { modules } from '../../../node/modules.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';

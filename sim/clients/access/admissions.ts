@@ -1,8 +1,8 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
-import type { Report } from '../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import type { InvitationDraft } from '../../../node/core/model/access/invitation.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Observer } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Losses } from '../../oracle/losses.ts';

@@ -1,5 +1,5 @@
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import { joinKeys } from '../../world/credentials.ts';
 import { signingKey } from '../../world/keys.ts';

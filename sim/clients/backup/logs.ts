@@ -1,4 +1,4 @@
-import type { Checkpoint } from '../../../node/core/wire/message.ts';
+import type { Checkpoint } from '../../../node/kernel/wire/message.ts';
 
 /**
  * Is told of each backup when it begins. The function that it returns is called if the backup succeeds. `unconfirmed`:

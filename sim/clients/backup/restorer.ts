@@ -1,16 +1,16 @@
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import { type RestoreTarget, restoreLimits } from '../../../node/core/model/backup/restore.ts';
-import type { ErrorBody } from '../../../node/core/model/errors.ts';
 import {
   type BackupIndex,
   type Declaration,
   declarationsOf,
   recordBatches,
 } from '../../../node/core/state-machine/backup/restore-plan.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { Checkpoint } from '../../../node/core/wire/messages.ts';
 import { isVariable } from '../../../node/features/gateway/state.ts';
 import { tieBatches } from '../../../node/features/sites/log/ties.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 import { PatientClient } from '../patient-client.ts';

@@ -1,9 +1,9 @@
 import { resultsRangeIn } from '../../../node/core/backup/checkpoint-bytes.ts';
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
 import type { Cut } from '../../../node/core/model/backup/cut.ts';
-import { joined } from '../../../node/core/primitives/bytes.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
+import { joined } from '../../../node/lib/bytes.ts';
 import type { World } from '../../world/world.ts';
 
 /** All that a backup file would have. */

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { strategyOf } from '../../../strategies/own-strategy.ts';
 import { withStrategies } from '../../../strategies/registry.ts';
 import type { SimNode } from '../../world/host.ts';

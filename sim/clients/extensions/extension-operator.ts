@@ -1,6 +1,6 @@
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Eligibility } from '../../oracle/eligibility.ts';

@@ -1,4 +1,4 @@
-import type { CodeSpec } from '../../../node/core/model/agent-spec.ts';
+import type { CodeSpec } from '../../../node/agents/model/agent-spec.ts';
 import type { Declared } from '../../agents/picky.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';

@@ -1,5 +1,5 @@
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import type { AgentSpec } from '../../../node/core/model/agent-spec.ts';
+import type { AgentSpec } from '../../../node/agents/model/agent-spec.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { constraintsOf } from '../../agents/picky.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

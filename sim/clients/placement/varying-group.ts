@@ -1,6 +1,6 @@
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import type { AgentSpec } from '../../../node/core/model/agent-spec.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { AgentSpec } from '../../../node/agents/model/agent-spec.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { constraintsOf } from '../../agents/picky.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';

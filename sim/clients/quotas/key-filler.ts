@@ -1,7 +1,7 @@
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { type Quotas } from '../../../node/core/model/settings.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
 import { type KvQuotas, kvLimits } from '../../../node/features/kv/module.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { type Quotas } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 import type { Participant } from '../participant.ts';

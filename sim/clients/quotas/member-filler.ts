@@ -1,5 +1,5 @@
-import { limits, type Quotas } from '../../../node/core/model/settings.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';

@@ -1,8 +1,8 @@
-import type { Operation, Results } from '../../../node/core/interface/operation.ts';
-import { limits, type Quotas } from '../../../node/core/model/settings.ts';
-import { noBytes } from '../../../node/core/primitives/bytes.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
+import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { noBytes } from '../../../node/lib/bytes.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { mailerName as agent, type MailerMessage, type MailerState, mailer, readMailer } from '../../agents/mailer.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

@@ -1,5 +1,5 @@
-import { limits, type Quotas } from '../../../node/core/model/settings.ts';
 import { kvLimits } from '../../../node/features/kv/module.ts';
+import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Ledger } from '../../oracle/ledger.ts';
 import type { World } from '../../world/world.ts';

@@ -1,8 +1,8 @@
-import type { AgentView, Operation } from '../../../node/core/interface/operation.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { limits, type Quotas } from '../../../node/core/model/settings.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { AgentView, Operation } from '../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';

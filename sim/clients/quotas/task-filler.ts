@@ -1,9 +1,9 @@
-import type { Operation, Results } from '../../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import type { ErrorBody } from '../../../node/core/model/errors.ts';
-import { limits, type Quotas } from '../../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
+import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
+import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
+import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { type AlarmTask, alarmName as agent, alarm, readAlarm } from '../../agents/alarm.ts';
 import { Violation } from '../../engine/checker.ts';

@@ -1,11 +1,11 @@
+import { commandTaskId } from '../../../node/agents/model/task-id.ts';
 import { inboxOf, isInbox, operatorsInbox } from '../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxStatus } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, taskPriorities } from '../../../node/core/hub/message.ts';
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import type { ErrorCode } from '../../../node/core/model/errors.ts';
-import { commandTaskId } from '../../../node/core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { correspondentName, readCorrespondence } from '../../agents/correspondent.ts';
 import { readInbox } from '../../agents/inbox.ts';
 import { Violation } from '../../engine/checker.ts';

@@ -1,6 +1,6 @@
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
 import type { Ownership, RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Random } from '../../engine/random.ts';
 import type { RemoteSession } from '../../world/agents.ts';
 import type { World } from '../../world/world.ts';

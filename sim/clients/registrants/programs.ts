@@ -1,5 +1,5 @@
 import { type Registrant, registrantLimits } from '../../../node/core/model/registrants/registrant.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';
 import type { RegistrantAccess } from '../../world/host.ts';

@@ -1,6 +1,6 @@
-import type { OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { kindOf } from '../../../node/core/model/task-id.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { kindOf } from '../../../node/agents/model/task-id.ts';
+import type { OperationOf, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { RecordedOutcomes } from '../../oracle/recorded-outcomes.ts';

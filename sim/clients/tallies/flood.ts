@@ -1,9 +1,9 @@
-import type { Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { instanceName } from '../../../node/core/model/branch.ts';
-import { limits } from '../../../node/core/model/settings.ts';
-import { taskLimits } from '../../../node/core/model/task-limits.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import { instanceName } from '../../../node/agents/model/branch.ts';
+import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import type { Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { limits } from '../../../node/kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { ForgottenResults } from '../../oracle/forgotten-results.ts';

@@ -1,6 +1,6 @@
-import type { AgentView, OperationOf, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { type BranchEntry, isFork, isOpen } from '../../../node/core/model/branch.ts';
-import { limits } from '../../../node/core/model/settings.ts';
+import { type BranchEntry, isFork, isOpen } from '../../../node/agents/model/branch.ts';
+import type { AgentView, OperationOf, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { limits } from '../../../node/kernel/model/settings.ts';
 import { readTally } from '../../agents/tally.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

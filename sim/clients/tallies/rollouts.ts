@@ -1,4 +1,4 @@
-import type { Operation } from '../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';
 

@@ -1,10 +1,10 @@
-import type { AgentView, Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { type BranchEntry, instanceName, isFork, isOpen } from '../../../node/core/model/branch.ts';
-import type { ErrorCode } from '../../../node/core/model/errors.ts';
-import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
-import { HolderRecord } from '../../../node/core/wire/messages.ts';
+import { type BranchEntry, instanceName, isFork, isOpen } from '../../../node/agents/model/branch.ts';
+import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import type { AgentView, Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { HolderRecord } from '../../../node/kernel/wire/messages.ts';
 import { readTally, type TallyTask } from '../../agents/tally.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

@@ -1,6 +1,6 @@
-import { readInstanceName } from '../../../node/core/model/branch.ts';
-import type { ErrorBody } from '../../../node/core/model/errors.ts';
-import type { Mailbox } from '../../../node/core/model/mailbox.ts';
+import { readInstanceName } from '../../../node/agents/model/branch.ts';
+import type { Mailbox } from '../../../node/agents/model/mailbox.ts';
+import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
 import { cancelIdOf, lateIdOf, noSuchTimer, type TallyTask } from '../../agents/tally.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

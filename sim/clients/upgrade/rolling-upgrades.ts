@@ -1,7 +1,7 @@
-import type { Report } from '../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { logVersion } from '../../../node/core/model/settings.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { logVersion } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Observer } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';

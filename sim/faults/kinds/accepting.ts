@@ -1,6 +1,6 @@
-import type { AgentView, Results } from '../../../node/core/interface/operation.ts';
-import type { StuckView } from '../../../node/core/model/holder-views.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { StuckView } from '../../../node/agents/model/holder-views.ts';
+import type { AgentView, Results } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import { anyRunning, type Scene } from './fault.ts';
 import { crashFor } from './moves.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Scene } from './fault.ts';
 import { crash } from './machines.ts';
 import type { Moment } from './moments.ts';

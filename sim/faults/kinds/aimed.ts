@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Cut } from '../../engine/reach.ts';
 import { aim, aimInSeries, stand } from './aim.ts';
 import { type Fault, fault, type Scene } from './fault.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 
 /** The slowest clock that the cluster has to cope with. */

@@ -1,6 +1,6 @@
-import { keys } from '../../../node/core/log/records.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import type { Disk, DiskCopy, DiskTrouble } from '../../engine/disk.ts';
 import { anyRunning, type Fault, fault, type Scene } from './fault.ts';
 import { crashFor, hosted } from './moves.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Operators } from '../../clients/operators.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Losses } from '../../oracle/losses.ts';

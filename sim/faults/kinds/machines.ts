@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { anyRunning, type Fault, fault, type Scene } from './fault.ts';
 
 /** Ends processes, and starts them again after a while. */

@@ -1,4 +1,4 @@
-import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { aimInSeries } from './aim.ts';
 import type { Scene } from './fault.ts';
 

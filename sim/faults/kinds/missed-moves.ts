@@ -1,6 +1,6 @@
-import { defaultSettings } from '../../../node/core/model/settings.ts';
-import { noBytes } from '../../../node/core/primitives/bytes.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { noBytes } from '../../../node/lib/bytes.ts';
 import type { Scene } from './fault.ts';
 import { crashFor, hosted, isolate, separate, soon } from './moves.ts';
 

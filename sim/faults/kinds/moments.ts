@@ -1,9 +1,9 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
-import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { kindOf, readMessageId } from '../../../node/core/model/task-id.ts';
-import { type Command, decodeCommand } from '../../../node/core/state-machine/command.ts';
-import type { Message, MessageOf, NodeId } from '../../../node/core/wire/message.ts';
+import { kindOf, readMessageId } from '../../../node/agents/model/task-id.ts';
+import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { type Command, decodeCommand } from '../../../node/kernel/state/command.ts';
+import type { Message, MessageOf, NodeId } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
 import type { Observer } from '../../engine/checker.ts';
 

@@ -1,5 +1,5 @@
-import { agentsIn, readMessageId } from '../../../node/core/model/task-id.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
+import { agentsIn, readMessageId } from '../../../node/agents/model/task-id.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Scene } from './fault.ts';
 import { separate } from './moves.ts';
 

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Scene } from './fault.ts';
 
 /** Long enough for one side to detect that it has no majority, and for a branch to begin, ms. */

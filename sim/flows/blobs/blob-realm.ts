@@ -1,9 +1,9 @@
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
 import type { ShardLimits } from '../../../node/flows/blobs/protocol.ts';
 import type { Shard } from '../../../node/flows/blobs/shard.ts';
 import type { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { ProgramHost } from '../../engine/program.ts';
 import type { World } from '../../world/world.ts';
 import { CompleteSweeps } from '../checkers/complete-sweeps.ts';

@@ -1,12 +1,12 @@
-import type { Operation } from '../../../node/core/interface/operation.ts';
+import { commandTaskId } from '../../../node/agents/model/task-id.ts';
 import { shardName, shardsMax } from '../../../node/core/model/flows/blob-shards.ts';
-import { commandTaskId } from '../../../node/core/model/task-id.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
 import { partBytes } from '../../../node/flows/blobs/parts.ts';
 import { type BlobPlace, refOf, type WantedBlob } from '../../../node/flows/blobs/protocol.ts';
 import type { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
 import { sourceOf } from '../../../node/flows/model/manifest.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { type Attempt, type Demand, demandOf, livingOutside, type Majority, noneWaits } from '../../clients/demand.ts';
 import { deploymentOf } from '../../clients/deployment.ts';
 import type { Participant } from '../../clients/participant.ts';

@@ -1,11 +1,11 @@
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
-import { ConclaveError } from '../../../node/core/model/errors.ts';
 import type { Ask } from '../../../node/flows/blobs/ask.ts';
 import type { CollectorPorts } from '../../../node/flows/blobs/collector.ts';
 import type { ShardLimits } from '../../../node/flows/blobs/protocol.ts';
 import { allReferences } from '../../../node/flows/blobs/references.ts';
 import { Shard } from '../../../node/flows/blobs/shard.ts';
 import { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { ConclaveError } from '../../../node/kernel/model/errors.ts';
 
 /** What a node gives to the code in the realm. A promise of the world would not go on before virtual time does. */
 export interface NodeBorder extends Pick<CollectorPorts, 'monotonicMs' | 'unique'> {

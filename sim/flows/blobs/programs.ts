@@ -1,10 +1,10 @@
+import type { StateChange } from '../../../node/agents/model/state-change.ts';
 import { blobsType } from '../../../node/core/model/flows/blob-shards.ts';
-import type { StateChange } from '../../../node/core/model/state-change.ts';
-import { joined, noBytes } from '../../../node/core/primitives/bytes.ts';
-import { fromBytes, reasonBytes, toBytes } from '../../../node/core/primitives/text.ts';
 import type { Shard } from '../../../node/flows/blobs/shard.ts';
 import { ShardState } from '../../../node/flows/blobs/shard-state.ts';
 import type { Answers } from '../../../node/flows/model/requests.ts';
+import { joined, noBytes } from '../../../node/lib/bytes.ts';
+import { fromBytes, reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import type { Answer, Program, ProgramHost, Running } from '../../engine/program.ts';
 import type { BlobSettings } from '../../faults/plan.ts';
 import type { World } from '../../world/world.ts';

@@ -1,4 +1,4 @@
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { Violation } from '../../engine/checker.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { timeText } from '../../../node/core/primitives/time-text.ts';
+import { timeText } from '../../../node/lib/time-text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 import { periodOf, scheduledFlow } from '../script.ts';

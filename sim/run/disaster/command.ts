@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { adviseOn, type Inspection } from '../../../node/recover/advice.ts';
 import { planRecovery, type Recovery } from '../../../node/recover/recovery-plan.ts';
 import { readSurvivor, type StoredSurvivor } from '../../../node/recover/survivor.ts';

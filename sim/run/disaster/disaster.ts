@@ -1,9 +1,9 @@
-import type { OperationOf, OperationType, Results } from '../../../node/core/interface/operation.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import { timeoutProfiles } from '../../../node/core/model/settings.ts';
-import { noWayBack } from '../../../node/core/model/version-change.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { noWayBack } from '../../../node/agents/model/version-change.ts';
+import type { OperationOf, OperationType, Results } from '../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { timeoutProfiles } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
 import { sourceOf } from '../../agents/counter-code.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Inspection } from '../../../node/recover/advice.ts';
 import { RecoverRefused, type Survivor } from '../../../node/recover/survivor.ts';
 import { Violation } from '../../engine/checker.ts';

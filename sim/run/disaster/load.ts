@@ -1,8 +1,8 @@
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
-import type { Operation, Outcome, Results } from '../../../node/core/interface/operation.ts';
-import { noBytes } from '../../../node/core/primitives/bytes.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { noBytes } from '../../../node/lib/bytes.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import { type Attempt, type Demand, type Demanding, demandOf, type Majority } from '../../clients/demand.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';

@@ -1,5 +1,5 @@
-import type { StatusView } from '../../../node/core/interface/operation.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import type { StatusView } from '../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Majority } from '../../clients/demand.ts';
 import type { Healing } from '../../faults/healing.ts';
 import type { World } from '../../world/world.ts';

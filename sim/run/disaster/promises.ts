@@ -1,9 +1,9 @@
-import type { EffectOf, Report } from '../../../node/core/interface/effect.ts';
-import { isBranch } from '../../../node/core/model/branch.ts';
-import { decodeMailbox } from '../../../node/core/model/mailbox.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
-import { restore, stateOnDisk } from '../../../node/core/replication/restored.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { isBranch } from '../../../node/agents/model/branch.ts';
+import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import { restore, stateOnDisk } from '../../../node/agents/replication/restored.ts';
+import type { EffectOf, Report } from '../../../node/kernel/interface/effect.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { stateAfter } from '../../../node/recover/survivor.ts';
 import type { CounterState } from '../../agents/counter.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';

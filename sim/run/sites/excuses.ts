@@ -1,5 +1,5 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
-import { recoveryQuorumOf } from '../../../node/core/model/quorum.ts';
+import { recoveryQuorumOf } from '../../../node/kernel/model/quorum.ts';
 import type { Parted } from '../../checkers/anytime/sites/parted.ts';
 import { partlyReached } from '../../checkers/partly-reached.ts';
 import { livingOutside } from '../../clients/demand.ts';

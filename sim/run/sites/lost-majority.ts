@@ -1,6 +1,6 @@
-import { restore } from '../../../node/core/replication/restored.ts';
-import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import type { NodeId } from '../../../node/core/wire/message.ts';
+import { restore } from '../../../node/agents/replication/restored.ts';
+import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { stateAfter } from '../../../node/recover/survivor.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';

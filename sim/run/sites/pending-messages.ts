@@ -1,5 +1,5 @@
-import type { Results } from '../../../node/core/interface/operation.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import type { Results } from '../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import type { CounterState } from '../../agents/counter.ts';
 import { ownAgent } from '../../checkers/anytime/sites/sites-checker.ts';
 import { type MessageToSite, wrongMessage } from '../../checkers/eventually-taken-over.ts';

@@ -1,6 +1,6 @@
-import type { Report } from '../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { filler, onEntry } from '../../checkers/anytime/sites/sites-checker.ts';
 import { type EndedMove, judgeMove } from '../../checkers/eventually-moved.ts';
 import { Violation } from '../../engine/checker.ts';

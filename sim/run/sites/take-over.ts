@@ -1,7 +1,7 @@
-import type { Operation, Results } from '../../../node/core/interface/operation.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
+import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
+import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { onEntry, ownAgent } from '../../checkers/anytime/sites/sites-checker.ts';
 import { awaitAgreed, type Picture } from '../../checkers/eventually-agreed.ts';

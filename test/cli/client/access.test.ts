@@ -1,7 +1,7 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { readAddresses } from '../../../node/cli/client/access.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
-import { makeToken } from '../../api/fake-node.ts';
+import { makeToken } from '../../http/fake-node.ts';
 import { atNode, Printed, run } from '../run.ts';
 
 const here = atNode();

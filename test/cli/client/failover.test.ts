@@ -4,9 +4,9 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Client } from '../../../node/cli/client/client.ts';
 import { eventLine, followEvents } from '../../../node/cli/commands/events.ts';
 import { CallRefused, ClusterUnreachable } from '../../../node/cli/output/command-error.ts';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { errors } from '../../../node/core/model/errors.ts';
-import { makeToken } from '../../api/fake-node.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { makeToken } from '../../http/fake-node.ts';
 import { Printed, run, type Served, serve } from '../run.ts';
 
 /** Nothing listens there. */

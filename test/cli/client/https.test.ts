@@ -3,12 +3,12 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { makeSelfSigned } from '../../../node/api/self-signed.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { readCertificate, trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
 import { probe } from '../../../node/cli/local-cluster/http-request.ts';
 import { fingerprintOf, trustGiven } from '../../../node/cli/local-cluster/trust.ts';
-import { nodeView } from '../../api/fake-node.ts';
+import { makeSelfSigned } from '../../../node/http/self-signed.ts';
+import { nodeView } from '../../http/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
 
 const [one, other] = await Promise.all([makeSelfSigned([]), makeSelfSigned([])]);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { errors } from '../../../node/core/model/errors.ts';
-import { agentView, groupViewOf, nodeView } from '../../api/fake-node.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { agentView, groupViewOf, nodeView } from '../../http/fake-node.ts';
 import { atNode } from '../run.ts';
 
 const here = atNode();

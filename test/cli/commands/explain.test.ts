@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { agentView, explanationView } from '../../api/fake-node.ts';
+import { agentView, explanationView } from '../../http/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
 
 let served: Served;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { errors } from '../../../node/core/model/errors.ts';
-import { agentView, branchEntry, nodeView } from '../../api/fake-node.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { agentView, branchEntry, nodeView } from '../../http/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
 
 let served: Served;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { runCommandLine } from '../../../node/cli/program.ts';
 import { kvErrors } from '../../../node/features/kv/module.ts';
-import { makeToken } from '../../api/fake-node.ts';
+import { makeToken } from '../../http/fake-node.ts';
 import { Printed, run, type Served, serve } from '../run.ts';
 
 let served: Served;

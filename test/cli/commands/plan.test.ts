@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { errors } from '../../../node/core/model/errors.ts';
-import type { Plan } from '../../../node/core/model/plan.ts';
-import { nodeView } from '../../api/fake-node.ts';
+import type { Plan } from '../../../node/agents/model/plan.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { nodeView } from '../../http/fake-node.ts';
 import { atNode } from '../run.ts';
 
 const here = atNode();

@@ -1,8 +1,8 @@
 import { expect, it, vi } from 'vitest';
-import { errors } from '../../../node/core/model/errors.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
 import { flow, type Run } from '../../../sdk/flow/flow.ts';
-import { makeToken } from '../../api/fake-node.ts';
-import { hostFlows } from '../../api/flows/flow-node.ts';
+import { makeToken } from '../../http/fake-node.ts';
+import { hostFlows } from '../../http/flows/flow-node.ts';
 import { atNode, run, serve } from '../run.ts';
 
 const here = atNode();

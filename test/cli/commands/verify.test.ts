@@ -1,8 +1,8 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { runCommandLine } from '../../../node/cli/program.ts';
 import type { Report } from '../../../node/cli/verify/run.ts';
-import { errors } from '../../../node/core/model/errors.ts';
-import { agentView, makeToken, nodeView } from '../../api/fake-node.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { agentView, makeToken, nodeView } from '../../http/fake-node.ts';
 import { freePorts } from '../../ports.ts';
 import { Printed, type Served, serve } from '../run.ts';
 

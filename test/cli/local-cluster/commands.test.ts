@@ -3,8 +3,8 @@ import { decodeJwt, decodeProtectedHeader } from 'jose';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { runCommandLine } from '../../../node/cli/program.ts';
-import { errors } from '../../../node/core/model/errors.ts';
-import { agentView, drainView, nodeView, rebalanceView } from '../../api/fake-node.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { agentView, drainView, nodeView, rebalanceView } from '../../http/fake-node.ts';
 import { atNode, Printed, serve } from '../run.ts';
 
 const here = atNode();

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Fleet } from '../../../docker/fleet.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { joinCluster } from '../../../node/cli/local-cluster/join-cluster.ts';
-import { formatInvitation, type InvitationContent } from '../../../node/core/primitives/invitation-text.ts';
+import { formatInvitation, type InvitationContent } from '../../../node/lib/invitation-text.ts';
 import { freePorts } from '../../ports.ts';
 
 const first: InvitationContent = {

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { type FlowFolder, flowFolderOf } from '../../../node/cli/packaging/flow-folder.ts';
 import { flowCodeOf } from '../../../node/cli/packaging/flow-package.ts';
 import { readFlowSpecs } from '../../../node/cli/packaging/flow-specs.ts';
-import { DeployedFlows } from '../../api/flows/deployed-flows.ts';
+import { DeployedFlows } from '../../http/flows/deployed-flows.ts';
 import { atNode } from '../run.ts';
 
 const here = atNode();

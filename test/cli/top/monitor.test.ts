@@ -6,8 +6,8 @@ import { frameOf } from '../../../node/cli/top/frame.ts';
 import { Monitor } from '../../../node/cli/top/monitor.ts';
 import type { Snapshot } from '../../../node/cli/top/snapshot.ts';
 import { firstView } from '../../../node/cli/top/view.ts';
-import { pageOf } from '../../../node/core/requests/page.ts';
-import { agentView, makeToken, nodeView } from '../../api/fake-node.ts';
+import { pageOf } from '../../../node/kernel/rpc/page.ts';
+import { agentView, makeToken, nodeView } from '../../http/fake-node.ts';
 import { run, type Served, serve } from '../run.ts';
 
 let first: Served;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { expositionOf } from '../../../node/api/metrics/exposition.ts';
 import { readScrape } from '../../../node/cli/top/scrape.ts';
 import { TrafficMeter } from '../../../node/cli/top/traffic.ts';
-import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
-import { HostMetrics } from '../../../node/runtime/metrics/host-metrics.ts';
+import { HostMetrics } from '../../../node/host/metrics/host-metrics.ts';
+import { expositionOf } from '../../../node/http/metrics/exposition.ts';
+import { errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
 
 /** The real metrics of a node, read through their text. */
 class Counted {

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { canListen } from '../../../docker/host-port.ts';
 import { openFleet } from '../../../node/cli/local-cluster/fleet.ts';
 import { trustHome } from '../../../node/cli/local-cluster/home-certificate.ts';
-import { nodeNameOfHost } from '../../../node/core/primitives/name-text.ts';
+import { nodeNameOfHost } from '../../../node/lib/name-text.ts';
 import { freePorts } from '../../ports.ts';
 import { start, untilReady } from '../harness/node-process.ts';
 import { changeHostsUnderLoad, startConclave, succeed } from './hosts.ts';

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import type { KeysAnswer } from '../../../node/api/routes/access/key-routes.ts';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
+import type { KeysAnswer } from '../../../node/http/routes/access/key-routes.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 const cli = join(import.meta.dirname, '../../../dist/cli.mjs');

@@ -2,10 +2,10 @@ import { generateKeyPair } from '@libp2p/crypto/keys';
 import { generateKey } from '@libp2p/pnet';
 import { expect, onTestFinished, test } from 'vitest';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
-import { encode } from '../../../node/core/interface/codec.ts';
-import { encodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import { logVersion } from '../../../node/core/model/settings.ts';
-import type { Message } from '../../../node/core/wire/message.ts';
+import { encode } from '../../../node/kernel/interface/codec.ts';
+import { encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
+import { logVersion } from '../../../node/kernel/model/settings.ts';
+import type { Message } from '../../../node/kernel/wire/message.ts';
 import { Impostor, type Keys, keysOf } from '../harness/impostor.ts';
 import { Testbed } from '../harness/testbed.ts';
 

@@ -1,5 +1,5 @@
 import trading, { type Book, type Quote } from '../../../examples/trading/agent.ts';
-import { defineAgent } from '../../../node/runtime/agent-api/agent.ts';
+import { defineAgent } from '../../../node/host/agent-api/agent.ts';
 
 interface Order {
   /** Address of the ledger. */

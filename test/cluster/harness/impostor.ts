@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
-import { decode } from '../../../node/core/interface/codec.ts';
-import type { Message, NodeId } from '../../../node/core/wire/message.ts';
-import { loadIdentity } from '../../../node/runtime/network/identity.ts';
-import { createTransport } from '../../../node/runtime/network/transport.ts';
-import type { Transport } from '../../../node/runtime/runner/ports.ts';
+import { loadIdentity } from '../../../node/host/network/identity.ts';
+import { createTransport } from '../../../node/host/network/transport.ts';
+import type { Transport } from '../../../node/host/runner/ports.ts';
+import { decode } from '../../../node/kernel/interface/codec.ts';
+import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 
 export interface Keys {
   identity: Ed25519PrivateKey;

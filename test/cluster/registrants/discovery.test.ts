@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Container } from '../../../docker/engine.ts';
 import { connectEngine } from '../../../docker/engine.ts';
-import type { FullAgent } from '../../../node/api/json/views.ts';
-import type { DiscoveryView } from '../../../node/core/interface/discovery.ts';
+import type { FullAgent } from '../../../node/http/json/views.ts';
+import type { DiscoveryView } from '../../../node/kernel/interface/discovery.ts';
 import { dockerAvailable } from '../../docker-engine.ts';
-import { nodeImage } from '../../runtime/containers/container-image.ts';
-import { createOffered, type OfferedContainer } from '../../runtime/discovery/offered-container.ts';
+import { nodeImage } from '../../host/containers/container-image.ts';
+import { createOffered, type OfferedContainer } from '../../host/discovery/offered-container.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 const scannedPort = 8123;

@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import type { RegistrantAnswer } from '../../../node/api/routes/registrants/registrant-routes.ts';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
+import type { RegistrantAnswer } from '../../../node/http/routes/registrants/registrant-routes.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 /** A program whose `/health` confirms `id`, and hangs up while it has none. */

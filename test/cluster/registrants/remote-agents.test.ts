@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { FullAgent } from '../../../node/api/json/views.ts';
-import type { RegistrantAnswer } from '../../../node/api/routes/registrants/registrant-routes.ts';
+import type { FullAgent } from '../../../node/http/json/views.ts';
+import type { RegistrantAnswer } from '../../../node/http/routes/registrants/registrant-routes.ts';
+import { PythonRegistrant, testedProgram } from '../../host/remote/python-registrant.ts';
 import { findPython } from '../../python.ts';
-import { PythonRegistrant, testedProgram } from '../../runtime/remote/python-registrant.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 const python = findPython();

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { logVersion } from '../../../node/core/model/settings.ts';
+import { logVersion } from '../../../node/kernel/model/settings.ts';
 import { unpackStored } from '../harness/stored-cluster.ts';
 import { Testbed } from '../harness/testbed.ts';
 import { type Told, views } from './told.ts';

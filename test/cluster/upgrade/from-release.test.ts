@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ensureOwnBase } from '../../../docker/base-image.ts';
 import { connectEngine } from '../../../docker/engine.ts';
-import { formats } from '../../../node/runtime/program.ts';
+import { formats } from '../../../node/host/program.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
 import { freePorts } from '../../ports.ts';
 import { unpackStored } from '../harness/stored-cluster.ts';

@@ -1,11 +1,11 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { decodeJwt } from 'jose';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { errors } from '../../../node/core/model/errors.ts';
 import { verifierOf } from '../../../node/features/accounts/http/password-key.ts';
 import { MinuteLimit, signToken } from '../../../node/features/earlier/http/login.ts';
 import { clusterRoutes } from '../../../node/features/earlier/http.ts';
-import { FakeNode, makeToken } from '../../api/fake-node.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { FakeNode, makeToken } from '../../http/fake-node.ts';
 import { accountOf, EarlierNode, password, tokenOf } from './earlier-node.ts';
 
 const at = new EarlierNode();

@@ -1,12 +1,12 @@
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach } from 'vitest';
-import type { ServerInit } from '../../../node/api/server.ts';
 import type { Role } from '../../../node/core/model/access/roles.ts';
 import { keyOfPassword, randomSalt } from '../../../node/features/accounts/http/password-key.ts';
 import type { Account } from '../../../node/features/accounts/module.ts';
 import { signToken } from '../../../node/features/earlier/http/login.ts';
 import { extension } from '../../../node/features/earlier/http.ts';
-import { FakeNode } from '../../api/fake-node.ts';
+import type { ServerInit } from '../../../node/http/server.ts';
+import { FakeNode } from '../../http/fake-node.ts';
 
 export const password = 'correct horse';
 const salt = randomSalt();

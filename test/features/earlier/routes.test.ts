@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { FoundProgram } from '../../../node/core/interface/discovery.ts';
-import type { AgentView } from '../../../node/core/interface/operation.ts';
-import { errors } from '../../../node/core/model/errors.ts';
 import type { RegistrantView } from '../../../node/core/model/registrants/registrant.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
-import { agentView, explanationView } from '../../api/fake-node.ts';
-import { registrantView } from '../../api/registrants/registrant-view.ts';
+import type { FoundProgram } from '../../../node/kernel/interface/discovery.ts';
+import type { AgentView } from '../../../node/kernel/interface/operation.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { agentView, explanationView } from '../../http/fake-node.ts';
+import { registrantView } from '../../http/registrants/registrant-view.ts';
 import { EarlierNode } from './earlier-node.ts';
 
 const gib = 1024 ** 3;

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { GatewayOnDemand, type GatewayOnDemandInit } from '../../../node/features/gateway/host.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { modules } from '../../../node/modules.ts';
 
 test('loads the gateway once the cluster has flows, before an executor asks for it', () => {

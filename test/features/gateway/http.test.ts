@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Served } from '../../api/served.ts';
+import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1');
 const url = 'http://127.0.0.1/v1';

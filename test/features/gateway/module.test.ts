@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../node/core/interface/operation.ts';
 import type { RestoredRecord } from '../../../node/core/model/backup/restore.ts';
-import { Operations } from '../../../node/core/requests/operation-table.ts';
-import { apply } from '../../../node/core/state-machine/apply.ts';
 import { recordBatches } from '../../../node/core/state-machine/backup/restore-plan.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import type { Command, Draft } from '../../../node/core/state-machine/command.ts';
 import { gatewayOf } from '../../../node/features/gateway/state.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { Operations } from '../../../node/kernel/rpc/operation-table.ts';
+import { apply } from '../../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { Command, Draft } from '../../../node/kernel/state/command.ts';
 import { modules } from '../../../node/modules.ts';
 
 const source = { id: 'b', cluster: 'old', index: 0, takenMs: 0 };

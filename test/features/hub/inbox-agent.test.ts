@@ -1,13 +1,13 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { changeBetween } from '../../../node/agents/model/state-change.ts';
+import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { taskLimits } from '../../../node/agents/model/task-limits.ts';
 import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { countsOf, type InboxCommand, type InboxState } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, type Post } from '../../../node/core/hub/message.ts';
-import { limits } from '../../../node/core/model/settings.ts';
-import { changeBetween } from '../../../node/core/model/state-change.ts';
-import { commandTaskId } from '../../../node/core/model/task-id.ts';
-import { taskLimits } from '../../../node/core/model/task-limits.ts';
 import inbox from '../../../node/features/hub/host/inbox-agent.ts';
-import type { TaskContext } from '../../../node/runtime/agent-api/agent.ts';
+import type { TaskContext } from '../../../node/host/agent-api/agent.ts';
+import { limits } from '../../../node/kernel/model/settings.ts';
 
 const startMs = 1_800_000_000_000;
 const context = { agent: inboxOf('anna-1'), type: 'conclave.inbox', epoch: 1 };

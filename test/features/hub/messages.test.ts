@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { errors } from '../../../node/core/model/errors.ts';
-import type { RefusalCause } from '../../../node/core/primitives/text.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
-import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
+import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
 import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
-import { makeToken } from '../../api/fake-node.ts';
-import { registrantView } from '../../api/registrants/registrant-view.ts';
-import { Served } from '../../api/served.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import type { RefusalCause } from '../../../node/lib/text.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { makeToken } from '../../http/fake-node.ts';
+import { registrantView } from '../../http/registrants/registrant-view.ts';
+import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1/cluster');
 const to = '"to":{"container":"worker"}';

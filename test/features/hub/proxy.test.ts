@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { CallRequest } from '../../../node/core/interface/effect.ts';
 import { hubErrors } from '../../../node/features/hub/errors.ts';
 import { serveCall } from '../../../node/features/hub/host.ts';
 import { Breakers } from '../../../node/features/hub/http/state.ts';
-import { nodeView } from '../../api/fake-node.ts';
-import { registrantView } from '../../api/registrants/registrant-view.ts';
-import { Served } from '../../api/served.ts';
+import type { CallRequest } from '../../../node/kernel/interface/effect.ts';
+import { nodeView } from '../../http/fake-node.ts';
+import { registrantView } from '../../http/registrants/registrant-view.ts';
+import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1/cluster');
 const answer = { status: 200, headers: {}, body: new Uint8Array(0) };

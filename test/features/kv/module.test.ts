@@ -1,21 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import type { Serial } from '../../../consensus/sessions.ts';
-import { decodeOperation, encodeOperation } from '../../../node/core/interface/operation-codec.ts';
-import { ConclaveError } from '../../../node/core/model/errors.ts';
-import { apply } from '../../../node/core/state-machine/apply.ts';
-import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import {
-  type Command,
-  type Draft,
-  decodeCommand,
-  encodeCommand,
-  joinsIn,
-} from '../../../node/core/state-machine/command.ts';
 import { kv, kvLimits } from '../../../node/features/kv/module.ts';
+import { decodeOperation, encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
+import { ConclaveError } from '../../../node/kernel/model/errors.ts';
 import { type Kernel } from '../../../node/kernel/module.ts';
+import { apply } from '../../../node/kernel/state/apply.ts';
+import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { type Command, type Draft, decodeCommand, encodeCommand, joinsIn } from '../../../node/kernel/state/command.ts';
 import { modules } from '../../../node/modules.ts';
-import { operations } from '../../core/operations.ts';
+import { operations } from '../../kernel/operations.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 const consistency = 'leader' as const;

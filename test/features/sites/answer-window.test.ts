@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { limits } from '../../../node/core/model/settings.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { AnswerWindow } from '../../../node/features/sites/link/answer-window.ts';
+import { limits } from '../../../node/kernel/model/settings.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 
 const { answerWindowBytes, callsMax, smallAnswerBytesMax, unsentBytesMax, windowBytesMin } = siteLimits;
 const large = new Uint8Array(answerWindowBytes / 2);

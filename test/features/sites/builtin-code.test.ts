@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { CodeProposals } from '../../../node/core/requests/code-proposals.ts';
-import type { Draft } from '../../../node/core/state-machine/command.ts';
-import { codeOf, versionOf } from '../../../node/core/state-machine/type-version.ts';
+import { codeOf, versionOf } from '../../../node/agents/registry/type-version.ts';
+import { CodeProposals } from '../../../node/agents/requests/code-proposals.ts';
+import type { Draft } from '../../../node/kernel/state/command.ts';
 import { needs, Pair } from './pair.ts';
 
 test.each([

@@ -1,10 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest';
-import type { Context } from '../../../node/core/interface/context.ts';
 import type { SiteCall } from '../../../node/core/model/sites/account.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { noticeIn } from '../../../node/core/requests/sites/site-route.ts';
 import { LinkCalls } from '../../../node/features/sites/link/link-calls.ts';
+import type { Context } from '../../../node/kernel/interface/context.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 
 const slots = siteLimits.agentCallsShare * siteLimits.callsMax;
 const large = new Uint8Array(siteLimits.windowBytesMin);

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest';
 import type { Raft } from '../../../consensus/raft.ts';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { Timeouts } from '../../../node/core/log/timeouts.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import { encodeState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { Pace } from '../../../node/features/sites/link/pace.ts';
-import { decision } from '../../core/group-log.ts';
-import { nodeContext } from '../../core/node-context.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { Timeouts } from '../../../node/kernel/log/timeouts.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
+import { toBytes } from '../../../node/lib/text.ts';
+import { decision } from '../../kernel/group-log.ts';
+import { nodeContext } from '../../kernel/node-context.ts';
 import { deploy, Pair, type Side } from './pair.ts';
 
 const scale = (replicas: number) => ({ kind: 'scale' as const, group: 'web', replicas });

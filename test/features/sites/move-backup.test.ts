@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AgentRecord } from '../../../node/core/state-machine/agent-record.ts';
+import type { AgentRecord } from '../../../node/agents/registry/agent-record.ts';
 import { declarationsOf } from '../../../node/core/state-machine/backup/restore-plan.ts';
 import { needs, Pair, type Side } from './pair.ts';
 

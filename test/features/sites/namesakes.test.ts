@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { SiteMove } from '../../../node/core/model/sites/move.ts';
-import type { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { whyMisaddressed } from '../../../node/features/sites/link/move-controller.ts';
+import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 
 test.each([
   ['an older copy, as after a restore', true, {}, []],

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
-import type { Fields } from '../../../node/core/primitives/plain-json.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import { outcomeFromSite } from '../../../node/core/requests/sites/site-answers.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import type { Fields } from '../../../node/lib/plain-json.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 
 const task = { type: 'task', agent: 'eu-1:a', task: 't', payload: toBytes('{}'), ttlMs: 1_000 } as const;
 const answered = (value: Fields): Outcome => outcomeFromSite(task, 'eu-1', { ok: true, result: { value } }, false);

@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest';
-import type { Context } from '../../../node/core/interface/context.ts';
-import { LoadBoard } from '../../../node/core/membership/load-board.ts';
-import { type Member, MemberTable } from '../../../node/core/state-machine/member-table.ts';
-import type { Load } from '../../../node/core/wire/message.ts';
 import { SiteLoadSum } from '../../../node/features/sites/link/site-load.ts';
+import type { Context } from '../../../node/kernel/interface/context.ts';
+import { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
+import { type Member, MemberTable } from '../../../node/kernel/state/member-table.ts';
+import type { Load } from '../../../node/kernel/wire/message.ts';
 
 function site(count: number) {
   const members = new MemberTable();

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import type { LoadBoard } from '../../../node/core/membership/load-board.ts';
+import { Addressing } from '../../../node/agents/requests/addressing.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { Addressing } from '../../../node/core/requests/addressing.ts';
-import type { Result } from '../../../node/core/state-machine/applied.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { noteSiteLeft, type SiteParts, siteKey } from '../../../node/features/sites/requests.ts';
+import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
+import type { Result } from '../../../node/kernel/state/applied.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
 import { deploy, invitation, needs, Pair, Side, secretHash } from './pair.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { limits } from '../../../node/core/model/settings.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
+import { limits } from '../../../node/kernel/model/settings.ts';
 import { deploy, needs, Pair } from './pair.ts';
 
 const withCode = (name: string, replicas = 0): Order => deploy(name, replicas, { agentType: name, source: 's' });

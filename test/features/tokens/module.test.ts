@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { apply } from '../../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import type { Draft } from '../../../node/core/state-machine/command.ts';
-import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { tokens, tokensMax } from '../../../node/features/tokens/module.ts';
+import { apply } from '../../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { Draft } from '../../../node/kernel/state/command.ts';
+import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
 
 const dayMs = 86_400_000;

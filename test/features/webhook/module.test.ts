@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import type { Report } from '../../../node/core/interface/effect.ts';
-import { applyOnce } from '../../../node/core/state-machine/apply-once.ts';
-import { ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
-import type { Command } from '../../../node/core/state-machine/command.ts';
-import { encodeState, loadState } from '../../../node/core/state-machine/state-snapshot.ts';
 import { type WebhookBacklog, webhookLimits } from '../../../node/features/webhook/backlog.ts';
 import { type WebhookCommand, webhook } from '../../../node/features/webhook/module.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
 import type { Kernel } from '../../../node/kernel/module.ts';
+import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { Command } from '../../../node/kernel/state/command.ts';
+import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
 
 const event = (index: number, changes: Partial<Report> = {}): Report => ({

@@ -1,8 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { WebhookBacklog, webhookLimits } from '../../../node/features/webhook/backlog.ts';
 import { WebhookSender } from '../../../node/features/webhook/host/sender.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 
 /** A sender with the real backlog, in a time that only its pauses advance. */
 class Stage {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { errors } from '../../../node/core/model/errors.ts';
 import type { BlobRef, BlobStore } from '../../../node/flows/model/value.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
 
 /** A store of blobs without a cluster. */
 export class MemoryBlobs implements BlobStore {

@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest';
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
-import { needOf } from '../../../node/core/model/constraints.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
+import { needOf } from '../../../node/agents/model/constraints.ts';
 import { sourceIn } from '../../../node/core/model/flows/blob-references.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import { codeBlobs } from '../../../node/core/requests/flows/code-blobs.ts';
-import type { AgentRecord, ClusterState } from '../../../node/core/state-machine/cluster-state.ts';
 import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
 import { allReferences } from '../../../node/flows/blobs/references.ts';
 import { Journal } from '../../../node/flows/journal/journal.ts';
 import { Views } from '../../../node/flows/journal/views.ts';
 import { sourceOf } from '../../../node/flows/model/manifest.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import type { Candidate } from '../../../strategies/candidate.ts';
 import { filters } from '../../../strategies/feasibility.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Served } from '../../api/served.ts';
+import { Served } from '../../http/served.ts';
 
 const served = new Served('/api/v1/blobs');
 const mib = 1024 * 1024;

@@ -1,13 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { blobsType } from '../../../node/core/model/flows/blob-shards.ts';
-import { joined, noBytes } from '../../../node/core/primitives/bytes.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import { blobLimits } from '../../../node/flows/blobs/protocol.ts';
 import { Shard } from '../../../node/flows/blobs/shard.ts';
 import type { ShardRoom } from '../../../node/flows/blobs/shard-state.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import { joined, noBytes } from '../../../node/lib/bytes.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 
 /** Shards without a cluster. Their states are the bytes that their changes make, and time moves by hand. */
 export class ShardStage {

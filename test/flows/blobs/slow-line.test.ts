@@ -1,11 +1,11 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Operation, Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
 import { partBytes } from '../../../node/flows/blobs/parts.ts';
 import type { BlobPlace } from '../../../node/flows/blobs/protocol.ts';
 import { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { ShardStage } from './shard-stage.ts';
 
 /** One line between a client and all shards, which carries one message after the other. Time moves by hand. */

@@ -10,10 +10,10 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { importSPKI, jwtVerify } from 'jose';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { makeSelfSigned } from '../../../node/api/self-signed.ts';
 import { openHome } from '../../../node/cli/local-cluster/home.ts';
 import { fingerprintOf } from '../../../node/cli/local-cluster/trust.ts';
 import { packPythonFlows } from '../../../node/cli/packaging/python-flows.ts';
+import { makeSelfSigned } from '../../../node/http/self-signed.ts';
 import { python as plainPython, withPackage } from './python-cluster.ts';
 
 /** `.ci/run` sets the variable to an interpreter that has the extra `local`. */

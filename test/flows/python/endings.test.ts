@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import type { RunAddress } from '../../../node/flows/model/views.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { PythonCluster, python } from './python-cluster.ts';
 
 describe.skipIf(python === undefined)('races, cancellations and finally in Python (needs python3)', () => {

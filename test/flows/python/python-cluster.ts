@@ -7,7 +7,7 @@ import { readFlowSpecs } from '../../../node/cli/packaging/flow-specs.ts';
 import { packPythonFlows } from '../../../node/cli/packaging/python-flows.ts';
 import type { FlowSpec } from '../../../node/flows/model/manifest.ts';
 import type { RunAddress, RunDetail } from '../../../node/flows/model/views.ts';
-import { ProcessExecutor } from '../../../node/runtime/flows/process-executor.ts';
+import { ProcessExecutor } from '../../../node/host/flows/process-executor.ts';
 import { type FlowOptions, flow } from '../../../sdk/flow/flow.ts';
 import { SmallCluster } from '../small-cluster.ts';
 

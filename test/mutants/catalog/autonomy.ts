@@ -8,7 +8,7 @@ export const autonomy: readonly Mutant[] = [
     name: 'branch-acknowledges-with-one-keeper',
     area,
     what: 'A branch acknowledges a task when one keeper has its step, not all: a continuation from another keeper loses it.',
-    file: 'node/core/hosting/assignment.ts',
+    file: 'node/agents/hosting/assignment.ts',
     edits: [{ from: 'quorum: all, sendsMessages: false', to: 'quorum: () => all(1), sendsMessages: false' }],
     foundAfter: 1,
   },
@@ -16,7 +16,7 @@ export const autonomy: readonly Mutant[] = [
     name: 'diverged-part-merged-twice',
     area,
     what: 'A part of a branch is merged after another part whose tasks are not remembered, so common tasks count twice.',
-    file: 'node/core/branches/reconciliation.ts',
+    file: 'node/agents/branches/reconciliation.ts',
     edits: [
       { from: 'if (later !== undefined) {', to: 'if (later !== undefined && later.number < 0) {' },
       {

@@ -45,7 +45,7 @@ export const harmless: readonly Mutant[] = [
     name: 'every-copy-is-a-full-copy',
     area: 'replication',
     what: 'Every step sent to a holder has the whole state, not only the changes: more bytes for the same result.',
-    file: 'node/core/replication/replication.ts',
+    file: 'node/agents/replication/replication.ts',
     edits: [
       {
         from: 'base === undefined ? undefined : this.#source.after(base.sequence);',
@@ -58,7 +58,7 @@ export const harmless: readonly Mutant[] = [
     name: 'sealed-holders-asked-again',
     area: 'replication',
     what: 'A recovery that retries also asks the holders that have answered, which are sealed already.',
-    file: 'node/core/replication/state-recovery.ts',
+    file: 'node/agents/replication/state-recovery.ts',
     edits: [{ from: 'if (this.#sealedCheckpoints.has(node) || this.#givenUp.has(node)) continue;', to: '' }],
     harmless: true,
   },
@@ -66,7 +66,7 @@ export const harmless: readonly Mutant[] = [
     name: 'one-indirect-probe',
     area: 'membership',
     what: 'A silent node is probed through one other node, not three: the suspicion is raised and cleared all the same.',
-    file: 'node/core/model/settings.ts',
+    file: 'node/kernel/model/settings.ts',
     edits: [{ from: 'indirectProbesMax: 3,', to: 'indirectProbesMax: 1,' }],
     harmless: true,
   },

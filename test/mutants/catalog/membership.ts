@@ -8,7 +8,7 @@ export const membership: readonly Mutant[] = [
     name: 'leases-outlive-leadership',
     area,
     what: 'A node that leads again judges leases by the heartbeats of its earlier term, and grants no full lease.',
-    file: 'node/core/controllers/lease-controller.ts',
+    file: 'node/agents/controllers/lease-controller.ts',
     edits: [
       { from: 'readonly #leases = new Map<string, Lease>();', to: 'readonly #leases: Map<string, Lease>;' },
       { from: '#passMs = Number.NEGATIVE_INFINITY;', to: '#passMs = Number.POSITIVE_INFINITY;' },
@@ -23,7 +23,7 @@ export const membership: readonly Mutant[] = [
     name: 'dead-node-not-readmitted',
     area,
     what: 'A node that was declared dead while it was cut off is not admitted again before it restarts.',
-    file: 'node/core/membership/membership.ts',
+    file: 'node/kernel/membership/membership.ts',
     edits: [
       {
         from: 'if (state.sessionOf(node, start) !== undefined) return undefined;',
@@ -36,7 +36,7 @@ export const membership: readonly Mutant[] = [
     name: 'removed-node-still-heard',
     area,
     what: 'A node closes its connections to a removed node, and handles what arrives on them until then.',
-    file: 'node/core/membership/removed-nodes.ts',
+    file: 'node/kernel/membership/removed-nodes.ts',
     edits: [{ from: 'if (this.has(from)) return undefined;', to: '' }],
     foundAfter: 56,
   },
@@ -60,7 +60,7 @@ export const membership: readonly Mutant[] = [
     name: 'join-addresses-redialled',
     area,
     what: 'A node that is no member yet dials every join address every 0.7 s, also those of connected nodes. On a busy machine the handshakes take all the processor time.',
-    file: 'node/core/membership/peers.ts',
+    file: 'node/kernel/membership/peers.ts',
     edits: [
       {
         from: 'if (nowMs - this.#joinTriedMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;',
@@ -79,7 +79,7 @@ export const membership: readonly Mutant[] = [
     name: 'voter-removed-without-a-majority',
     area,
     what: 'A dead voter is removed even if the responding voters are no majority of the rest.',
-    file: 'node/core/membership/voters.ts',
+    file: 'node/kernel/membership/voters.ts',
     edits: [
       {
         from: 'return answering >= majorityOf(remaining.length);',
@@ -92,7 +92,7 @@ export const membership: readonly Mutant[] = [
     name: 'older-disk-accepted',
     area,
     what: 'A node continues with an older copy of its disk, and the others accept it: a restored snapshot undoes votes and entries.',
-    file: 'node/core/membership/known-disks.ts',
+    file: 'node/kernel/membership/known-disks.ts',
     edits: [
       { from: 'hello.firstFound) < known.batch', to: 'hello.firstFound) < 0' },
       { from: 'known.batch > batch && ', to: 'known.batch < 0 && ' },
@@ -103,7 +103,7 @@ export const membership: readonly Mutant[] = [
     name: 'log-version-follows-the-leader',
     area,
     what: 'The log gets a version as soon as the leader knows it, so the first upgraded node that leads shuts out all others.',
-    file: 'node/core/membership/cluster-version.ts',
+    file: 'node/kernel/membership/cluster-version.ts',
     edits: [
       { from: 'Math.min(version, profile.logVersion ?? logVersion)', to: 'Math.max(version, profile.logVersion ?? 0)' },
     ],
@@ -113,7 +113,7 @@ export const membership: readonly Mutant[] = [
     name: 'pledge-forgotten-at-restart',
     area,
     what: 'A restarted node takes up only a pledge to itself, so it can count for two founders.',
-    file: 'node/core/membership/founding.ts',
+    file: 'node/kernel/membership/founding.ts',
     edits: [
       {
         from: 'this.#expect = expect;\n    this.#pledge = pledge;',
@@ -126,7 +126,7 @@ export const membership: readonly Mutant[] = [
     name: 'network-key-admits',
     area,
     what: 'The leader admits a node that has only the network key.',
-    file: 'node/core/membership/credentials.ts',
+    file: 'node/kernel/membership/credentials.ts',
     edits: [{ from: 'return denials.noKey;', to: 'return proven;' }],
     foundAfter: 23,
   },

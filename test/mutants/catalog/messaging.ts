@@ -8,7 +8,7 @@ export const messaging: readonly Mutant[] = [
     name: 'unsettled-messages-reported-as-settled',
     area,
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
-    file: 'node/core/tasks/message-marks.ts',
+    file: 'node/agents/tasks/message-marks.ts',
     edits: [
       { from: 'Math.min(step, lowest.get(message.to) ?? step)', to: 'Math.max(step, lowest.get(message.to) ?? step)' },
     ],
@@ -18,7 +18,7 @@ export const messaging: readonly Mutant[] = [
     name: 'repeated-message-answered-before-durable',
     area,
     what: 'A repeated message is answered before its step is durable, so a failover of the receiver loses a settled message.',
-    file: 'node/core/tasks/agent-tasks.ts',
+    file: 'node/agents/tasks/agent-tasks.ts',
     edits: [
       {
         from: "    if (task.kind.type !== 'client' || sequence > this.#instance.durableSequence())",

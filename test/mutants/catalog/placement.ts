@@ -8,7 +8,7 @@ export const placement: readonly Mutant[] = [
     name: 'late-report-activates-a-newer-epoch',
     area,
     what: 'A late report that an epoch is copied activates a newer epoch, whose holders have nothing yet.',
-    file: 'node/core/state-machine/apply.ts',
+    file: 'node/kernel/state/apply.ts',
     edits: [
       {
         from: "if (agent?.placement?.epoch !== epoch) return refuse('the agent was placed again in the meantime');",
@@ -21,7 +21,7 @@ export const placement: readonly Mutant[] = [
     name: 'host-calls-a-closed-registrant',
     area,
     what: 'A host keeps calling a registrant that has deregistered or lost its lease, until its agent is placed again.',
-    file: 'node/core/hosting/hosting.ts',
+    file: 'node/agents/hosting/hosting.ts',
     edits: [{ from: 'placement.lost === undefined ? placement.epoch : undefined', to: 'placement.epoch' }],
     foundAfter: 48,
   },

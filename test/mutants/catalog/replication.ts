@@ -8,7 +8,7 @@ export const replication: readonly Mutant[] = [
     name: 'one-seal-too-few',
     area,
     what: 'A recovery seals one holder too few to overlap every majority, so it can miss the last acknowledged step.',
-    file: 'node/core/model/quorum.ts',
+    file: 'node/kernel/model/quorum.ts',
     edits: [{ from: 'n - majorityOf(n) + 1', to: 'Math.max(1, n - majorityOf(n))' }],
     foundAfter: 5,
   },
@@ -16,7 +16,7 @@ export const replication: readonly Mutant[] = [
     name: 'sequence-before-epoch',
     area,
     what: 'Checkpoints are compared by sequence before epoch, so unacknowledged steps of an old host win over acknowledged ones of a new host.',
-    file: 'node/core/replication/state-recovery.ts',
+    file: 'node/agents/replication/state-recovery.ts',
     edits: [
       {
         from: 'if (step.epoch !== best.epoch) return step.epoch > best.epoch ? step : best;',
@@ -29,7 +29,7 @@ export const replication: readonly Mutant[] = [
     name: 'sealed-holder-accepts-old-epoch',
     area,
     what: 'A sealed holder accepts the state of a lower epoch, so a host that was paused overwrites the steps of its successor.',
-    file: 'node/core/replication/holder.ts',
+    file: 'node/agents/replication/holder.ts',
     edits: [{ from: 'if (epoch < sealedEpoch) {', to: 'if (epoch < sealedEpoch && sequence < 0) {' }],
     foundAfter: 3,
   },
@@ -37,7 +37,7 @@ export const replication: readonly Mutant[] = [
     name: 'outdated-fencing-token',
     area,
     what: 'Code that continues with other holders does not learn its new epoch, and passes on an outdated fencing token.',
-    file: 'node/core/hosting/instance-runner.ts',
+    file: 'node/agents/hosting/instance-runner.ts',
     edits: [
       {
         from: "this.#context.out.push({ type: 'renewAgent', agent, from: this.epoch, epoch });\n    this.#runnerEpoch = epoch;",
@@ -50,7 +50,7 @@ export const replication: readonly Mutant[] = [
     name: 'dirty-read',
     area,
     what: 'A read returns a state that no majority has, which may be lost later: the dirty reads that Jepsen found in many stores.',
-    file: 'node/core/hosting/state-reads.ts',
+    file: 'node/agents/hosting/state-reads.ts',
     edits: [
       {
         from: 'answer.sequence <= durableSequence && confirmed.size >= needed;',
@@ -63,7 +63,7 @@ export const replication: readonly Mutant[] = [
     name: 'duplicate-acknowledges-a-later-step',
     area,
     what: 'The reply to a duplicate step names the newest step, whose write is not finished. An earlier defect of this program.',
-    file: 'node/core/replication/holder.ts',
+    file: 'node/agents/replication/holder.ts',
     edits: [
       { from: '{ sequence }: StoredReplica,', to: 'held: StoredReplica,' },
       {
@@ -77,7 +77,7 @@ export const replication: readonly Mutant[] = [
     name: 'diverged-results-stay-on-disk',
     area,
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
-    file: 'node/core/replication/stored-results.ts',
+    file: 'node/agents/replication/stored-results.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
     foundAfter: 18,
   },
@@ -85,7 +85,7 @@ export const replication: readonly Mutant[] = [
     name: 'epoch-active-after-local-copy',
     area,
     what: 'An epoch becomes active when only its host has the state, so the next recovery may miss acknowledged steps.',
-    file: 'node/core/hosting/instance.ts',
+    file: 'node/agents/hosting/instance.ts',
     edits: [
       {
         from: "if (this.#phase !== 'copying' || this.durableSequence() < this.sequence) return;",
@@ -98,14 +98,14 @@ export const replication: readonly Mutant[] = [
     name: 'lagging-holder-deletes-newer-replica',
     area,
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
-    file: 'node/core/hosting/former-holdings.ts',
+    file: 'node/agents/hosting/former-holdings.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
   },
   {
     name: 'move-trusts-prepared-copy',
     area,
     what: 'The target of a move starts from its prepared copy without a seal, so steps that the old host acknowledged since are lost.',
-    file: 'node/core/hosting/instance.ts',
+    file: 'node/agents/hosting/instance.ts',
     edits: [
       {
         from: '    if (from !== undefined) this.#startFrom(from);\n',

@@ -18,7 +18,7 @@ export const sites: readonly Mutant[] = [
     name: 'sealed-agent-works-on',
     area,
     what: 'The source of a move takes tasks after its checkpoint was read, and their effects stay behind.',
-    file: 'node/core/hosting/move-seal.ts',
+    file: 'node/agents/hosting/move-seal.ts',
     edits: [
       { from: "return this.#move !== undefined && type !== 'reply';", to: 'return false;' },
       { from: '    this.#instance.suspend();\n', to: '' },

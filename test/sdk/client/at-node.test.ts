@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
 import { connect, RunFailed } from '../../../node/cli/library/connect.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
-import { makeToken } from '../../api/fake-node.ts';
-import { DeployedFlows } from '../../api/flows/deployed-flows.ts';
-import { hostFlows } from '../../api/flows/flow-node.ts';
 import { atNode } from '../../cli/run.ts';
+import { makeToken } from '../../http/fake-node.ts';
+import { DeployedFlows } from '../../http/flows/deployed-flows.ts';
+import { hostFlows } from '../../http/flows/flow-node.ts';
 
 const here = atNode();
 afterEach(() => void vi.unstubAllEnvs());

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { transform } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { OnReport } from '../../../node/runtime/runner/ports.ts';
-import { createWorkerRunner } from '../../../node/runtime/threads/worker-runner.ts';
+import type { OnReport } from '../../../node/host/runner/ports.ts';
+import { createWorkerRunner } from '../../../node/host/threads/worker-runner.ts';
 import { agentModule } from '../../../sim/agents/agent-module.ts';
-import { workerUrl } from '../../runtime/agents-kit.ts';
-import { byType, type OrderedRunner, ordering } from '../../runtime/runner-stage.ts';
+import { workerUrl } from '../../host/agents-kit.ts';
+import { byType, type OrderedRunner, ordering } from '../../host/runner-stage.ts';
 import { stateAfter } from '../../state-after.ts';
 
 /** What a host reports of an instance: its first state, the answer to each task, and why it was lost. */

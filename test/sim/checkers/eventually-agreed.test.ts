@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type Picture, whatIsOpen } from '../../../sim/checkers/eventually-agreed.ts';
-import { siteView } from '../../api/sites/site-answers.ts';
+import { siteView } from '../../http/sites/site-answers.ts';
 
 const [agent = ''] = siteView().status?.agents.map(({ id }) => id) ?? [];
 const home = { name: 'home', logged: ['counter'], running: ['counter'] };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Effect, Write } from '../../../node/core/interface/effect.ts';
-import { keys, writeJson } from '../../../node/core/log/records.ts';
+import type { Effect, Write } from '../../../node/kernel/interface/effect.ts';
+import { keys, writeJson } from '../../../node/kernel/log/records.ts';
 import { Compacted } from '../../../sim/checkers/eventually-compacted.ts';
 import { scriptedWorld } from '../scripted-node.ts';
 import { message, putEntry } from './planted.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { EffectOf } from '../../../node/core/interface/effect.ts';
+import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { CounterState } from '../../../sim/agents/counter.ts';
 import { Delivered } from '../../../sim/checkers/eventually-delivered.ts';
 import { bytes, report } from './planted.ts';

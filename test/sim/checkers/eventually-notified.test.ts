@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Report } from '../../../node/core/interface/effect.ts';
-import type { EventLevel } from '../../../node/core/model/event-codes.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
+import type { EventLevel } from '../../../node/kernel/model/event-codes.ts';
 import { Notified } from '../../../sim/checkers/eventually-notified.ts';
 
 const event = (index: number, kind: string, text = kind): Report => ({ index, atMs: 0, kind, text, details: {} });

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../node/core/interface/effect.ts';
-import { writeResult } from '../../../node/core/log/records.ts';
-import { emptyMailbox, encodeMailbox } from '../../../node/core/model/mailbox.ts';
+import { emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import { writeResult } from '../../../node/kernel/log/records.ts';
 import { Replayed } from '../../../sim/checkers/eventually-replayed.ts';
 import { Guests, type GuestTask } from '../../../sim/clients/guests.ts';
 import type { Observer } from '../../../sim/engine/checker.ts';

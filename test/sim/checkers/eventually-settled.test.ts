@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { AgentView, NodeView, StatusView } from '../../../node/core/interface/operation.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { AgentView, NodeView, StatusView } from '../../../node/kernel/interface/operation.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import { awaitSettled, type Settled } from '../../../sim/checkers/eventually-settled.ts';
 import { scriptedWorld } from '../scripted-node.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Report } from '../../../node/core/interface/report.ts';
+import type { Report } from '../../../node/kernel/interface/report.ts';
 import { Spread } from '../../../sim/checkers/eventually-spread.ts';
 import { spreadType } from '../../../sim/clients/spread-agents.ts';
 import { activated, joined, ledgerOf, placed, report } from './planted.ts';

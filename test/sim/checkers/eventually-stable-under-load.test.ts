@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Report } from '../../../node/core/interface/effect.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
 import { StableUnderLoad } from '../../../sim/checkers/eventually-stable-under-load.ts';
 
 const report = (kind: string, details: object): Report => ({ index: 0, kind, text: '', details }) as Report;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keys, writeJson } from '../../../node/core/log/records.ts';
+import { keys, writeJson } from '../../../node/kernel/log/records.ts';
 import { expectSteady } from '../../../sim/checkers/eventually-steady.ts';
 import { World } from '../../../sim/world/world.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Report } from '../../../node/core/interface/effect.ts';
+import type { Report } from '../../../node/kernel/interface/effect.ts';
 import { LeaderChangeReasons } from '../../../sim/checkers/leader-change-reasons.ts';
 
 /** Watches n1 and n2, of which n1 leads term 2. */

@@ -1,9 +1,9 @@
 import { encodeConfiguration } from '../../../consensus/configuration.ts';
 import { entryKinds } from '../../../consensus/entry.ts';
-import type { EffectOf, Write } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import { writeEntry, writeHolder, writeResult } from '../../../node/core/log/records.ts';
-import type { Message, MessageOf, MessageType } from '../../../node/core/wire/message.ts';
+import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import { writeEntry, writeHolder, writeResult } from '../../../node/kernel/log/records.ts';
+import type { Message, MessageOf, MessageType } from '../../../node/kernel/wire/message.ts';
 import type { Declared, Offered } from '../../../sim/agents/picky.ts';
 import { Eligibility } from '../../../sim/oracle/eligibility.ts';
 import { Ledger } from '../../../sim/oracle/ledger.ts';

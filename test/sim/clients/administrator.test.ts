@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
-import { Node } from '../../../node/core/node.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import { Node } from '../../../node/node.ts';
 import { awaitSettled } from '../../../sim/checkers/eventually-settled.ts';
 import { Administrator } from '../../../sim/clients/administrator.ts';
 import { Ledger } from '../../../sim/oracle/ledger.ts';

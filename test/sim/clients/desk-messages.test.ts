@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
-import type { Address } from '../../../node/core/tasks/agent-outputs.ts';
+import type { Address } from '../../../node/agents/tasks/agent-outputs.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import type { DeskState, Heard } from '../../../sim/agents/desk.ts';
 import { DeskMessages, lastId } from '../../../sim/clients/desk-messages.ts';
 import type { Observer } from '../../../sim/engine/checker.ts';

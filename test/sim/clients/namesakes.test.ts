@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { tally } from '../../../sim/agents/tally.ts';
 import { namesake } from '../../../sim/clients/namesakes.ts';
 import type { Answer, Program } from '../../../sim/engine/program.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { Notes } from '../../../sim/clients/notes.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';

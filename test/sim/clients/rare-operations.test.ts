@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { Node } from '../../../node/core/node.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { Node } from '../../../node/node.ts';
 import { awaitSettled } from '../../../sim/checkers/eventually-settled.ts';
 import { RareOperations } from '../../../sim/clients/rare-operations.ts';
 import { World } from '../../../sim/world/world.ts';

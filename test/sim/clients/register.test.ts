@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { OperationOf, Outcome } from '../../../node/core/interface/operation.ts';
-import { refusal } from '../../../node/core/model/errors.ts';
 import { kvErrors } from '../../../node/features/kv/module.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { OperationOf, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { refusal } from '../../../node/kernel/model/errors.ts';
 import { Register } from '../../../sim/clients/register.ts';
 import { scriptedWorld } from '../scripted-node.ts';
 

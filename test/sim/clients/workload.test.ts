@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import { type ClientInput, type ClientLog, type ClientOutput, Workload } from '../../../sim/clients/workload.ts';
 import type { Running } from '../../../sim/engine/program.ts';

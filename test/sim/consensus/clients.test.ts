@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { errors } from '../../../node/core/model/errors.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { AcknowledgedCommands } from '../../../sim/consensus/acknowledged-commands.ts';
 import { Clients } from '../../../sim/consensus/clients.ts';
 import { Random } from '../../../sim/engine/random.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Write } from '../../../node/core/interface/effect.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
 import { Disk, DiskDamaged, defaultDisk } from '../../../sim/engine/disk.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { StoreFiles } from '../../../sim/engine/store-files.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import type { NodeInit } from '../../../node/core/node.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import type { NodeInit } from '../../../node/node.ts';
 import type { NetworkSettings } from '../../../sim/engine/network.ts';
 import { connectFromFirst, probe, probesAt, scriptedWorld, send, typesAt } from '../scripted-node.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { eventLevels } from '../../../node/core/model/event-codes.ts';
-import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/core/model/settings.ts';
-import { type TaskLimits, taskLimits } from '../../../node/core/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { eventLevels } from '../../../node/kernel/model/event-codes.ts';
+import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/kernel/model/settings.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';
 import {
   type AmbientKind,

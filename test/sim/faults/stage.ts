@@ -1,9 +1,9 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Event } from '../../../node/core/interface/event.ts';
-import { keys } from '../../../node/core/log/records.ts';
-import type { Instant } from '../../../node/core/node.ts';
-import type { Message } from '../../../node/core/wire/message.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../node/kernel/interface/event.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import type { Message } from '../../../node/kernel/wire/message.ts';
+import type { Instant } from '../../../node/node.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import { Operators } from '../../../sim/clients/operators.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { BoundedJournal } from '../../../sim/flows/checkers/bounded-journal.ts';
 
 const checker = new BoundedJournal({

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Views } from '../../../node/flows/journal/views.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { ListedBlobs } from '../../../sim/flows/checkers/listed-blobs.ts';
 
 const state = toBytes('1 {"t":"started","atMs":0,"id":"r","code":{"blob":"01"}}\n');

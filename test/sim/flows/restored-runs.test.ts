@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
 import { Journal } from '../../../node/flows/journal/journal.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { RestoredRuns } from '../../../sim/flows/checkers/restored-runs.ts';
 
 const at = { node: 'n1', agent: 'flow', epoch: 1, version: 1, wallMs: 0 };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { StaysForgotten } from '../../../sim/flows/checkers/stays-forgotten.ts';
 
 const started = '1 {"t":"started","atMs":0,"id":"r"}\n';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { keys } from '../../../node/core/log/records.ts';
-import { StateParts } from '../../../node/core/wire/messages.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { StateParts } from '../../../node/kernel/wire/messages.ts';
 import { Disk, defaultDisk } from '../../../sim/engine/disk.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { drawPlan } from '../../../sim/faults/plan.ts';

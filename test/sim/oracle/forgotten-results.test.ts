@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { writeResult } from '../../../node/core/log/records.ts';
-import { taskLimits } from '../../../node/core/model/task-limits.ts';
-import { noBytes } from '../../../node/core/primitives/bytes.ts';
+import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { writeResult } from '../../../node/kernel/log/records.ts';
+import { noBytes } from '../../../node/lib/bytes.ts';
 import { ForgottenResults } from '../../../sim/oracle/forgotten-results.ts';
 
 const { resultsMax } = taskLimits;

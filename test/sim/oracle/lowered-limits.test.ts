@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { errors, toErrorBody } from '../../../node/core/model/errors.ts';
-import { NoRoom } from '../../../node/core/tasks/mailbox-room.ts';
+import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
+import { errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
 import { LoweredLimits } from '../../../sim/oracle/lowered-limits.ts';
 
 const task = { agent: 'a', task: 't' };

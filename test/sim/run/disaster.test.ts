@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
-import type { Results } from '../../../node/core/interface/operation.ts';
-import { errors } from '../../../node/core/model/errors.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
+import type { Results } from '../../../node/kernel/interface/operation.ts';
+import { errors } from '../../../node/kernel/model/errors.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import { calmPlan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
 import { Ledger } from '../../../sim/oracle/ledger.ts';

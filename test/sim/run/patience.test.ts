@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { timeoutProfiles } from '../../../node/core/model/settings.ts';
+import { timeoutProfiles } from '../../../node/kernel/model/settings.ts';
 import { Cluster } from '../cluster.ts';
 
 // Found by seed 37400082: the operator's profile outlasted the faults, and a series of slow moves was reported.

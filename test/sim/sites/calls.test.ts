@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import type { Operation } from '../../../node/core/interface/operation.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { breakLink } from '../../../sim/checkers/eventually-bypassed.ts';
 import { needs } from '../../features/sites/pair.ts';

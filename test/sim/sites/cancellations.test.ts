@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../node/core/model/errors.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { AcknowledgedTasks } from '../../../sim/oracle/acknowledged-tasks.ts';
 import { Cancellations } from '../../../sim/sites/cancellations.ts';
 

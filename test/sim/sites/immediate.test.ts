@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { Roaming, roamer, task } from './roaming.ts';
 
 /** What takes longer on such hardware has waited for a tick or a repetition, ms. */

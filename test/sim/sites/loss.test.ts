@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { PlanAsked } from '../../../node/core/model/plan.ts';
+import type { PlanAsked } from '../../../node/agents/model/plan.ts';
 import { Sites } from '../sites.ts';
 
 test("the plan for a site's loss fills home, then another site, and says why an agent has no place", () => {

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Outcome } from '../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
 import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import type { Outcome } from '../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { counter } from '../../../sim/agents/counter.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { needs } from '../../features/sites/pair.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Results } from '../../../node/core/interface/operation.ts';
 import type { Order } from '../../../node/core/model/sites/intent.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
+import type { Results } from '../../../node/kernel/interface/operation.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { needs } from '../../features/sites/pair.ts';
 import { deployment } from '../cluster.ts';

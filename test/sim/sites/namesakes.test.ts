@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { IntentOnce } from '../../../sim/checkers/anytime/sites/intent-once.ts';
 import { namesake } from '../../../sim/checkers/anytime/sites/sites-checker.ts';
 import { Namesakes } from '../../../sim/sites/namesakes.ts';

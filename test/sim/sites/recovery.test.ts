@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { defaultSettings } from '../../../node/core/model/settings.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { inspect, recover } from '../../../sim/run/disaster/command.ts';
 import type { Place } from '../sites.ts';
 import { Roaming, roamer, said, task } from './roaming.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { OperationOf } from '../../../node/core/interface/operation.ts';
-import { fromBytes } from '../../../node/core/primitives/text.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../../node/core/state-machine/backup/restored-agents.ts';
-import { Checkpoint } from '../../../node/core/wire/messages.ts';
+import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
+import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
+import { fromBytes } from '../../../node/lib/text.ts';
 import { backupOf } from '../../../sim/clients/backup/backup-operator.ts';
 import { Restorer } from '../../../sim/clients/backup/restorer.ts';
 import { takeBackup } from '../../../sim/clients/backup/taking.ts';

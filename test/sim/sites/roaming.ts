@@ -1,6 +1,6 @@
-import type { Operation, Outcome, TaskOperation } from '../../../node/core/interface/operation.ts';
 import type { MovePhase } from '../../../node/core/model/sites/move.ts';
-import { fromBytes, toBytes } from '../../../node/core/primitives/text.ts';
+import type { Operation, Outcome, TaskOperation } from '../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import type { CounterState } from '../../../sim/agents/counter.ts';
 import { needs } from '../../features/sites/pair.ts';
 import { deployment } from '../cluster.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../node/core/interface/operation.ts';
-import { toBytes } from '../../../node/core/primitives/text.ts';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { toBytes } from '../../../node/lib/text.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { deployment } from '../cluster.ts';
 import { Sites } from '../sites.ts';

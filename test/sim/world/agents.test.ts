@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../node/core/interface/effect.ts';
+import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import { stateAfter } from '../../state-after.ts';
 import { jsonProgram } from '../json-program.ts';
 import { scriptedWorld, typesAt } from '../scripted-node.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect, EffectOf } from '../../../node/core/interface/effect.ts';
+import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
 import { connectFromFirst, probesAt, type Script, scriptedWorld, send, typesAt } from '../scripted-node.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { batchTriesMax } from '../../../node/core/placement/first-reservations.ts';
+import { batchTriesMax } from '../../../node/agents/placement/first-reservations.ts';
 import { placeBatch } from '../../../strategies/planner/batch.ts';
 import { planRebalance } from '../../../strategies/planner/rebalance.ts';
 import { comparePlacement, compareRebalance, isGood, isKnown, tolerance } from './compare.ts';

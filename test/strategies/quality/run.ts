@@ -1,5 +1,5 @@
 // `node test/strategies/quality/run.ts [problems]`: like the test, for any number of problems, with a line for each.
-import { batchTriesMax } from '../../../node/core/placement/first-reservations.ts';
+import { batchTriesMax } from '../../../node/agents/placement/first-reservations.ts';
 import { comparePlacement, compareRebalance, isGood, isKnown, tolerance } from './compare.ts';
 
 const count = Number(process.argv[2] ?? 100);

@@ -1,4 +1,4 @@
-import { type EventCode } from '../../../node/core/model/event-codes.ts';
+import { type EventCode } from '../../../node/kernel/model/event-codes.ts';
 import { modules } from '../../../node/modules.ts';
 import type { ClusterEvent, ClusterNode } from '../../../web/client/answers.ts';
 

@@ -5,7 +5,7 @@ import { AxeBuilder } from '@axe-core/playwright';
 import { build } from 'esbuild';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { policy } from '../../../node/api/page-files.ts';
+import { policy } from '../../../node/http/page-files.ts';
 import { chromiumPath, launchChromium } from '../../chromium.ts';
 import type { Stand } from './stand.tsx';
 

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { AuditAnswer, AuditQuery } from '../../../api/routes/access/audit-routes.ts';
+import type { AuditAnswer, AuditQuery } from '../../../http/routes/access/audit-routes.ts';
 import type { Session } from '../../client/session.ts';
 import { duration } from '../../options/duration.ts';
 import { whole } from '../../options/whole-number.ts';

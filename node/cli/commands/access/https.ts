@@ -3,7 +3,7 @@ import { type AdminAddress, findAdminAddress } from '../../../../docker/admin-ad
 import { FleetError, type FleetNode, isRemoved, type JoinAddress } from '../../../../docker/fleet.ts';
 import { isLoopback } from '../../../../docker/join-address.ts';
 import { rollingAdvice } from '../../../../docker/kept-settings.ts';
-import type * as SelfSigned from '../../../api/self-signed.ts';
+import type * as SelfSigned from '../../../http/self-signed.ts';
 import type { ChosenFleet } from '../../local-cluster/fleet.ts';
 import type { Home } from '../../local-cluster/home.ts';
 import {

@@ -2,14 +2,14 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { addressOf } from '../../../../docker/container.ts';
 import type { JoinAddress } from '../../../../docker/fleet.ts';
 import { announcedOf, isLoopback } from '../../../../docker/join-address.ts';
-import type { InviteAnswer } from '../../../api/routes/access/invitation-routes.ts';
+import type { InviteAnswer } from '../../../http/routes/access/invitation-routes.ts';
 import {
   addressText,
   endpointOf,
   invitationAddressesMax,
   parseInvitation,
   rightsText,
-} from '../../../core/primitives/invitation-text.ts';
+} from '../../../lib/invitation-text.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { homeDirectory, openHome } from '../../local-cluster/home.ts';

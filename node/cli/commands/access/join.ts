@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import { parseInvitation } from '../../../core/primitives/invitation-text.ts';
-import { nodeNamePattern, nodeNameRule } from '../../../core/primitives/name-text.ts';
+import { parseInvitation } from '../../../lib/invitation-text.ts';
+import { nodeNamePattern, nodeNameRule } from '../../../lib/name-text.ts';
 import type { Session } from '../../client/session.ts';
 import { joinAddressOf, upTimeoutS, withFleetOptions } from '../../options/fleet-options.ts';
 import { readInvitation } from '../../options/invitation-input.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { FleetError } from '../../../../docker/fleet.ts';
-import type { KeyFilesAnswer, KeysAnswer } from '../../../api/routes/access/key-routes.ts';
 import type { KeyKind, signingKeysMax } from '../../../core/model/access/keys.ts';
+import type { KeyFilesAnswer, KeysAnswer } from '../../../http/routes/access/key-routes.ts';
 import type { Client } from '../../client/client.ts';
 import { type Home, keyFiles, newSigningKey } from '../../local-cluster/home.ts';
 import { areNewest, keepNetworkKey, publicHalfOf } from '../../local-cluster/home-keys.ts';

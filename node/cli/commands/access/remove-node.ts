@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { RemovalAnswer } from '../../../api/routes/access/removal-routes.ts';
+import type { RemovalAnswer } from '../../../http/routes/access/removal-routes.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { shortId } from '../../output/cluster-table.ts';

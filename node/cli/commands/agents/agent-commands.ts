@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { Option } from 'commander';
-import type { FullAgent } from '../../../api/json/views.ts';
 import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/intents.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';

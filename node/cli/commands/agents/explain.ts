@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { explanationJson } from '../../../api/routes/explain-routes.ts';
+import type { explanationJson } from '../../../http/routes/explain-routes.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { decisionLines } from '../../output/decision-lines.ts';

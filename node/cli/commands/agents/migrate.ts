@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { FullAgent } from '../../../api/json/views.ts';
 import { siteAgentLines } from '../../../features/sites/cli/site-agent-text.ts';
 import { moveBetweenSites } from '../../../features/sites/cli/site-move.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';

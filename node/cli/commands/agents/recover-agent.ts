@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { FullAgent, lossJson } from '../../../api/json/views.ts';
+import type { FullAgent, lossJson } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';

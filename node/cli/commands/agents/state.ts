@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { HistoryJson } from '../../../api/json/inspection-json.ts';
+import type { HistoryJson } from '../../../http/json/inspection-json.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { historyText } from '../../output/history-text.ts';

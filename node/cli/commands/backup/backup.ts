@@ -1,8 +1,8 @@
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import type { BackupsAnswer, ScheduleAnswer } from '../../../api/routes/backup/backup-routes.ts';
 import { isS3, listBackups } from '../../../backup/stores/location.ts';
 import type { scheduleLimits } from '../../../core/model/backup/schedule.ts';
+import type { BackupsAnswer, ScheduleAnswer } from '../../../http/routes/backup/backup-routes.ts';
 import { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { defaultCommand } from '../../options/default-command.ts';

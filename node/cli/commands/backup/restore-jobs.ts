@@ -1,5 +1,5 @@
 import { FleetError } from '../../../../docker/fleet.ts';
-import type { RestoreJson } from '../../../api/routes/backup/restore-routes.ts';
+import type { RestoreJson } from '../../../http/routes/backup/restore-routes.ts';
 import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
 import type { OpenedBackup } from '../../../restore/opened-backup.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused } from '../../output/command-error.ts';

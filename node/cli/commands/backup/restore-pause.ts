@@ -1,5 +1,5 @@
-import type { RestoreJson } from '../../../api/routes/backup/restore-routes.ts';
 import type { RestoreTarget } from '../../../core/model/backup/restore.ts';
+import type { RestoreJson } from '../../../http/routes/backup/restore-routes.ts';
 import { CommandRefused } from '../../output/command-error.ts';
 import { plural } from '../../output/output.ts';
 import type { Restoring, Waiting } from './restoring.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { PartJson, RestoreJson, StepJson } from '../../../api/routes/backup/restore-routes.ts';
 import type { RestoreTarget } from '../../../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../../../core/model/backup/schedule.ts';
+import type { PartJson, RestoreJson, StepJson } from '../../../http/routes/backup/restore-routes.ts';
 import type { AgentCheckpoint } from '../../../restore/checkpoints.ts';
 import type { Step } from '../../../restore/opened-backup.ts';
 import type { Client } from '../../client/client.ts';

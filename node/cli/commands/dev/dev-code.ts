@@ -4,7 +4,7 @@ import type { BuildContext, BuildFailure, BuildResult } from 'esbuild';
 import { newId, pause } from '../../../../sdk/client/connection.ts';
 import { ConclaveError } from '../../../../sdk/client/errors.ts';
 import type { Deployed } from '../../../../sdk/client/wire.ts';
-import type { FullAgent } from '../../../api/json/views.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { ApprovalAnswer, ApprovalsAnswer, RunAnswer } from '../../../api/json/run-json.ts';
+import type { ApprovalAnswer, ApprovalsAnswer, RunAnswer } from '../../../http/json/run-json.ts';
 import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/whole-number.ts';
 import { colors, print } from '../../output/output.ts';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { FlowsDeployed } from '../../../api/routes/flows/deploy-routes.ts';
+import type { FlowsDeployed } from '../../../http/routes/flows/deploy-routes.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
 import { constraintsOf } from '../../options/constraint-options.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { text as readAll } from 'node:stream/consumers';
 import type { Command } from 'commander';
-import type { FlowAnswer, FlowsAnswer, RunAnswer } from '../../../api/json/run-json.ts';
+import type { FlowAnswer, FlowsAnswer, RunAnswer } from '../../../http/json/run-json.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';

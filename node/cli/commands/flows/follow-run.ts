@@ -1,6 +1,6 @@
 import { followRun as runEvents } from '../../../../sdk/client/run-events.ts';
 import { type NewText, StreamTexts } from '../../../../sdk/client/run-text.ts';
-import type { RunDetailAnswer, RunEventAnswer } from '../../../api/json/run-json.ts';
+import type { RunDetailAnswer, RunEventAnswer } from '../../../http/json/run-json.ts';
 import type { Client } from '../../client/client.ts';
 import { runPath } from '../../client/run-path.ts';
 import type { Session } from '../../client/session.ts';

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { RunChartAnswer } from '../../../api/json/run-chart-json.ts';
-import type { RunAnswer, RunDetailAnswer, RunsAnswer } from '../../../api/json/run-json.ts';
 import { type RunStatus, runStatuses } from '../../../flows/model/views.ts';
+import type { RunChartAnswer } from '../../../http/json/run-chart-json.ts';
+import type { RunAnswer, RunDetailAnswer, RunsAnswer } from '../../../http/json/run-json.ts';
 import type { Client } from '../../client/client.ts';
 import { runPath } from '../../client/run-path.ts';
 import type { Session } from '../../client/session.ts';

@@ -1,5 +1,5 @@
 import { Argument, type Command } from 'commander';
-import type { TimeoutsJson } from '../../../api/routes/timeout-routes.ts';
+import type { TimeoutsJson } from '../../../http/routes/timeout-routes.ts';
 import type { Session } from '../../client/session.ts';
 import { print } from '../../output/output.ts';
 

@@ -1,4 +1,4 @@
-import type { RegistrantAnswer } from '../../../api/routes/registrants/registrant-routes.ts';
+import type { RegistrantAnswer } from '../../../http/routes/registrants/registrant-routes.ts';
 import { bytesText, tableOf } from '../../output/output.ts';
 import { printable, printableJson } from '../../output/printable.ts';
 

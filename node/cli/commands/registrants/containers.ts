@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { RegistrantAnswer } from '../../../api/routes/registrants/registrant-routes.ts';
+import type { RegistrantAnswer } from '../../../http/routes/registrants/registrant-routes.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { print } from '../../output/output.ts';

@@ -1,6 +1,6 @@
 import { localEngineSocket } from '../../../../docker/agent-programs.ts';
 import { FleetError } from '../../../../docker/fleet.ts';
-import type { DiscoveryView, FoundProgram } from '../../../core/interface/discovery.ts';
+import type { DiscoveryView, FoundProgram } from '../../../kernel/interface/discovery.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import { type Console, exitCodes, print, tableOf } from '../../output/output.ts';

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 
 /** What a node may become. Where the site or the labels are left out, the node's own settings count. */
 export interface Rights {

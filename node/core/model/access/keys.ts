@@ -1,4 +1,4 @@
-import type { NodeId } from '../../wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 
 export const keyKinds = ['network', 'signing'] as const;
 export type KeyKind = (typeof keyKinds)[number];

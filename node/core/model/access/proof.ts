@@ -1,4 +1,4 @@
-import type { NodeId, Proof } from '../../wire/message.ts';
+import type { NodeId, Proof } from '../../../kernel/wire/message.ts';
 
 /**
  * The keys that can sign a node id. `joinKey`: the operator's secret for new nodes; the signer is its public half. `host`: the

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 
 /** The decision that a node is out for good. */
 export interface Removal {

@@ -1,4 +1,4 @@
-import type { NodeId } from '../../wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { AgentStep, BackupContents, MissingAgent } from './contents.ts';
 
 export const backupLimits = {

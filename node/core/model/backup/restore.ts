@@ -1,9 +1,9 @@
+import type { StepName } from '../../../agents/model/branch.ts';
+import type { GroupRecord } from '../../../agents/model/group.ts';
 import type { ModuleRecord } from '../../../kernel/declared.ts';
+import { replicatedBytesMax, type TimeoutProfile } from '../../../kernel/model/settings.ts';
 import type { AuditEntry } from '../access/audit.ts';
 import type { RequesterLine } from '../access/requester.ts';
-import type { StepName } from '../branch.ts';
-import type { GroupRecord } from '../group.ts';
-import { replicatedBytesMax, type TimeoutProfile } from '../settings.ts';
 import type { RestoredAgent, RestoredCode } from './restored-agent.ts';
 
 export type { RestoredAgent, RestoredCode };

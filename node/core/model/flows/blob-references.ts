@@ -1,4 +1,4 @@
-import { fromBytes, toBytes } from '../../primitives/text.ts';
+import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { nodeCodeOf } from './node-code.ts';
 
 export const codeMark = '//conclave:code ';

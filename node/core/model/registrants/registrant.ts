@@ -1,4 +1,4 @@
-import type { NodeId } from '../../wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import { belongsTo, type Owner } from '../access/owner.ts';
 
 /** What a registrant speaks: the contract of `remote` agents, or the routes of the earlier system's agent container. */

@@ -1,5 +1,5 @@
 import type { Constraints, Need } from '../../../../strategies/need.ts';
-import { needOf } from '../constraints.ts';
+import { needOf } from '../../../agents/model/constraints.ts';
 import type { Registrant } from './registrant.ts';
 
 export const configBytesMax = 8_192;

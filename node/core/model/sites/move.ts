@@ -1,5 +1,5 @@
+import type { StepName } from '../../../agents/model/branch.ts';
 import type { RestoredAgent, RestoredCode } from '../backup/restored-agent.ts';
-import type { StepName } from '../branch.ts';
 
 export const moveLimits = {
   /** Moves that have not ended, and ended ones that are remembered. */

@@ -1,5 +1,5 @@
-import type { NodeId } from '../../wire/message.ts';
-import type { NamedRequest } from '../asked-before.ts';
+import type { NamedRequest } from '../../../agents/model/asked-before.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { SiteEvent, SiteLoad, SiteStatus } from './account.ts';
 import type { IntentView, Order, PendingIntent } from './intent.ts';
 import type { NamedAgent } from './move.ts';

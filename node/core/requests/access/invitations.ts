@@ -1,8 +1,11 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
-import type { Context } from '../../interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
-import type { Decisions } from '../../log/decisions.ts';
-import type { KeyRotation } from '../../membership/key-rotation.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { KeyRotation } from '../../../kernel/membership/key-rotation.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import { refuseInLog } from '../../../kernel/rpc/conclusion.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import {
   type Invitation,
   type InvitationKey,
@@ -10,10 +13,7 @@ import {
   type Redemption,
   statusAt,
 } from '../../model/access/invitation.ts';
-import { errors, refusal } from '../../model/errors.ts';
 import { whyNotRedeem } from '../../state-machine/access/invitation-apply.ts';
-import type { ClusterState } from '../../state-machine/cluster-state.ts';
-import { refuseInLog } from '../conclusion.ts';
 
 interface Leader {
   context: Context;

@@ -1,13 +1,13 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
-import type { Done, OperationOf } from '../../interface/operation.ts';
-import type { Check } from '../../interface/operation-check.ts';
-import type { Decisions } from '../../log/decisions.ts';
-import type { KeyRotation } from '../../membership/key-rotation.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { Check } from '../../../kernel/interface/operation-check.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { KeyRotation } from '../../../kernel/membership/key-rotation.ts';
+import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
+import { refuseInLog } from '../../../kernel/rpc/conclusion.ts';
+import { nameOf } from '../../../kernel/state/member-name.ts';
 import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
-import { type ErrorBody, errors } from '../../model/errors.ts';
 import { holdersBelow, withFileKeys } from '../../state-machine/access/key-apply.ts';
-import { nameOf } from '../../state-machine/member-name.ts';
-import { refuseInLog } from '../conclusion.ts';
 
 interface KeyParts {
   decisions: Decisions;

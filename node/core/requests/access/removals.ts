@@ -1,15 +1,15 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
-import type { Manager } from '../../controllers/manager.ts';
-import type { Context } from '../../interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
-import type { Decisions } from '../../log/decisions.ts';
-import type { Fitness } from '../../membership/fitness.ts';
+import type { Manager } from '../../../agents/controllers/manager.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { Fitness } from '../../../kernel/membership/fitness.ts';
+import { type ConclaveError, errors, refusal, toErrorBody } from '../../../kernel/model/errors.ts';
+import type { Draft } from '../../../kernel/state/command.ts';
+import { nameOf } from '../../../kernel/state/member-name.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { RemovalCommand, RemovalOrder } from '../../model/access/removal.ts';
-import { type ConclaveError, errors, refusal, toErrorBody } from '../../model/errors.ts';
 import { formerIdsOf, whyNotRemove } from '../../state-machine/access/removal-apply.ts';
-import type { Draft } from '../../state-machine/command.ts';
-import { nameOf } from '../../state-machine/member-name.ts';
-import type { NodeId } from '../../wire/message.ts';
 
 /** A removal that this leader has been asked for and has not answered. */
 interface Asked {

@@ -1,8 +1,8 @@
-import { type Check, checkConsistency, checkNode, idPattern } from '../../interface/operation-check.ts';
+import { type Check, checkConsistency, checkNode, idPattern } from '../../../kernel/interface/operation-check.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import { type Fields, isObject, isWhole } from '../../../lib/plain-json.ts';
 import { cutSteps } from '../../model/backup/cut.ts';
 import { scheduleLimits } from '../../model/backup/schedule.ts';
-import { limits } from '../../model/settings.ts';
-import { type Fields, isObject, isWhole } from '../../primitives/plain-json.ts';
 
 const { textLengthMax, everyMsMin, keepMax } = scheduleLimits;
 

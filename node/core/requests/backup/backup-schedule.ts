@@ -1,9 +1,9 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
-import type { Context } from '../../interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../../interface/operation.ts';
-import type { Decisions } from '../../log/decisions.ts';
-import type { Result } from '../../state-machine/applied.ts';
-import { conclude } from '../conclusion.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { conclude } from '../../../kernel/rpc/conclusion.ts';
+import type { Result } from '../../../kernel/state/applied.ts';
 
 interface Parts {
   context: Context;

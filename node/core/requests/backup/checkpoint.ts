@@ -1,13 +1,13 @@
-import { decodeMailbox, encodeMailbox } from '../../model/mailbox.ts';
-import { replicatedBytesMax, type Settings } from '../../model/settings.ts';
+import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
+import { foreignVersion } from '../../../agents/model/version-change.ts';
+import { versionOf } from '../../../agents/registry/type-version.ts';
+import type { Source } from '../../../agents/replication/replication.ts';
+import { StateBytes } from '../../../agents/replication/state-bytes.ts';
+import { replicatedBytesMax, type Settings } from '../../../kernel/model/settings.ts';
+import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
+import { Checkpoint } from '../../../kernel/wire/messages.ts';
+import { joined } from '../../../lib/bytes.ts';
 import { originOf } from '../../model/sites/move.ts';
-import { foreignVersion } from '../../model/version-change.ts';
-import { joined } from '../../primitives/bytes.ts';
-import type { Source } from '../../replication/replication.ts';
-import { StateBytes } from '../../replication/state-bytes.ts';
-import type { AgentRecord } from '../../state-machine/cluster-state.ts';
-import { versionOf } from '../../state-machine/type-version.ts';
-import { Checkpoint } from '../../wire/messages.ts';
 
 /**
  * Reads the checkpoint that an agent waits for. A string says what is wrong with it. The version in the state is a number of

@@ -1,16 +1,20 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
-import type { DeletionGuard } from '../../controllers/deletion-guard.ts';
-import type { Manager } from '../../controllers/manager.ts';
-import type { Context } from '../../interface/context.ts';
-import type { Done, OperationOf } from '../../interface/operation.ts';
-import type { RestoreStatus } from '../../interface/restore-operations.ts';
-import type { Decisions } from '../../log/decisions.ts';
+import type { DeletionGuard } from '../../../agents/controllers/deletion-guard.ts';
+import type { Manager } from '../../../agents/controllers/manager.ts';
+import type { Clearance } from '../../../agents/model/deletion.ts';
+import { needsRoom } from '../../../agents/placement/type-room.ts';
+import type { Holder } from '../../../agents/replication/holder.ts';
+import type { CodeProposals } from '../../../agents/requests/code-proposals.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { RestoreStatus } from '../../../kernel/interface/restore-operations.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { errors } from '../../../kernel/model/errors.ts';
+import { conclude } from '../../../kernel/rpc/conclusion.ts';
+import type { Result } from '../../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Draft } from '../../../kernel/state/command.ts';
 import { indexAfterBackup } from '../../model/backup/restore.ts';
-import type { Clearance } from '../../model/deletion.ts';
-import { errors } from '../../model/errors.ts';
-import { needsRoom } from '../../placement/type-room.ts';
-import type { Holder } from '../../replication/holder.ts';
-import type { Result } from '../../state-machine/applied.ts';
 import { contentsOf, whyNotBegin } from '../../state-machine/backup/cluster-restore-apply.ts';
 import {
   awaitsState,
@@ -19,11 +23,7 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
-import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
-import type { Draft } from '../../state-machine/command.ts';
 import { isNeededByMove } from '../../state-machine/sites/site-names.ts';
-import type { CodeProposals } from '../code-proposals.ts';
-import { conclude } from '../conclusion.ts';
 import { Uploads } from './uploads.ts';
 
 type Declared = Omit<OperationOf<'restoreAgents'>, 'type'>;

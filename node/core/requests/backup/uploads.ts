@@ -1,15 +1,15 @@
 import { majorityOf } from '../../../../consensus/quorum.ts';
-import type { Context } from '../../interface/context.ts';
-import type { Done, OperationOf } from '../../interface/operation.ts';
-import type { Decisions } from '../../log/decisions.ts';
+import type { Holder } from '../../../agents/replication/holder.ts';
+import { Replication, type Source } from '../../../agents/replication/replication.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import { isTransientRefusal } from '../../../kernel/state/applied.ts';
+import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
+import type { MessageOf, NodeId } from '../../../kernel/wire/message.ts';
 import { restoreLimits } from '../../model/backup/restore.ts';
-import { errors, refusal } from '../../model/errors.ts';
-import type { Holder } from '../../replication/holder.ts';
-import { Replication, type Source } from '../../replication/replication.ts';
-import { isTransientRefusal } from '../../state-machine/applied.ts';
 import { awaitsState } from '../../state-machine/backup/restore-apply.ts';
-import type { AgentRecord } from '../../state-machine/cluster-state.ts';
-import type { MessageOf, NodeId } from '../../wire/message.ts';
 import { readCheckpoint } from './checkpoint.ts';
 
 /** A checkpoint of which nobody has sent a part or asked for this long is dropped, ms. */

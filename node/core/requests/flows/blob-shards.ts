@@ -1,13 +1,13 @@
-import type { Operation } from '../../interface/operation.ts';
-import type { Decisions } from '../../log/decisions.ts';
-import { type ConclaveError, errors } from '../../model/errors.ts';
+import { kindOf } from '../../../agents/model/task-id.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import type { Operation } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import { whyNoRoomForAgent } from '../../../kernel/state/cluster-limits.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
 import { nodeCodeSource } from '../../model/flows/node-code.ts';
-import { limits } from '../../model/settings.ts';
-import { kindOf } from '../../model/task-id.ts';
-import { whyNoRoomForAgent } from '../../state-machine/cluster-limits.ts';
-import type { ClusterState } from '../../state-machine/cluster-state.ts';
-import { hasRecoveryQuorum } from '../../state-machine/sealing.ts';
 
 /**
  * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the

@@ -1,10 +1,10 @@
-import type { Hosting } from '../../hosting/hosting.ts';
-import type { Instance } from '../../hosting/instance.ts';
-import type { Context } from '../../interface/context.ts';
-import type { EventOf } from '../../interface/event.ts';
-import type { Done, OperationOf } from '../../interface/operation.ts';
-import { type Check, checkRead } from '../../interface/operation-check.ts';
-import { errors, refusal } from '../../model/errors.ts';
+import type { Hosting } from '../../../agents/hosting/hosting.ts';
+import type { Instance } from '../../../agents/hosting/instance.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { EventOf } from '../../../kernel/interface/event.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import { type Check, checkRead } from '../../../kernel/interface/operation-check.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { nodeCodeOf } from '../../model/flows/node-code.ts';
 
 interface OpenQuery {

@@ -1,9 +1,9 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
-import type { Done, OperationOf } from '../../interface/operation.ts';
-import type { Check } from '../../interface/operation-check.ts';
-import type { Decisions } from '../../log/decisions.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { Check } from '../../../kernel/interface/operation-check.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { isObject } from '../../../lib/plain-json.ts';
 import { type RunNote, runNoteEvents } from '../../model/flows/run-note.ts';
-import { isObject } from '../../primitives/plain-json.ts';
 
 const noteLengthMax = 4_096;
 

@@ -1,9 +1,9 @@
-import type { AgentView, ExplanationView } from '../../interface/operation.ts';
-import type { Decisions } from '../../log/decisions.ts';
+import type { AgentView, ExplanationView } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { timeText } from '../../../lib/time-text.ts';
 import type { HomeLine } from '../../model/sites/home.ts';
 import { originOf, type SiteMoveView } from '../../model/sites/move.ts';
-import { timeText } from '../../primitives/time-text.ts';
-import type { AgentRecord, ClusterState } from '../../state-machine/cluster-state.ts';
 import { atSite, isOrphaned } from '../../state-machine/sites/site-names.ts';
 
 /** The latest move of an agent between home and a site. */

@@ -1,11 +1,11 @@
-import type { Outcome } from '../../interface/operation.ts';
-import { isIndex } from '../../interface/operation-check.ts';
-import { type ErrorCode, errors, refusal } from '../../model/errors.ts';
+import { beginnings } from '../../../agents/model/inspection.ts';
+import { decodeMailbox } from '../../../agents/model/mailbox.ts';
+import type { Outcome } from '../../../kernel/interface/operation.ts';
+import { isIndex } from '../../../kernel/interface/operation-check.ts';
+import { type ErrorCode, errors, refusal } from '../../../kernel/model/errors.ts';
+import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { fromBytes } from '../../../lib/text.ts';
 import { blobOfResult } from '../../model/flows/blob-references.ts';
-import { beginnings } from '../../model/inspection.ts';
-import { decodeMailbox } from '../../model/mailbox.ts';
-import { type Fields, isObject } from '../../primitives/plain-json.ts';
-import { fromBytes } from '../../primitives/text.ts';
 import type { CrossingOperation, CrossingType } from './site-route.ts';
 
 /** Returns what is to be kept of a value from a site. Throws if the value has another form. */

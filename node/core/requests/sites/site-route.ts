@@ -1,9 +1,9 @@
-import type { Operation, OperationOf, OperationType, Outcome } from '../../interface/operation.ts';
-import { checkRead, checkTask, checkTaskCancel } from '../../interface/operation-check.ts';
-import { type ConclaveError, errors, refusal } from '../../model/errors.ts';
+import type { Operation, OperationOf, OperationType, Outcome } from '../../../kernel/interface/operation.ts';
+import { checkRead, checkTask, checkTaskCancel } from '../../../kernel/interface/operation-check.ts';
+import { type ConclaveError, errors, refusal } from '../../../kernel/model/errors.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Fields } from '../../../lib/plain-json.ts';
 import type { SiteCall } from '../../model/sites/account.ts';
-import type { Fields } from '../../primitives/plain-json.ts';
-import type { ClusterState } from '../../state-machine/cluster-state.ts';
 import { type AtSite, atSite } from '../../state-machine/sites/site-names.ts';
 
 const read = { allowance: 'stateReads', check: checkRead, fields: [] } as const;

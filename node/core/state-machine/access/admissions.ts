@@ -1,8 +1,8 @@
+import { limits } from '../../../kernel/model/settings.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { Grant, Invitation } from '../../model/access/invitation.ts';
 import type { JoinKey } from '../../model/access/keys.ts';
 import type { Removal } from '../../model/access/removal.ts';
-import { limits } from '../../model/settings.ts';
-import type { NodeId } from '../../wire/message.ts';
 
 export interface StoredAdmissions {
   invitations: Invitation[];

@@ -1,3 +1,7 @@
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { NodeId, Profile } from '../../../kernel/wire/message.ts';
 import {
   type Grant,
   type InvitationCommand,
@@ -6,10 +10,6 @@ import {
   type Rights,
   statusAt,
 } from '../../model/access/invitation.ts';
-import { type ConclaveError, errors } from '../../model/errors.ts';
-import type { NodeId, Profile } from '../../wire/message.ts';
-import { type Applied, accepted, refuse } from '../applied.ts';
-import type { ClusterState } from '../cluster-state.ts';
 
 type Of<K extends InvitationCommand['kind']> = Extract<InvitationCommand, { kind: K }> & { atMs: number };
 

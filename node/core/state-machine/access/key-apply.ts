@@ -1,3 +1,6 @@
+import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import {
   type ClusterKeys,
   type Key,
@@ -8,9 +11,6 @@ import {
   retiredKeysMax,
   signingKeysMax,
 } from '../../model/access/keys.ts';
-import type { NodeId } from '../../wire/message.ts';
-import { type Applied, accepted, refuse } from '../applied.ts';
-import type { ClusterState } from '../cluster-state.ts';
 
 type Of<K extends KeyCommand['kind']> = Extract<KeyCommand, { kind: K }> & { atMs: number };
 

@@ -1,11 +1,11 @@
+import { isFork, isOpen } from '../../../agents/model/branch.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../../kernel/state/member-name.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { RemovalCommand } from '../../model/access/removal.ts';
-import { isFork, isOpen } from '../../model/branch.ts';
-import { type ConclaveError, errors } from '../../model/errors.ts';
-import type { NodeId } from '../../wire/message.ts';
-import { type Applied, accepted, refuse } from '../applied.ts';
-import type { AgentRecord, ClusterState } from '../cluster-state.ts';
-import { nameOf } from '../member-name.ts';
-import { hasRecoveryQuorum } from '../sealing.ts';
 import { isAtSamePlace, withdrawKnownTo } from './invitation-apply.ts';
 import { requireNetworkKey } from './key-apply.ts';
 

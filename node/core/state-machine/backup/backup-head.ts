@@ -1,7 +1,7 @@
+import type { HeadEdit } from '../../../kernel/state/state-snapshot.ts';
 import { noKeys } from '../../model/access/keys.ts';
 import type { Home } from '../../model/sites/home.ts';
 import type { Site } from '../../model/sites/site.ts';
-import type { HeadEdit } from '../state-snapshot.ts';
 
 /**
  * Leaves the keys out of the state in a backup. The network keys and the invitations would let a host join, and no restore

@@ -1,15 +1,15 @@
 import type { ModuleRecord } from '../../../kernel/declared.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
+import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { CommandOf } from '../../../kernel/state/command.ts';
+import { applyTimeoutsSet } from '../../../kernel/state/timeouts-apply.ts';
 import { auditLimits } from '../../model/access/audit.ts';
 import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
 import type { Brought, RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
-import { type ConclaveError, errors } from '../../model/errors.ts';
-import { limits } from '../../model/settings.ts';
 import { withFileKeys } from '../access/key-apply.ts';
-import { type Applied, accepted, unreported } from '../applied.ts';
-import { applyTimeoutsSet } from '../appliers/timeouts-apply.ts';
-import type { ClusterState } from '../cluster-state.ts';
-import type { CommandOf } from '../command.ts';
 import { arrived, awaitsState, isHeld } from './restore-apply.ts';
 import { typeWithCode } from './restored-code.ts';
 

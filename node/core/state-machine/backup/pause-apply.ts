@@ -1,12 +1,12 @@
+import { forgetGroup } from '../../../agents/registry/group-apply.ts';
+import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
+import { errors } from '../../../kernel/model/errors.ts';
+import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { CommandOf } from '../../../kernel/state/command.ts';
+import { noBytes } from '../../../lib/bytes.ts';
 import type { ClusterRestore, RestoreTarget } from '../../model/backup/restore.ts';
-import { errors } from '../../model/errors.ts';
 import { isOfBlobs } from '../../model/flows/blob-shards.ts';
-import { noBytes } from '../../primitives/bytes.ts';
-import { type Applied, accepted, unreported } from '../applied.ts';
-import { forgetGroup } from '../appliers/group-apply.ts';
-import type { AgentRecord, ClusterState } from '../cluster-state.ts';
-import type { CommandOf } from '../command.ts';
-import { whyClusterPaused } from '../pauses.ts';
 
 const refuse = (reason: string, advice?: string): Applied => ({
   ok: false,

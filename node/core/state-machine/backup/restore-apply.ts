@@ -1,16 +1,16 @@
-import { agentSpecOf } from '../../model/agent-spec.ts';
+import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
+import { firstVersion } from '../../../agents/model/mailbox.ts';
+import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { spareTypes } from '../../../agents/registry/type-version.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import { agentsMaxOf, roomForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { CommandOf } from '../../../kernel/state/command.ts';
+import { nameOf } from '../../../kernel/state/member-name.ts';
 import { type AgentsRestoration, type RestoredAgent, skippedIndexMax } from '../../model/backup/restore.ts';
-import { type ConclaveError, errors } from '../../model/errors.ts';
-import { firstVersion } from '../../model/mailbox.ts';
 import { remoteSpecOf } from '../../model/registrants/remote-spec.ts';
-import { type Applied, accepted, refuse, unreported } from '../applied.ts';
-import { agentsMaxOf, roomForAgents, typesMaxOf } from '../cluster-limits.ts';
-import type { AgentRecord, ClusterState } from '../cluster-state.ts';
-import type { CommandOf } from '../command.ts';
-import { nameOf } from '../member-name.ts';
-import { whyClusterPaused } from '../pauses.ts';
-import { hasRecoveryQuorum } from '../sealing.ts';
-import { spareTypes } from '../type-version.ts';
 import { typeWithCode } from './restored-code.ts';
 
 /** Kind of the event about new records of restored agents. */

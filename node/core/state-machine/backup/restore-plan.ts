@@ -1,18 +1,18 @@
-import type { RestoreOperation } from '../../interface/restore-operations.ts';
+import type { StepName } from '../../../agents/model/branch.ts';
+import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
+import { capabilitiesAt, codeOf, versionOf } from '../../../agents/registry/type-version.ts';
+import { isLater } from '../../../agents/registry/version-order.ts';
+import type { RestoreOperation } from '../../../kernel/interface/restore-operations.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Checkpoint } from '../../../kernel/wire/message.ts';
+import { joined } from '../../../lib/bytes.ts';
+import { toJson } from '../../../lib/text.ts';
 import {
   type RestoredAgent,
   type RestoredRecord,
   type RestoreSource,
   restoreLimits,
 } from '../../model/backup/restore.ts';
-import type { StepName } from '../../model/branch.ts';
-import { decodeMailbox, encodeMailbox } from '../../model/mailbox.ts';
-import { joined } from '../../primitives/bytes.ts';
-import { toJson } from '../../primitives/text.ts';
-import type { Checkpoint } from '../../wire/message.ts';
-import type { AgentRecord, ClusterState } from '../cluster-state.ts';
-import { capabilitiesAt, codeOf, versionOf } from '../type-version.ts';
-import { isLater } from '../version-order.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */

@@ -1,9 +1,9 @@
-import { agentSpecOf } from '../../model/agent-spec.ts';
+import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
+import type { StepName } from '../../../agents/model/branch.ts';
+import { runnableCodeOf, versionOf } from '../../../agents/registry/type-version.ts';
+import { followedBy } from '../../../agents/registry/version-order.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { type RestoredAgent, type RestoredCode, restoreLimits } from '../../model/backup/restore.ts';
-import type { StepName } from '../../model/branch.ts';
-import type { AgentRecord, ClusterState } from '../cluster-state.ts';
-import { runnableCodeOf, versionOf } from '../type-version.ts';
-import { followedBy } from '../version-order.ts';
 
 /** Describes an agent for the cluster that is to create it from the checkpoint of `step`. */
 export function restoredAgentOf(record: AgentRecord, step: StepName | undefined): RestoredAgent {

@@ -1,14 +1,14 @@
+import { firstVersion } from '../../../agents/model/mailbox.ts';
+import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/type-capability.ts';
+import type { TypeCode } from '../../../agents/model/version-change.ts';
+import { isAway } from '../../../agents/registry/rollout-apply.ts';
+import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
+import { followsAfterArrival } from '../../../agents/registry/version-order.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { RestoredCode } from '../../model/backup/restore.ts';
-import { type ConclaveError, errors } from '../../model/errors.ts';
-import { firstVersion } from '../../model/mailbox.ts';
-import { limits } from '../../model/settings.ts';
-import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../model/type-capability.ts';
-import type { TypeCode } from '../../model/version-change.ts';
-import { isAway } from '../appliers/rollout-apply.ts';
-import { typesMaxOf } from '../cluster-limits.ts';
-import type { ClusterState } from '../cluster-state.ts';
-import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../type-version.ts';
-import { followsAfterArrival } from '../version-order.ts';
 
 /**
  * The type with the code that restored agents ran. The present version of a known type stays. The code keeps its number

@@ -1,6 +1,6 @@
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { NamedAgent } from '../../model/sites/move.ts';
 import type { Site } from '../../model/sites/site.ts';
-import type { AgentRecord, ClusterState } from '../cluster-state.ts';
 
 /** Where an agent runs that home knows by a name. */
 export interface AtSite {

@@ -1,6 +1,6 @@
-import { type Api, base, perform } from '../../../api/routes/route.ts';
 import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
-import { parseExactly } from '../../../core/primitives/exact-json.ts';
+import { type Api, base, perform } from '../../../http/routes/route.ts';
+import { parseExactly } from '../../../lib/exact-json.ts';
 import { addressOf, sendMessage } from '../../hub/http/messages.ts';
 import { messageStatistics } from '../../hub/http/statistics.ts';
 import { move } from './agents.ts';

@@ -1,7 +1,7 @@
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import { decodeJwt, decodeProtectedHeader, errors as joseErrors, jwtVerify, SignJWT } from 'jose';
-import type { Caller } from '../../../api/routes/access.ts';
-import { type Api, perform } from '../../../api/routes/route.ts';
+import type { Caller } from '../../../http/routes/access.ts';
+import { type Api, perform } from '../../../http/routes/route.ts';
 import { keyOfPassword, randomSalt } from '../../accounts/http/password-key.ts';
 import { type Account, accountNamePattern } from '../../accounts/module.ts';
 import { type Call, type EarlierRoute, objectIn, Refusal, readFields, text } from './request.ts';

@@ -1,6 +1,5 @@
 import { inboxType } from '../../../core/hub/inbox-name.ts';
 import { nodeCodeOf } from '../../../core/model/flows/node-code.ts';
-import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
 import type {
   CreateRunner,
   OnReport,
@@ -9,8 +8,9 @@ import type {
   Runner,
   RunnerReport,
   StartedInstance,
-} from '../../../runtime/runner/ports.ts';
-import { InstanceMap, type InstanceName } from '../../../runtime/runner/runner-instances.ts';
+} from '../../../host/runner/ports.ts';
+import { InstanceMap, type InstanceName } from '../../../host/runner/runner-instances.ts';
+import { fromBytes, toBytes } from '../../../lib/text.ts';
 import type { Caller } from './server.ts';
 
 /** Undefined if an agent gets no variables. The promise rejects with the reason why the agent must not start here. */

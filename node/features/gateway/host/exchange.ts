@@ -1,12 +1,12 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
-import { interrupted } from '../../../core/interface/span.ts';
-import { type Fields, isWhole } from '../../../core/primitives/plain-json.ts';
 import type { ModelCall } from '../../../flows/model/model-call.ts';
 import type { Usage } from '../../../flows/model/usage.ts';
 import type { Blobs, Value } from '../../../flows/model/value.ts';
+import type { ModelOutcome } from '../../../host/tracing/model-span.ts';
+import { interrupted } from '../../../kernel/interface/span.ts';
+import { type Fields, isWhole } from '../../../lib/plain-json.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
-import type { ModelOutcome } from '../../../runtime/tracing/model-span.ts';
 import { Admission, type AdmissionInit, budgetExceeded } from './admission.ts';
 import { type Answer, type AnswerBody, readAnswerBody, readPieces, sendContent, storeAnswer } from './answer-body.ts';
 import { errorIn, failureIn, hasUsage, isTruncated, type Tokens, tokensOf } from './answers.ts';

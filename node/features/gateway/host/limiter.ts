@@ -1,5 +1,5 @@
-import type { Operation, Outcome } from '../../../core/interface/operation.ts';
-import type { NodeId } from '../../../core/wire/message.ts';
+import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import { Allowance, limitsOf } from '../loans.ts';
 import type { Provider, Share } from '../schemas.ts';
 import { Refusal } from './replies.ts';

@@ -1,9 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Operation, Outcome } from '../../../core/interface/operation.ts';
-import type { NodeId } from '../../../core/wire/message.ts';
 import type { BeginModelCall } from '../../../flows/model/model-call.ts';
 import type { Blobs } from '../../../flows/model/value.ts';
+import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
 import { hasLimits } from '../loans.ts';
 import type { Provider, UsageBatch, UsageRow } from '../schemas.ts';

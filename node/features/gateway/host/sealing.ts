@@ -9,7 +9,7 @@ import {
   type KeyObject,
   randomBytes,
 } from 'node:crypto';
-import type { NodeId } from '../../../core/wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 
 const nonceBytes = 12;
 const tagBytes = 16;

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import type { NodeId } from '../../../core/wire/message.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { SealedSecret, SecretKey, SecretName } from '../schemas.ts';
 import { copiesOfCommandMax } from '../settings.ts';
 import { gatewayOf, keepsSecrets, type Secret } from '../state.ts';

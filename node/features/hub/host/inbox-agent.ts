@@ -1,6 +1,6 @@
 import type { InboxState, InboxStatus } from '../../../core/hub/inbox-state.ts';
-import { fromBytes, toBytes } from '../../../core/primitives/text.ts';
-import { defineAgent } from '../../../runtime/agent-api/agent.ts';
+import { defineAgent } from '../../../host/agent-api/agent.ts';
+import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { emptyInbox, handleInboxTask } from '../inbox.ts';
 
 export default defineAgent<InboxState, unknown, InboxStatus>({

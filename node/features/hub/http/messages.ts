@@ -7,9 +7,8 @@ import {
   randomUUID,
 } from 'node:crypto';
 import { CompactEncrypt, decodeProtectedHeader } from 'jose';
-import { contentHash } from '../../../api/json/content-hash.ts';
-import { type Caller, checkRole } from '../../../api/routes/access.ts';
-import { type Api, perform, refuseAbove } from '../../../api/routes/route.ts';
+import { commandTaskId } from '../../../agents/model/task-id.ts';
+import { taskLimits } from '../../../agents/model/task-limits.ts';
 import { containerOf, inboxOf, isInbox, operatorsInbox } from '../../../core/hub/inbox-name.ts';
 import {
   type Fingerprint,
@@ -21,12 +20,13 @@ import {
 } from '../../../core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Party, type Priority, taskPriorities } from '../../../core/hub/message.ts';
 import { ownerOf } from '../../../core/model/access/owner.ts';
-import { ConclaveError, errors } from '../../../core/model/errors.ts';
 import { mayActFor, type RegistrantView } from '../../../core/model/registrants/registrant.ts';
-import { commandTaskId } from '../../../core/model/task-id.ts';
-import { taskLimits } from '../../../core/model/task-limits.ts';
-import { whyNotJson } from '../../../core/primitives/plain-json.ts';
-import { fromBytes, type RefusalCause, toBytes } from '../../../core/primitives/text.ts';
+import { contentHash } from '../../../http/json/content-hash.ts';
+import { type Caller, checkRole } from '../../../http/routes/access.ts';
+import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
+import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { whyNotJson } from '../../../lib/plain-json.ts';
+import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
 import { hubErrors } from '../errors.ts';
 
 /** Enough for an inbox to be created, or recovered after the loss of its host. */

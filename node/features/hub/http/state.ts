@@ -1,9 +1,9 @@
 import type { CircuitBreakerPolicy } from 'cockatiel';
-import { SharedReads } from '../../../api/routes/shared-reads.ts';
 import type { InboxState } from '../../../core/hub/inbox-state.ts';
-import type { CallRequest } from '../../../core/interface/effect.ts';
-import { ConclaveError } from '../../../core/model/errors.ts';
-import type { NodeId } from '../../../core/wire/message.ts';
+import { SharedReads } from '../../../http/routes/shared-reads.ts';
+import type { CallRequest } from '../../../kernel/interface/effect.ts';
+import { ConclaveError } from '../../../kernel/model/errors.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import { hubErrors } from '../errors.ts';
 import type { CallAnswer } from '../module.ts';
 

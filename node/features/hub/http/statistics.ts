@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Api, perform } from '../../../api/routes/route.ts';
 import { containerOf } from '../../../core/hub/inbox-name.ts';
 import { type Counts, countNames, countsOf } from '../../../core/hub/inbox-state.ts';
-import { counter, type Metric, type MetricValue } from '../../../core/interface/metric.ts';
+import { type Api, perform } from '../../../http/routes/route.ts';
+import { counter, type Metric, type MetricValue } from '../../../kernel/interface/metric.ts';
 import { readInboxWithin } from './messages.ts';
 
 const answerMsMax = 3_000;

@@ -7,7 +7,7 @@ import { type DeployOptions, deploymentOf } from '../../../cli/options/deploy-op
 import { CallRefused, CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { print } from '../../../cli/output/output.ts';
 import { printable } from '../../../cli/output/printable.ts';
-import { lostIn } from '../../../core/primitives/loss-text.ts';
+import { lostIn } from '../../../lib/loss-text.ts';
 import type { IntentAnswer, SiteAnswer } from '../http/site-json.ts';
 import { intentLine, siteAgentsTable, stateText } from './site-text.ts';
 

@@ -4,7 +4,7 @@ import { clusterNameDefault } from '../../../cli/commands/up.ts';
 import { duration } from '../../../cli/options/duration.ts';
 import { print } from '../../../cli/output/output.ts';
 import { printableLines } from '../../../cli/output/printable.ts';
-import { isLoopbackAddress, toSiteAddress } from '../../../core/primitives/site-invitation-text.ts';
+import { isLoopbackAddress, toSiteAddress } from '../../../lib/site-invitation-text.ts';
 import type { SiteInviteAnswer } from '../http/join-routes.ts';
 
 /** The node may try a relay first. */

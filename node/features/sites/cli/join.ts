@@ -16,7 +16,7 @@ import {
   isLoopbackAddress,
   parseSiteInvitation,
   type SiteInvitation,
-} from '../../../core/primitives/site-invitation-text.ts';
+} from '../../../lib/site-invitation-text.ts';
 import type { HomeAnswer } from '../http/site-json.ts';
 import { type AllowOptions, allowBodyOf, withAllowOptions } from './allow-options.ts';
 import { homeText } from './site-text.ts';

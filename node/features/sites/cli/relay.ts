@@ -13,7 +13,7 @@ import { whole } from '../../../cli/options/whole-number.ts';
 import { CommandRefused } from '../../../cli/output/command-error.ts';
 import { onInterrupt } from '../../../cli/output/interrupt.ts';
 import { print } from '../../../cli/output/output.ts';
-import { readRelay } from '../../../core/primitives/site-invitation-text.ts';
+import { readRelay } from '../../../lib/site-invitation-text.ts';
 
 const portDefault = 7_100;
 

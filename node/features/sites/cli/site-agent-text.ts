@@ -1,4 +1,4 @@
-import type { FullAgent } from '../../../api/json/views.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 
 type Move = NonNullable<FullAgent['site_move']>;
 

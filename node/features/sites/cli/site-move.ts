@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { FullAgent } from '../../../api/json/views.ts';
 import { pathOf } from '../../../cli/client/agent-path.ts';
 import type { Client } from '../../../cli/client/client.ts';
 import { CommandRefused } from '../../../cli/output/command-error.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 import { siteMoveText } from './site-agent-text.ts';
 
 const pollMs = 100;

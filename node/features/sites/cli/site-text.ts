@@ -1,6 +1,6 @@
-import type { HomeLineAnswer } from '../../../api/json/home-line-json.ts';
 import { bytesText, colors, tableOf } from '../../../cli/output/output.ts';
 import { printable } from '../../../cli/output/printable.ts';
+import type { HomeLineAnswer } from '../../../http/json/home-line-json.ts';
 import type { AllowanceAnswer, HomeAnswer, IntentAnswer, SiteAnswer } from '../http/site-json.ts';
 
 /** Number of settled intents that `site show` lists, besides all that wait. */

@@ -1,4 +1,4 @@
-import { isSiteAddress, siteAddressesMax } from '../../../core/primitives/site-invitation-text.ts';
+import { isSiteAddress, siteAddressesMax } from '../../../lib/site-invitation-text.ts';
 import { byteStreamOf } from './byte-stream.ts';
 import { type Channel, secure } from './channel.ts';
 import { firstOf, Miss, type MissKind, openSocket } from './dial.ts';

@@ -2,7 +2,7 @@ import type { ClientRequest, IncomingMessage } from 'node:http';
 import type { LookupFunction } from 'node:net';
 import { HttpsProxyAgent } from 'https-proxy-agent';
 import { WebSocket } from 'ws';
-import { whyNoConnection } from '../../../runtime/network/connection-failure.ts';
+import { whyNoConnection } from '../../../host/network/connection-failure.ts';
 import { limits, socketOptions } from './protocol.ts';
 import { type Way, wayText } from './ways.ts';
 

@@ -1,5 +1,5 @@
-import { readRelay, siteAddressesMax, toSiteAddress } from '../../../core/primitives/site-invitation-text.ts';
-import type { Profile } from '../../../core/wire/message.ts';
+import type { Profile } from '../../../kernel/wire/message.ts';
+import { readRelay, siteAddressesMax, toSiteAddress } from '../../../lib/site-invitation-text.ts';
 
 /**
  * Returns where a site may reach the cluster with these members: the ports for sites, and the site's relay. The ports of

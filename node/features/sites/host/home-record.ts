@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { siteAddressesMax } from '../../../core/primitives/site-invitation-text.ts';
+import { siteAddressesMax } from '../../../lib/site-invitation-text.ts';
 import type { Ask } from './link-node.ts';
 
 /** Shortest time between two entries about addresses in the site's log, whatever home sends. */

@@ -1,7 +1,7 @@
 import type { LookupFunction } from 'node:net';
-import type { EffectOf } from '../../../core/interface/effect.ts';
-import type { Event } from '../../../core/interface/event.ts';
-import type { Operation, OperationType, Outcome } from '../../../core/interface/operation.ts';
+import type { EffectOf } from '../../../kernel/interface/effect.ts';
+import type { Event } from '../../../kernel/interface/event.ts';
+import type { Operation, OperationType, Outcome } from '../../../kernel/interface/operation.ts';
 
 export type LinkEffect = EffectOf<'dialHome' | 'sendFrame' | 'closeLink'>;
 

@@ -2,9 +2,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { WebSocketServer } from 'ws';
-import type { EffectOf } from '../../../core/interface/effect.ts';
-import type { JoinFailure, Redeemed } from '../../../core/interface/site-transport.ts';
-import { readRelay, type SiteInvitation } from '../../../core/primitives/site-invitation-text.ts';
+import type { EffectOf } from '../../../kernel/interface/effect.ts';
+import type { JoinFailure, Redeemed } from '../../../kernel/interface/site-transport.ts';
+import { readRelay, type SiteInvitation } from '../../../lib/site-invitation-text.ts';
 import { findMachineHosts } from '../../../outgoing/machine-hosts.ts';
 import { readProxy } from '../../../outgoing/proxy.ts';
 import { Answerer } from './answerer.ts';

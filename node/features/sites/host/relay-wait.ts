@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { WebSocket } from 'ws';
-import { readRelay } from '../../../core/primitives/site-invitation-text.ts';
+import { readRelay } from '../../../lib/site-invitation-text.ts';
 import { byteStreamOf } from './byte-stream.ts';
 import { firstOf, openSocket } from './dial.ts';
 import { type Callee, isId, relayToken, waitPath } from './protocol.ts';

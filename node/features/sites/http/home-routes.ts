@@ -1,9 +1,9 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { ReadQuery } from '../../../api/json/schemas.ts';
-import { base, consistencyIn, perform, type Route, read } from '../../../api/routes/route.ts';
-import { errors } from '../../../core/model/errors.ts';
-import { siteAddressesMax, toSiteAddress } from '../../../core/primitives/site-invitation-text.ts';
+import { ReadQuery } from '../../../http/json/schemas.ts';
+import { base, consistencyIn, perform, type Route, read } from '../../../http/routes/route.ts';
+import { errors } from '../../../kernel/model/errors.ts';
+import { siteAddressesMax, toSiteAddress } from '../../../lib/site-invitation-text.ts';
 import { AllowBody, allowanceOf, HomeAnswer, homeJson, PartedAnswer } from './site-json.ts';
 
 const AddressesBody = Type.Object(

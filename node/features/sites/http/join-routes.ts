@@ -1,12 +1,12 @@
 import { createHash, createHmac, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { type Static, Type } from 'typebox';
-import { list, number, text } from '../../../api/json/fields.ts';
-import { type Api, base, nameOfCaller, perform, type Route } from '../../../api/routes/route.ts';
-import type { JoinFailure } from '../../../core/interface/site-transport.ts';
 import { invitationLimits } from '../../../core/model/access/invitation.ts';
-import { type ConclaveError, errors } from '../../../core/model/errors.ts';
 import type { Allowance } from '../../../core/model/sites/allowance.ts';
-import { InvitationUnreadable } from '../../../core/primitives/invitation-text.ts';
+import { list, number, text } from '../../../http/json/fields.ts';
+import { type Api, base, nameOfCaller, perform, type Route } from '../../../http/routes/route.ts';
+import type { JoinFailure } from '../../../kernel/interface/site-transport.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { InvitationUnreadable } from '../../../lib/invitation-text.ts';
 import {
   formatSiteInvitation,
   parseSiteInvitation,
@@ -14,7 +14,7 @@ import {
   type SiteInvitation,
   siteAddressesMax,
   toSiteAddress,
-} from '../../../core/primitives/site-invitation-text.ts';
+} from '../../../lib/site-invitation-text.ts';
 import { sitesErrors } from '../codes.ts';
 import { AllowBody, allowanceOf, HomeAnswer, homeJson } from './site-json.ts';
 

@@ -1,8 +1,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { list } from '../../../api/json/fields.ts';
-import { ForceQuery, GroupBody, GroupWriteQuery, Id, ReadQuery, UpgradeBody } from '../../../api/json/schemas.ts';
-import { codeIn, conditionIn, declarationIn } from '../../../api/routes/group-routes.ts';
+import type { Order } from '../../../core/model/sites/intent.ts';
+import { list } from '../../../http/json/fields.ts';
+import { ForceQuery, GroupBody, GroupWriteQuery, Id, ReadQuery, UpgradeBody } from '../../../http/json/schemas.ts';
+import { codeIn, conditionIn, declarationIn } from '../../../http/routes/group-routes.ts';
 import {
   type Api,
   base,
@@ -12,9 +13,8 @@ import {
   perform,
   type Route,
   read,
-} from '../../../api/routes/route.ts';
-import { errors } from '../../../core/model/errors.ts';
-import type { Order } from '../../../core/model/sites/intent.ts';
+} from '../../../http/routes/route.ts';
+import { errors } from '../../../kernel/model/errors.ts';
 import { IntentAnswer, intentJson, PartedAnswer, SiteAnswer, siteJson } from './site-json.ts';
 
 const SiteParams = Type.Object({ site: Id });

@@ -1,9 +1,9 @@
-import type { Operation, Outcome } from '../../../core/interface/operation.ts';
-import { isTtl } from '../../../core/interface/operation-check.ts';
-import { errors, refusal } from '../../../core/model/errors.ts';
-import { limits } from '../../../core/model/settings.ts';
-import type { Fields } from '../../../core/primitives/plain-json.ts';
 import { type CrossingType, crossing, fieldsOf, tryAgain } from '../../../core/requests/sites/site-route.ts';
+import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
+import { isTtl } from '../../../kernel/interface/operation-check.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import type { Fields } from '../../../lib/plain-json.ts';
 import { notAllowed } from '../log/allowance-check.ts';
 import { agentOfHome } from '../log/move-orders.ts';
 import type { CallHandler } from './call-scope.ts';

@@ -1,6 +1,6 @@
-import type { Context } from '../../../core/interface/context.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
 import { tryAgain } from '../../../core/requests/sites/site-route.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
 import { encodeFrame } from './frames.ts';
 import { LineWindow } from './line-window.ts';
 

@@ -1,4 +1,4 @@
-import { errors, refusal } from '../../../core/model/errors.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { agentCalls } from './agent-calls.ts';
 import type { CallHandler } from './call-scope.ts';
 import { moveCalls } from './move-calls.ts';

@@ -1,9 +1,9 @@
-import { frameBytesMax } from '../../../core/interface/codec.ts';
-import { type ErrorBody, errors } from '../../../core/model/errors.ts';
-import { limits } from '../../../core/model/settings.ts';
 import type { Account, Receipt, SiteCall } from '../../../core/model/sites/account.ts';
-import { type Fields, isObject } from '../../../core/primitives/plain-json.ts';
-import { fromBytes, fromJson, toBytes, toJson } from '../../../core/primitives/text.ts';
+import { frameBytesMax } from '../../../kernel/interface/codec.ts';
+import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { fromBytes, fromJson, toBytes, toJson } from '../../../lib/text.ts';
 import { sitesErrors } from '../codes.ts';
 import { isAccount, isReceipt, isSiteCall } from '../schemas.ts';
 

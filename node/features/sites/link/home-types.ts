@@ -1,11 +1,11 @@
-import type { Decisions } from '../../../core/log/decisions.ts';
+import { hasCode } from '../../../agents/model/type-capability.ts';
+import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/type-room.ts';
+import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
 import type { TypeRoom } from '../../../core/model/backup/restore.ts';
-import { hasCode } from '../../../core/model/type-capability.ts';
-import { codeIn, mayLackRoom, needsRoom } from '../../../core/placement/type-room.ts';
-import { refuse } from '../../../core/state-machine/applied.ts';
-import { whyNotGroup } from '../../../core/state-machine/appliers/group-apply.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import type { Draft } from '../../../core/state-machine/command.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { refuse } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Draft } from '../../../kernel/state/command.ts';
 import { applyOrder } from '../log/order-apply.ts';
 
 type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;

@@ -1,6 +1,6 @@
-import type { Context } from '../../../core/interface/context.ts';
 import type { Account } from '../../../core/model/sites/account.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
 import type { SiteFrame } from './frames.ts';
 
 /**

@@ -1,5 +1,5 @@
-import type { Context } from '../../../core/interface/context.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
 
 /** Bytes that were sent, and when the first of them was. */
 interface Sent {

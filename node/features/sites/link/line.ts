@@ -1,6 +1,6 @@
-import type { Context } from '../../../core/interface/context.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { isWhole } from '../../../core/primitives/plain-json.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import { isWhole } from '../../../lib/plain-json.ts';
 import { encodeFrame, type HomeFrame, type SiteFrame } from './frames.ts';
 
 /**

@@ -1,11 +1,11 @@
-import type { Context } from '../../../core/interface/context.ts';
-import type { Done, OperationOf } from '../../../core/interface/operation.ts';
-import { errors, refusal } from '../../../core/model/errors.ts';
-import { limits, taskPriorityDefault } from '../../../core/model/settings.ts';
 import type { SiteCall } from '../../../core/model/sites/account.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
 import { tryAgain, withNotice } from '../../../core/requests/sites/site-route.ts';
-import type { NodeId } from '../../../core/wire/message.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import { limits, taskPriorityDefault } from '../../../kernel/model/settings.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import { type CallOutcome, encodeFrame } from './frames.ts';
 import { LineWindow } from './line-window.ts';
 import { errorOfSite } from './site-texts.ts';

@@ -1,11 +1,11 @@
-import { moveChecks } from '../../../core/interface/move-operations.ts';
-import type { Operation } from '../../../core/interface/operation.ts';
-import { type Check, checkAgent, isId, isIndex } from '../../../core/interface/operation-check.ts';
-import { restoreChecks } from '../../../core/interface/restore-operations.ts';
-import { errors, refusal } from '../../../core/model/errors.ts';
 import { type Mover, originOf } from '../../../core/model/sites/move.ts';
-import type { Fields } from '../../../core/primitives/plain-json.ts';
 import { restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
+import { moveChecks } from '../../../kernel/interface/move-operations.ts';
+import type { Operation } from '../../../kernel/interface/operation.ts';
+import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
+import { restoreChecks } from '../../../kernel/interface/restore-operations.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import type { Fields } from '../../../lib/plain-json.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/move-orders.ts';
 import { checkMover } from '../schemas.ts';

@@ -1,8 +1,7 @@
-import type { Context } from '../../../core/interface/context.ts';
-import { isIndex } from '../../../core/interface/operation-check.ts';
-import type { Decisions } from '../../../core/log/decisions.ts';
+import { isSameCode } from '../../../agents/model/type-capability.ts';
+import type { TypeCode } from '../../../agents/model/version-change.ts';
+import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
 import { skippedIndexMax } from '../../../core/model/backup/restore.ts';
-import type { ErrorBody, ErrorCode } from '../../../core/model/errors.ts';
 import type { IntentView } from '../../../core/model/sites/intent.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
 import {
@@ -16,13 +15,14 @@ import {
   type SiteMove,
 } from '../../../core/model/sites/move.ts';
 import type { Site } from '../../../core/model/sites/site.ts';
-import { isSameCode } from '../../../core/model/type-capability.ts';
-import type { TypeCode } from '../../../core/model/version-change.ts';
-import { isObject } from '../../../core/primitives/plain-json.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import type { Draft } from '../../../core/state-machine/command.ts';
-import { capabilitiesAt, versionOf, versionWith } from '../../../core/state-machine/type-version.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import { isIndex } from '../../../kernel/interface/operation-check.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { ErrorBody, ErrorCode } from '../../../kernel/model/errors.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Draft } from '../../../kernel/state/command.ts';
+import { isObject } from '../../../lib/plain-json.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
 import { intentsOf } from '../log/site-apply.ts';
 import type { Ask, Preview } from './call-scope.ts';

@@ -1,8 +1,8 @@
-import { agentSpecOf } from '../../../core/model/agent-spec.ts';
+import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
+import { runtimeOf } from '../../../agents/model/type-capability.ts';
+import { agentToPlace, whyNoDeployment } from '../../../agents/placement/deployment.ts';
 import type { Mover } from '../../../core/model/sites/move.ts';
-import { runtimeOf } from '../../../core/model/type-capability.ts';
-import { agentToPlace, whyNoDeployment } from '../../../core/placement/deployment.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Preview } from './call-scope.ts';
 
 /**

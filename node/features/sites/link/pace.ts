@@ -1,4 +1,4 @@
-import type { Context } from '../../../core/interface/context.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
 
 const rates = { entryMs: 2, bytesPerMs: 1_000, burstMs: 2_000 };
 

@@ -1,13 +1,13 @@
-import type { Context } from '../../../core/interface/context.ts';
-import type { Done, OperationOf } from '../../../core/interface/operation.ts';
-import type { Decisions } from '../../../core/log/decisions.ts';
-import { errors, refusal } from '../../../core/model/errors.ts';
 import type { Account, Receipt, SiteLoad, SiteStatus } from '../../../core/model/sites/account.ts';
 import type { Intent } from '../../../core/model/sites/intent.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
 import { isJoined, linkVersion, type OfLink, type Site } from '../../../core/model/sites/site.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import type { Draft } from '../../../core/state-machine/command.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Draft } from '../../../kernel/state/command.ts';
 import { namesKept } from '../log/account-apply.ts';
 import { wallMsAt } from './line.ts';
 

@@ -1,10 +1,10 @@
-import { type Context, reportLocally } from '../../../core/interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../../../core/interface/operation.ts';
 import type { Account } from '../../../core/model/sites/account.ts';
 import { linkVersion } from '../../../core/model/sites/site.ts';
 import { tryAgain, withNotice } from '../../../core/requests/sites/site-route.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import type { NodeId } from '../../../core/wire/message.ts';
+import { type Context, reportLocally } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { Ask } from './call-scope.ts';
 import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { LateAccount } from './late-account.ts';

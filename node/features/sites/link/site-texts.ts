@@ -1,4 +1,4 @@
-import type { ErrorBody } from '../../../core/model/errors.ts';
+import type { ErrorBody } from '../../../kernel/model/errors.ts';
 
 const controls = /[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 

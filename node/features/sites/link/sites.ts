@@ -1,4 +1,4 @@
-import type { EventOf } from '../../../core/interface/event.ts';
+import type { EventOf } from '../../../kernel/interface/event.ts';
 import { HomeLink, type HomeLinkInit } from './home-link.ts';
 import { MoveController } from './move-controller.ts';
 import { SiteAccounts } from './site-accounts.ts';

@@ -3,9 +3,9 @@ import { siteLimits } from '../../../core/model/sites/limits.ts';
 import type { NamedAgent } from '../../../core/model/sites/move.ts';
 import type { OfLink, Site } from '../../../core/model/sites/site.ts';
 import { isJoined } from '../../../core/model/sites/site.ts';
-import { type Applied, accepted, refuse, unreported } from '../../../core/state-machine/applied.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import { nameOf } from '../../../core/state-machine/member-name.ts';
+import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../../kernel/state/member-name.ts';
 import { intentView, type SiteCommandOf } from './site-apply.ts';
 
 /** Runs an applier only while the command's link is the present one of its site. */

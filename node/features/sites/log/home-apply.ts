@@ -1,10 +1,10 @@
 import { changedAllowance } from '../../../core/model/sites/allowance.ts';
 import type { Home, HomeCommand } from '../../../core/model/sites/home.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { type Applied, accepted, refuse, unreported } from '../../../core/state-machine/applied.ts';
-import { apply } from '../../../core/state-machine/apply.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import type { Command } from '../../../core/state-machine/command.ts';
+import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import { apply } from '../../../kernel/state/apply.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Command } from '../../../kernel/state/command.ts';
 import { sitesErrors } from '../codes.ts';
 import { applyOrder } from './order-apply.ts';
 

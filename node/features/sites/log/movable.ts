@@ -1,10 +1,10 @@
+import { isPaused } from '../../../agents/registry/pauses.ts';
+import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import { isInbox } from '../../../core/hub/inbox-name.ts';
 import { needsBlobs } from '../../../core/model/flows/blob-references.ts';
 import { isOfBlobs } from '../../../core/model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../../core/model/flows/node-code.ts';
-import { isAway } from '../../../core/state-machine/appliers/rollout-apply.ts';
-import type { AgentRecord, ClusterState } from '../../../core/state-machine/cluster-state.ts';
-import { isPaused } from '../../../core/state-machine/pauses.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 
 export const ofGroup = (group: string): string =>
   `it belongs to the group ${group}, which would replace it; scale groups on both sides instead`;

@@ -1,5 +1,4 @@
-import { type ConclaveError, errors } from '../../../core/model/errors.ts';
-import type { EventCode } from '../../../core/model/event-codes.ts';
+import { versionOf } from '../../../agents/registry/type-version.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
 import {
   hasEnded,
@@ -11,11 +10,12 @@ import {
 } from '../../../core/model/sites/move.ts';
 import type { Site } from '../../../core/model/sites/site.ts';
 import { isJoined } from '../../../core/model/sites/site.ts';
-import { type Applied, accepted, refuse } from '../../../core/state-machine/applied.ts';
 import { restoredAgentOf } from '../../../core/state-machine/backup/restored-agents.ts';
-import type { AgentRecord, ClusterState } from '../../../core/state-machine/cluster-state.ts';
 import { atSite, isMoving, isOrphaned } from '../../../core/state-machine/sites/site-names.ts';
-import { versionOf } from '../../../core/state-machine/type-version.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import type { EventCode } from '../../../kernel/model/event-codes.ts';
+import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { setNames } from './account-apply.ts';
 import { ofGroup, whyImmovable } from './movable.ts';
 

@@ -1,9 +1,9 @@
-import { agentSpecOf, type CodeSpec } from '../../../core/model/agent-spec.ts';
-import { rolloutDefaults } from '../../../core/model/rollout.ts';
+import { agentSpecOf, type CodeSpec } from '../../../agents/model/agent-spec.ts';
+import { rolloutDefaults } from '../../../agents/model/rollout.ts';
+import { hasCode, runtimeOf } from '../../../agents/model/type-capability.ts';
 import type { Order, OrderOf } from '../../../core/model/sites/intent.ts';
-import { hasCode, runtimeOf } from '../../../core/model/type-capability.ts';
-import type { Applied } from '../../../core/state-machine/applied.ts';
-import { typesMaxOf } from '../../../core/state-machine/cluster-limits.ts';
+import type { Applied } from '../../../kernel/state/applied.ts';
+import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import { isOnlyOfHome, notAllowed, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
 import { moveOrderAppliers } from './move-orders.ts';
 import type { OrderScope } from './order-scope.ts';

@@ -1,5 +1,4 @@
-import { isOtherContent, type NamedRequest } from '../../../core/model/asked-before.ts';
-import { type ConclaveError, errors } from '../../../core/model/errors.ts';
+import { isOtherContent, type NamedRequest } from '../../../agents/model/asked-before.ts';
 import { type IntentView, type Order, orderText, type PendingIntent } from '../../../core/model/sites/intent.ts';
 import { siteLimits } from '../../../core/model/sites/limits.ts';
 import {
@@ -9,8 +8,9 @@ import {
   type SiteRedemption,
   stateOfSite,
 } from '../../../core/model/sites/site.ts';
-import { type Applied, accepted, refuse, unreported } from '../../../core/state-machine/applied.ts';
-import type { ClusterState } from '../../../core/state-machine/cluster-state.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { sitesErrors } from '../codes.ts';
 
 export type SiteCommandOf<K extends SiteCommand['kind']> = Extract<SiteCommand, { kind: K }> & { atMs: number };

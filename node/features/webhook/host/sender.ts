@@ -1,10 +1,10 @@
 import { createHmac } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
-import type { Report } from '../../../core/interface/effect.ts';
-import { Histogram } from '../../../core/interface/histogram.ts';
-import { counter, histogram, labelled, type Metric } from '../../../core/interface/metric.ts';
-import type { OperationOf, Outcome, Results } from '../../../core/interface/operation.ts';
-import { delayAfter } from '../../../core/primitives/backoff.ts';
+import type { Report } from '../../../kernel/interface/effect.ts';
+import { Histogram } from '../../../kernel/interface/histogram.ts';
+import { counter, histogram, labelled, type Metric } from '../../../kernel/interface/metric.ts';
+import type { OperationOf, Outcome, Results } from '../../../kernel/interface/operation.ts';
+import { delayAfter } from '../../../lib/backoff.ts';
 import { modules } from '../../../modules.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
 import { type WebhookProgress, webhookLimits } from '../backlog.ts';

@@ -1,6 +1,6 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { Operation, OperationOf, Outcome, StatusView } from '../../../../node/core/interface/operation.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, OperationOf, Outcome, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** An invitation as the operator asked for it, and what became of it. */

@@ -1,6 +1,6 @@
-import type { Effect, EffectOf, Report } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome, StatusView } from '../../../../node/core/interface/operation.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect, EffectOf, Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { forgedTask } from '../../../world/stolen-node.ts';
 

@@ -1,7 +1,7 @@
-import type { Effect, Report } from '../../../../node/core/interface/effect.ts';
-import type { Event } from '../../../../node/core/interface/event.ts';
 import { type KeyRing, mayConnect, newestOf } from '../../../../node/core/model/access/keys.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect, Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { networkKeyPattern, type WorldKeys } from '../../../world/keys.ts';
 

@@ -1,9 +1,9 @@
-import type { Effect, EffectOf } from '../../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { isOfBlobs } from '../../../../node/core/model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../../../node/core/model/flows/node-code.ts';
 import { moveOfOrigin } from '../../../../node/core/model/sites/move.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect, EffectOf } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 interface Incarnation {

@@ -1,9 +1,9 @@
-import type { Effect, EffectOf, Write } from '../../../../node/core/interface/effect.ts';
-import { keys, tableOf } from '../../../../node/core/log/records.ts';
-import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
-import { joined } from '../../../../node/core/primitives/bytes.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import type { Checkpoint, NodeId } from '../../../../node/core/wire/message.ts';
+import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import type { Effect, EffectOf, Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, tableOf } from '../../../../node/kernel/log/records.ts';
+import type { Checkpoint, NodeId } from '../../../../node/kernel/wire/message.ts';
+import { joined } from '../../../../node/lib/bytes.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import type { RestoreLog } from '../../../clients/backup/logs.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { resultPrefix } from '../../../oracle/written.ts';

@@ -1,7 +1,7 @@
-import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import type { Checkpoint, NodeId } from '../../../../node/core/wire/message.ts';
+import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Checkpoint, NodeId } from '../../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import type { CounterState } from '../../../agents/counter.ts';
 import type { BackupLog } from '../../../clients/backup/logs.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';

@@ -1,6 +1,6 @@
 import { majorityOf } from '../../../../consensus/quorum.ts';
-import type { Report, Write } from '../../../../node/core/interface/effect.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { Report, Write } from '../../../../node/kernel/interface/effect.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { holderWritesIn } from '../../../oracle/written.ts';

@@ -1,6 +1,6 @@
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { holderWritesIn } from '../../../oracle/written.ts';

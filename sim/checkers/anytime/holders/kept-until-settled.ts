@@ -1,9 +1,9 @@
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { isBranch } from '../../../../node/core/model/branch.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import { agentsIn, type MessageName, readMessageId } from '../../../../node/core/model/task-id.ts';
-import type { NodeId, TaskResult } from '../../../../node/core/wire/message.ts';
-import type { HolderRecord } from '../../../../node/core/wire/messages.ts';
+import { isBranch } from '../../../../node/agents/model/branch.ts';
+import { agentsIn, type MessageName, readMessageId } from '../../../../node/agents/model/task-id.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import type { NodeId, TaskResult } from '../../../../node/kernel/wire/message.ts';
+import type { HolderRecord } from '../../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { resultWritesIn } from '../../../oracle/results-on-disk.ts';

@@ -1,7 +1,7 @@
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
-import { type HolderRecord, TaskResult } from '../../../../node/core/wire/messages.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
+import { type HolderRecord, TaskResult } from '../../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { holderOf, holderWritesIn } from '../../../oracle/written.ts';
 

@@ -1,6 +1,6 @@
-import type { EffectOf, Write } from '../../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
-import type { HolderRecord } from '../../../../node/core/wire/messages.ts';
+import type { EffectOf, Write } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
+import type { HolderRecord } from '../../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { holderWritesIn } from '../../../oracle/written.ts';

@@ -1,8 +1,8 @@
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
-import { partOf, StateBytes } from '../../../../node/core/replication/state-bytes.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
-import { StateParts, StateStep } from '../../../../node/core/wire/messages.ts';
+import { partOf, StateBytes } from '../../../../node/agents/replication/state-bytes.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
+import { StateParts, StateStep } from '../../../../node/kernel/wire/messages.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { holderOf } from '../../../oracle/written.ts';
 

@@ -1,5 +1,5 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Tenant, whatIsMissing } from '../../../agents/picky.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Eligibility } from '../../../oracle/eligibility.ts';

@@ -1,9 +1,9 @@
-import type { Effect, Report, Write } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import type { PlannedMove, PlanToApply } from '../../../../node/core/model/plan.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
-import type { CommandOf } from '../../../../node/core/state-machine/command.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { PlannedMove, PlanToApply } from '../../../../node/agents/model/plan.ts';
+import type { Effect, Report, Write } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
+import type { CommandOf } from '../../../../node/kernel/state/command.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { Ledger, type LoggedDetails } from '../../../oracle/ledger.ts';
 import { LoggedCommands } from '../../../oracle/logged-commands.ts';

@@ -1,6 +1,6 @@
-import type { Effect, Report, Write } from '../../../../node/core/interface/effect.ts';
-import type { CommandOf } from '../../../../node/core/state-machine/command.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect, Report, Write } from '../../../../node/kernel/interface/effect.ts';
+import type { CommandOf } from '../../../../node/kernel/state/command.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { reasonText } from '../../../../strategies/reason.ts';
 import { type Offered, whatIsMissing } from '../../../agents/picky.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';

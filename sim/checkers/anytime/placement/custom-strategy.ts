@@ -1,5 +1,5 @@
-import type { EffectOf } from '../../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { EffectOf } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import type { Decision } from '../../../../strategies/strategy.ts';
 import { customScores } from '../../../clients/extensions/custom-strategies.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';

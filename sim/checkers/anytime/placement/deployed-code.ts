@@ -1,6 +1,6 @@
-import type { Effect, Report } from '../../../../node/core/interface/effect.ts';
-import type { CodeSpec } from '../../../../node/core/model/agent-spec.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { CodeSpec } from '../../../../node/agents/model/agent-spec.ts';
+import type { Effect, Report } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import {
   type Deployment,
   deploymentFor,

@@ -1,6 +1,6 @@
-import type { Effect, Write } from '../../../../node/core/interface/effect.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect, Write } from '../../../../node/kernel/interface/effect.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { LoggedCommands } from '../../../oracle/logged-commands.ts';
 

@@ -1,6 +1,6 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import { readInstanceName } from '../../../../node/core/model/branch.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { readInstanceName } from '../../../../node/agents/model/branch.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { whyNoRoom, whyUnsuitable } from '../../../agents/picky.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Eligibility } from '../../../oracle/eligibility.ts';

@@ -1,7 +1,7 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../node/core/log/records.ts';
-import { instanceName } from '../../../../node/core/model/branch.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { instanceName } from '../../../../node/agents/model/branch.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 const prefix = keys.branch('');

@@ -1,6 +1,6 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { LoggedDetails } from '../../../oracle/ledger.ts';
 

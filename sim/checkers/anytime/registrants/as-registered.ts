@@ -1,8 +1,8 @@
-import type { Effect, Report } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
 import type { RemoteSpec } from '../../../../node/core/model/registrants/remote-spec.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect, Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import type { Decision } from '../../../../strategies/strategy.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { deletedBy } from '../../../oracle/report-kinds.ts';

@@ -1,7 +1,7 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
 import type { Registrant } from '../../../../node/core/model/registrants/registrant.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation, type WorldAct } from '../../../engine/checker.ts';
 
 export interface LeaseFacts {

@@ -1,9 +1,9 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import type { CodeSpec } from '../../../../node/core/model/agent-spec.ts';
+import type { CodeSpec } from '../../../../node/agents/model/agent-spec.ts';
 import type { Allowance } from '../../../../node/core/model/sites/allowance.ts';
 import type { Order, OrderOf } from '../../../../node/core/model/sites/intent.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/features/sites/link/frames.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { builtinCodeOf, builtinType, home, onEntry, ownAgent, type SitesChecker } from './sites-checker.ts';
 

@@ -1,5 +1,5 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { Results } from '../../../../node/core/interface/operation.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Results } from '../../../../node/kernel/interface/operation.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { home, onEntry, partingIn, type SitesChecker } from './sites-checker.ts';
 

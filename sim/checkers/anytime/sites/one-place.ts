@@ -1,5 +1,5 @@
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 import { ResultsOnDisk } from '../../../oracle/results-on-disk.ts';

@@ -1,4 +1,4 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { home, onEntry, partingIn, type SitesChecker } from './sites-checker.ts';
 

@@ -1,5 +1,5 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { home, onEntry, type SitesChecker } from './sites-checker.ts';
 

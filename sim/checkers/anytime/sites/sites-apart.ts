@@ -1,4 +1,4 @@
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { type Observer, Violation } from '../../../engine/checker.ts';
 import { home, type SitesChecker } from './sites-checker.ts';
 

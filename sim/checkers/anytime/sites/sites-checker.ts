@@ -1,4 +1,4 @@
-import type { Report } from '../../../../node/core/interface/effect.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
 import { alarmName } from '../../../agents/alarm.ts';
 import { mailerName } from '../../../agents/mailer.ts';
 import type { Observer } from '../../../engine/checker.ts';

@@ -1,9 +1,9 @@
-import type { Event } from '../../../../node/core/interface/event.ts';
-import type { TaskOperation } from '../../../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import { readOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { readOutputs } from '../../../../node/agents/tasks/agent-outputs.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { TaskOperation } from '../../../../node/kernel/interface/operation.ts';
+import { decodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 

@@ -1,9 +1,9 @@
-import type { EffectOf } from '../../../../node/core/interface/effect.ts';
-import type { Event } from '../../../../node/core/interface/event.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import { readOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
-import { dropsReportedMax } from '../../../../node/core/tasks/message-drops.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import { readOutputs } from '../../../../node/agents/tasks/agent-outputs.ts';
+import { dropsReportedMax } from '../../../../node/agents/tasks/message-drops.ts';
+import type { EffectOf } from '../../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { Ledger } from '../../../oracle/ledger.ts';
 

@@ -1,7 +1,7 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 /** A counter's task has a serial; its progress values have that serial and their own number. */

@@ -1,6 +1,6 @@
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import type { Event } from '../../../../node/core/interface/event.ts';
-import type { NodeId } from '../../../../node/core/wire/message.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 
 interface Given {

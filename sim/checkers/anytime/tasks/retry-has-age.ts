@@ -1,7 +1,7 @@
-import type { Event } from '../../../../node/core/interface/event.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { decodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 

@@ -1,10 +1,10 @@
-import type { Effect, EffectOf } from '../../../../node/core/interface/effect.ts';
-import type { Event } from '../../../../node/core/interface/event.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { decodeOperation } from '../../../../node/core/interface/operation-codec.ts';
-import { readInstanceName } from '../../../../node/core/model/branch.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import { readInstanceName } from '../../../../node/agents/model/branch.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../../../node/features/sites/link/frames.ts';
+import type { Effect, EffectOf } from '../../../../node/kernel/interface/effect.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { decodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { modules } from '../../../../node/modules.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 

@@ -1,6 +1,6 @@
-import type { EffectOf } from '../../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import type { Message, NodeId } from '../../../../node/core/wire/message.ts';
+import type { EffectOf } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import type { LedgerMember } from '../../../oracle/ledger.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { errors } from '../../../../node/core/model/errors.ts';
+import { errors } from '../../../../node/kernel/model/errors.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();

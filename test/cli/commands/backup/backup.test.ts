@@ -8,11 +8,11 @@ import { readBackup } from '../../../../node/backup/reader.ts';
 import { backupName } from '../../../../node/backup/stores/names.ts';
 import { summarizeBackup } from '../../../../node/backup/summary.ts';
 import { runCommandLine } from '../../../../node/cli/program.ts';
-import { errors } from '../../../../node/core/model/errors.ts';
-import { Checkpoint } from '../../../../node/core/wire/messages.ts';
-import { makeToken } from '../../../api/fake-node.ts';
+import { errors } from '../../../../node/kernel/model/errors.ts';
+import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { cutOf } from '../../../backup/cut.ts';
 import { listOf } from '../../../backup/sample.ts';
+import { makeToken } from '../../../http/fake-node.ts';
 import { atNode, Printed } from '../../run.ts';
 
 const here = atNode();

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { registrantView } from '../../../api/registrants/registrant-view.ts';
+import { registrantView } from '../../../http/registrants/registrant-view.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();

@@ -1,12 +1,12 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { JoinFailure } from '../../../../node/core/interface/site-transport.ts';
-import { formatSiteInvitation, parseSiteInvitation } from '../../../../node/core/primitives/site-invitation-text.ts';
 import { sitesErrors } from '../../../../node/features/sites/codes.ts';
 import { publicKeyOf } from '../../../../node/features/sites/host/link-keys.ts';
-import { fakeTransport, homeView } from '../../../api/sites/site-answers.ts';
-import { HomeLog } from '../../../runtime/sites/stage.ts';
+import type { JoinFailure } from '../../../../node/kernel/interface/site-transport.ts';
+import { formatSiteInvitation, parseSiteInvitation } from '../../../../node/lib/site-invitation-text.ts';
+import { HomeLog } from '../../../host/sites/stage.ts';
+import { fakeTransport, homeView } from '../../../http/sites/site-answers.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();

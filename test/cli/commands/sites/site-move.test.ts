@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { AgentView } from '../../../../node/core/interface/operation.ts';
-import { errors } from '../../../../node/core/model/errors.ts';
 import type { MovePhase } from '../../../../node/core/model/sites/move.ts';
-import { agentView } from '../../../api/fake-node.ts';
+import type { AgentView } from '../../../../node/kernel/interface/operation.ts';
+import { errors } from '../../../../node/kernel/model/errors.ts';
+import { agentView } from '../../../http/fake-node.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { IntentView } from '../../../../node/core/model/sites/intent.ts';
-import { homeView, intentView, siteView } from '../../../api/sites/site-answers.ts';
+import { homeView, intentView, siteView } from '../../../http/sites/site-answers.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();

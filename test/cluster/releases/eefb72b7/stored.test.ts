@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { signToken } from '../../../../node/cli/local-cluster/token.ts';
-import { logVersion } from '../../../../node/core/model/settings.ts';
+import { logVersion } from '../../../../node/kernel/model/settings.ts';
 import { unpackStored } from '../../harness/stored-cluster.ts';
 import { Testbed } from '../../harness/testbed.ts';
 import type { Told } from './make.ts';

@@ -6,8 +6,8 @@ import type {
   Order,
   RunnerReport,
   StartedInstance,
-} from '../../../../node/runtime/runner/ports.ts';
-import { ordering } from '../../../runtime/runner-stage.ts';
+} from '../../../../node/host/runner/ports.ts';
+import { ordering } from '../../../host/runner-stage.ts';
 
 const order: StartedInstance = { agent: 'a-1', agentType: 'a', epoch: 1, source: '', state: undefined };
 const caller = { agent: 'a-1', type: 'a' };

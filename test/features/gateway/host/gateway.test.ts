@@ -3,9 +3,9 @@ import { jsonSchema, stepCountIs, streamText, tool } from 'ai';
 import type OpenAI from 'openai';
 import { describe, expect, test, vi } from 'vitest';
 import { startMockProvider } from '../../../../examples/mock-provider/provider.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../../node/core/model/errors.ts';
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
 import { decide, openStage } from './stage.ts';
 
 const question = { model: 'gpt-5', messages: [{ role: 'user' as const, content: 'one two three' }] };

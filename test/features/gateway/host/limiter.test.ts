@@ -1,14 +1,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { Context } from '../../../../node/core/interface/context.ts';
-import type { OperationOf, Outcome } from '../../../../node/core/interface/operation.ts';
-import type { Decisions } from '../../../../node/core/log/decisions.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
 import { Limiter } from '../../../../node/features/gateway/host/limiter.ts';
 import type { Refusal } from '../../../../node/features/gateway/host/replies.ts';
 import { Lender } from '../../../../node/features/gateway/loans.ts';
 import type { Provider, Share } from '../../../../node/features/gateway/schemas.ts';
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
+import type { Context } from '../../../../node/kernel/interface/context.ts';
+import type { OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { Decisions } from '../../../../node/kernel/log/decisions.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { modules } from '../../../../node/modules.ts';
 import { busiestMinute } from '../busiest-minute.ts';
 import { decide } from './stage.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createOpenAI } from '@ai-sdk/openai';
 import { streamText } from 'ai';
 import { describe, expect, test } from 'vitest';
-import { errors } from '../../../../node/core/model/errors.ts';
+import { errors } from '../../../../node/kernel/model/errors.ts';
 import { MemoryBlobs } from '../../../flows/blobs/memory-blobs.ts';
 import {
   before,

@@ -3,9 +3,9 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { json as readJson } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
-import type { Fields } from '../../../../node/core/primitives/plain-json.ts';
 import type { NodeGatewayInit } from '../../../../node/features/gateway/host/node-gateway.ts';
 import type { Provider } from '../../../../node/features/gateway/schemas.ts';
+import type { Fields } from '../../../../node/lib/plain-json.ts';
 import { openStage } from './stage.ts';
 
 export type Send = (response: ServerResponse, body: Fields) => unknown;

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
-import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import { Vault } from '../../../../node/features/gateway/host/vault.ts';
 import { gatewayOf, secretViews } from '../../../../node/features/gateway/state.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
+import { encodeState, loadState } from '../../../../node/kernel/state/state-snapshot.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
 import { addMember, decide } from './stage.ts';
 

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../../node/core/model/errors.ts';
 import { Limiter, type Settle } from '../../../../node/features/gateway/host/limiter.ts';
 import type { Share } from '../../../../node/features/gateway/schemas.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
 import type { World } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../../sim/cluster.ts';
 import { busiestMinute } from '../busiest-minute.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
 import type { Provider } from '../../../../node/features/gateway/schemas.ts';
 import { defaultProvider } from '../../../../node/features/gateway/settings.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../../sim/cluster.ts';
 
 const { secret: name } = defaultProvider;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../../sim/cluster.ts';
 
 const row = { day: '2026-01-01', agentType: 'caller', requests: 1, inputTokens: 1, outputTokens: 1, usd: 0 };

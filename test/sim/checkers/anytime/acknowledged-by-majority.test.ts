@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { writeResult } from '../../../../node/core/log/records.ts';
-import { taskLimits } from '../../../../node/core/model/task-limits.ts';
+import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { writeResult } from '../../../../node/kernel/log/records.ts';
 import { AcknowledgedByMajority } from '../../../../sim/checkers/anytime/acknowledged-by-majority.ts';
 import { activated, bytes, created, ledgerOf, message, placed, putHolder, putResult } from '../planted.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../node/core/interface/effect.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
-import type { Message } from '../../../../node/core/wire/message.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
+import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { Bounded } from '../../../../sim/checkers/anytime/bounded.ts';
 import type { WorldOptions } from '../../../../sim/world/world.ts';
 import { connectFromFirst, scriptedWorld, send } from '../../scripted-node.ts';

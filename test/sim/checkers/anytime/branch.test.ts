@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { keys } from '../../../../node/core/log/records.ts';
-import { instanceName } from '../../../../node/core/model/branch.ts';
-import type { MessageOf } from '../../../../node/core/wire/message.ts';
-import { BranchRecord } from '../../../../node/core/wire/messages.ts';
+import { instanceName } from '../../../../node/agents/model/branch.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import type { MessageOf } from '../../../../node/kernel/wire/message.ts';
+import { BranchRecord } from '../../../../node/kernel/wire/messages.ts';
 import { BranchAcknowledged } from '../../../../sim/checkers/anytime/branch.ts';
 import type { Losses } from '../../../../sim/oracle/losses.ts';
 import { bytes, message, putHolder, putResult, received } from '../planted.ts';

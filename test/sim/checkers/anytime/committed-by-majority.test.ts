@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
 import { CommittedByMajority } from '../../../../sim/checkers/anytime/committed-by-majority.ts';
 import { entry, message, putEntry, putVoters } from '../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
 import { Drained } from '../../../../sim/checkers/anytime/drained.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { putHolder, report } from '../planted.ts';

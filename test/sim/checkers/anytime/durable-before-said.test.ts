@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
-import type { Message } from '../../../../node/core/wire/message.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
+import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { DurableBeforeSaid } from '../../../../sim/checkers/anytime/durable-before-said.ts';
 import { message, putEntry, putHolder } from '../planted.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
 import { ElectedByMajority } from '../../../../sim/checkers/anytime/elected-by-majority.ts';
 import { message, putEntry, putVoters } from '../planted.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { Fenced } from '../../../../sim/checkers/anytime/fenced.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { activated, bytes, created, message, placed, report } from '../planted.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { entryKinds } from '../../../../consensus/entry.ts';
-import type { EffectOf, Report } from '../../../../node/core/interface/effect.ts';
-import { writeEntry } from '../../../../node/core/log/records.ts';
-import { type Command, encodeCommand } from '../../../../node/core/state-machine/command.ts';
+import type { EffectOf, Report } from '../../../../node/kernel/interface/effect.ts';
+import { writeEntry } from '../../../../node/kernel/log/records.ts';
+import { type Command, encodeCommand } from '../../../../node/kernel/state/command.ts';
 import { GuardedDeletion } from '../../../../sim/checkers/anytime/guarded-deletion.ts';
 import { activated, created, ledgerOf, placed, report } from '../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import { HandedOver } from '../../../../sim/checkers/anytime/handed-over.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { activated, created, joined, placed, report } from '../planted.ts';

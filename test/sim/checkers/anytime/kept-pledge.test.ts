@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
 import { KeptPledge } from '../../../../sim/checkers/anytime/kept-pledge.ts';
 import { message, received } from '../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../node/core/interface/effect.ts';
+import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import { OlderDisk } from '../../../../sim/checkers/anytime/older-disk.ts';
 import { report } from '../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { EffectOf } from '../../../../node/core/interface/effect.ts';
+import type { EffectOf } from '../../../../node/kernel/interface/effect.ts';
 import { OneVersion } from '../../../../sim/checkers/anytime/one-version.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';
 import { created, joined, report } from '../planted.ts';

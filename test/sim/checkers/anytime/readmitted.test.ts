@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Message } from '../../../../node/core/wire/message.ts';
+import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { Readmitted } from '../../../../sim/checkers/anytime/readmitted.ts';
 import { ledgerOf, message, received, report } from '../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
 import { SameLog } from '../../../../sim/checkers/anytime/same-log.ts';
 import { entry, message, putEntry, report } from '../planted.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
 import { SoundLogs } from '../../../../sim/checkers/anytime/sound-logs.ts';
 import { putEntry, putVoters } from '../planted.ts';
 

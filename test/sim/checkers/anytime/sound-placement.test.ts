@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { EffectOf } from '../../../../node/core/interface/effect.ts';
+import type { EffectOf } from '../../../../node/kernel/interface/effect.ts';
 import type { Needs } from '../../../../sim/agents/picky.ts';
 import { SoundPlacement } from '../../../../sim/checkers/anytime/sound-placement.ts';
 import { Ledger } from '../../../../sim/oracle/ledger.ts';

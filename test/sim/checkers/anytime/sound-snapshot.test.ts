@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
-import { encodeState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
+import { encodeState } from '../../../../node/kernel/state/state-snapshot.ts';
 import { clusterStateIndexOf, SoundSnapshot } from '../../../../sim/checkers/anytime/sound-snapshot.ts';
 import { bytes, putEntry } from '../planted.ts';
 

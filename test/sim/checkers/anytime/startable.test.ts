@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys, writeJson } from '../../../../node/core/log/records.ts';
-import { Node } from '../../../../node/core/node.ts';
-import { StateBytes } from '../../../../node/core/replication/state-bytes.ts';
+import { StateBytes } from '../../../../node/agents/replication/state-bytes.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, writeJson } from '../../../../node/kernel/log/records.ts';
+import { Node } from '../../../../node/node.ts';
 import { Startable } from '../../../../sim/checkers/anytime/startable.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import { scriptedWorld } from '../../scripted-node.ts';

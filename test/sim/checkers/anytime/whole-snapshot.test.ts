@@ -1,12 +1,12 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { entryKinds } from '../../../../consensus/entry.ts';
 import { Sessions } from '../../../../consensus/sessions.ts';
-import type { Write } from '../../../../node/core/interface/effect.ts';
-import { keys, writeEntry, writeJson } from '../../../../node/core/log/records.ts';
-import { applyOnce } from '../../../../node/core/state-machine/apply-once.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
-import { type Command, encodeCommand } from '../../../../node/core/state-machine/command.ts';
-import { encodeState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import type { Write } from '../../../../node/kernel/interface/effect.ts';
+import { keys, writeEntry, writeJson } from '../../../../node/kernel/log/records.ts';
+import { applyOnce } from '../../../../node/kernel/state/apply-once.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
+import { type Command, encodeCommand } from '../../../../node/kernel/state/command.ts';
+import { encodeState } from '../../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../../node/modules.ts';
 import { WholeSnapshot } from '../../../../sim/checkers/anytime/whole-snapshot.ts';
 import { profileOf } from '../../../../sim/engine/addresses.ts';

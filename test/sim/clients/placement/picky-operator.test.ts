@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import type { PickySettings } from '../../../../sim/clients/placement/picky-sets.ts';
 import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
 import { ReplayRefused, readReplay, replayText } from '../../../../sim/run/replay.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { limits, type Quotas } from '../../../../node/core/model/settings.ts';
-import { Node } from '../../../../node/core/node.ts';
 import { kvLimits } from '../../../../node/features/kv/module.ts';
+import { limits, type Quotas } from '../../../../node/kernel/model/settings.ts';
+import { Node } from '../../../../node/node.ts';
 import { type MessageFillerSettings, messageLimits } from '../../../../sim/clients/quotas/message-filler.ts';
 import { areFillers, type FillerSettings } from '../../../../sim/clients/quotas/quotas.ts';
 import { queueLimits, type TaskFillerSettings, timerLimits } from '../../../../sim/clients/quotas/task-filler.ts';

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import { hubLimits } from '../../../../node/core/hub/message.ts';
-import { taskLimits } from '../../../../node/core/model/task-limits.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { emptyInbox, handleInboxTask } from '../../../../node/features/hub/inbox.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { correspondentName, type Reply } from '../../../../sim/agents/correspondent.ts';
 import { inboxWith } from '../../../../sim/agents/inbox.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { TaskOperation } from '../../../../node/core/interface/operation.ts';
-import { keys } from '../../../../node/core/log/records.ts';
-import { taskLimits } from '../../../../node/core/model/task-limits.ts';
-import { HolderRecord } from '../../../../node/core/wire/messages.ts';
+import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import type { TaskOperation } from '../../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import { HolderRecord } from '../../../../node/kernel/wire/messages.ts';
 import type { PatientClient } from '../../../../sim/clients/patient-client.ts';
 import { Flood } from '../../../../sim/clients/tallies/flood.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';

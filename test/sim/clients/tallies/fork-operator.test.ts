@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import type { BranchEntry } from '../../../../node/core/model/branch.ts';
-import { errors, refusal } from '../../../../node/core/model/errors.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { BranchEntry } from '../../../../node/agents/model/branch.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { ForkOperator } from '../../../../sim/clients/tallies/fork-operator.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import { Random } from '../../../../sim/engine/random.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { readTally, type TallyTask, tally } from '../../../../sim/agents/tally.ts';
 import { TallyMessages } from '../../../../sim/clients/tallies/messages.ts';
 import { TallyTimers } from '../../../../sim/clients/tallies/timers.ts';

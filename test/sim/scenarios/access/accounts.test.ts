@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { apply } from '../../../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
-import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
 import type { Verifier } from '../../../../node/features/accounts/module.ts';
 import { accounts, accountsMax } from '../../../../node/features/accounts/module.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { apply } from '../../../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
+import { encodeState, loadState } from '../../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../../node/modules.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeView, Operation } from '../../../../node/core/interface/operation.ts';
-import { encodeOperation } from '../../../../node/core/interface/operation-codec.ts';
-import { apply } from '../../../../node/core/state-machine/apply.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
-import type { Draft, Joiner } from '../../../../node/core/state-machine/command.ts';
-import { encodeState, loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
-import type { Message } from '../../../../node/core/wire/message.ts';
+import type { NodeView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import { encodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
+import { apply } from '../../../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
+import type { Draft, Joiner } from '../../../../node/kernel/state/command.ts';
+import { encodeState, loadState } from '../../../../node/kernel/state/state-snapshot.ts';
+import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { modules } from '../../../../node/modules.ts';
 import { profileOf } from '../../../../sim/engine/addresses.ts';
 import { type Holdings, joinKeys } from '../../../../sim/world/credentials.ts';

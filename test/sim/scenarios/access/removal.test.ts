@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { encodeOperation } from '../../../../node/core/interface/operation-codec.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { encodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const remove = (node: string, force = false): Operation => ({ type: 'removeNode', node, removedBy: 'alice', force });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { encodeRequester } from '../../../../node/core/model/access/requester.ts';
-import type { Node } from '../../../../node/core/node.ts';
 import { tokens } from '../../../../node/features/tokens/module.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Node } from '../../../../node/node.ts';
 import { Cluster } from '../../cluster.ts';
 
 test('a node that restarts without a majority still refuses a token that was revoked just before', () => {

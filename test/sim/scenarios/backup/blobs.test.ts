@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { sourceIn } from '../../../../node/core/model/flows/blob-references.ts';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { putPrefix } from '../../../../node/flows/blobs/protocol.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
 import type { Cut } from '../../../../node/core/model/backup/cut.ts';
-import { joined } from '../../../../node/core/primitives/bytes.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import { cutRecords } from '../../../../node/host/backup/cut-records.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { joined } from '../../../../node/lib/bytes.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { OpenedBackup } from '../../../../node/restore/opened-backup.ts';
-import { cutRecords } from '../../../../node/runtime/backup/cut-records.ts';
 import { Cluster } from '../../cluster.ts';
 
 const clusterKey = 'c'.repeat(43);

@@ -1,7 +1,7 @@
-import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
-import { ResultTable } from '../../../../node/core/tasks/result-table.ts';
-import type { Checkpoint } from '../../../../node/core/wire/message.ts';
+import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import { ResultTable } from '../../../../node/agents/tasks/result-table.ts';
+import type { Checkpoint } from '../../../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { type Taken, type TakenBackup, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Random } from '../../../../sim/engine/random.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
 import { inboxType, operatorsInbox } from '../../../../node/core/hub/inbox-name.ts';
-import type { Outcome, TaskOperation } from '../../../../node/core/interface/operation.ts';
-import type { ErrorBody } from '../../../../node/core/model/errors.ts';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { commandTaskId } from '../../../../node/core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Outcome, TaskOperation } from '../../../../node/kernel/interface/operation.ts';
+import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';

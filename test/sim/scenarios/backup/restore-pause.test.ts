@@ -1,15 +1,15 @@
 import { assert, describe, expect, test } from 'vitest';
-import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import type { ErrorBody } from '../../../../node/core/model/errors.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import {
   accessBatches,
   declarationOf,
   recordBatches,
 } from '../../../../node/core/state-machine/backup/restore-plan.ts';
-import type { AgentRecord } from '../../../../node/core/state-machine/cluster-state.ts';
-import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { accounts } from '../../../../node/features/accounts/module.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
+import type { AgentRecord } from '../../../../node/kernel/state/cluster-state.ts';
+import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
 import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';

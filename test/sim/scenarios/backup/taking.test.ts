@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Results } from '../../../../node/core/interface/operation.ts';
-import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
-import { joined } from '../../../../node/core/primitives/bytes.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
-import { ClusterState } from '../../../../node/core/state-machine/cluster-state.ts';
-import { loadState } from '../../../../node/core/state-machine/state-snapshot.ts';
+import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
+import type { AgentView, Results } from '../../../../node/kernel/interface/operation.ts';
+import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
+import { loadState } from '../../../../node/kernel/state/state-snapshot.ts';
+import { joined } from '../../../../node/lib/bytes.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Taken, TakenBackup } from '../../../../sim/clients/backup/taking.ts';

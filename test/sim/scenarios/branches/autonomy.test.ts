@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Operation, Results, StatusView } from '../../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import type { AgentView, Operation, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
 import { defaultRunner } from '../../../../sim/world/agents.ts';
 import { Cluster } from '../../cluster.ts';

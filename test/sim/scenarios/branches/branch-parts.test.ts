@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Outcome, Results, StatusView } from '../../../../node/core/interface/operation.ts';
-import { kindOf } from '../../../../node/core/model/task-id.ts';
+import { kindOf } from '../../../../node/agents/model/task-id.ts';
+import type { AgentView, Outcome, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
 import { Cluster } from '../../cluster.ts';
 

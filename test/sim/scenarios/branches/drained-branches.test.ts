@@ -6,7 +6,7 @@ import type {
   Outcome,
   Results,
   StatusView,
-} from '../../../../node/core/interface/operation.ts';
+} from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 
 /** An autonomous agent without a merge function. A node with its state is disconnected alone and begins a branch. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../node/core/log/records.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agents = ['web-1', 'web-2'];

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { deployment, settleWithinMs } from '../../cluster.ts';

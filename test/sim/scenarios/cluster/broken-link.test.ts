@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { unreachedKeptMs } from '../../../../node/core/membership/unreached-members.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { unreachedKeptMs } from '../../../../node/kernel/membership/unreached-members.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

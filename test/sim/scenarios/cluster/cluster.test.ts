@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { StatusView } from '../../../../node/core/interface/operation.ts';
+import type { StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import type { FaultKind } from '../../../../sim/faults/catalog.ts';

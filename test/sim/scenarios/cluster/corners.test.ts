@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation, StatusView } from '../../../../node/core/interface/operation.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
+import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { type Asked, World } from '../../../../sim/world/world.ts';

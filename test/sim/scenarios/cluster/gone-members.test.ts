@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { encode } from '../../../../node/core/interface/codec.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import { encode } from '../../../../node/kernel/interface/codec.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { Cluster } from '../../cluster.ts';
 
 const settings = { memberForgetMs: 8_000 };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { clusterMetrics } from '../../../../node/api/metrics/cluster-metrics.ts';
-import type { CountsView } from '../../../../node/core/interface/operation.ts';
+import { clusterMetrics } from '../../../../node/http/metrics/cluster-metrics.ts';
+import type { CountsView } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 
 test('a learner reports no leader after the voters have died', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { heldMsMax } from '../../../../node/core/membership/admission-batches.ts';
+import { heldMsMax } from '../../../../node/kernel/membership/admission-batches.ts';
 import { Cluster } from '../../cluster.ts';
 
 const founders = 5;

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import type { Node } from '../../../../node/core/node.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import type { Node } from '../../../../node/node.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { Cluster } from '../../cluster.ts';
 
 const { rejoinIntervalMs, tickMs } = defaultSettings;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../node/core/log/records.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
 import { Marks } from '../../../../sim/marks/marks.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { TimeoutProfile } from '../../../../node/core/model/settings.ts';
+import type { TimeoutProfile } from '../../../../node/kernel/model/settings.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Results } from '../../../../node/core/interface/operation.ts';
+import type { Results } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** The counts and the status of a node, from the same moment. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Results } from '../../../../node/core/interface/operation.ts';
+import type { Results } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 
 test('the webhook gets every event in order through crashes, partitions and snapshots', () => {

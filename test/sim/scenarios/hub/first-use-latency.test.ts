@@ -1,9 +1,9 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
+import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { commandTaskId } from '../../../../node/core/model/task-id.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
+import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
 import { inboxType, operatorsInbox } from '../../../../node/core/hub/inbox-name.ts';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import { commandTaskId } from '../../../../node/core/model/task-id.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

@@ -1,13 +1,13 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
+import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
-import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { commandTaskId } from '../../../../node/core/model/task-id.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
 import { declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
-import { Checkpoint } from '../../../../node/core/wire/messages.ts';
 import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { Node } from '../../../../node/core/node.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
+import { Node } from '../../../../node/node.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';

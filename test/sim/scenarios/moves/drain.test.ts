@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeView, Operation, StatusView } from '../../../../node/core/interface/operation.ts';
+import type { NodeView, Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const statusOf = (cluster: Cluster, at: string): StatusView => {

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView, Operation } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import type { Plan, PlanAsked } from '../../../../node/core/model/plan.ts';
+import type { Plan, PlanAsked } from '../../../../node/agents/model/plan.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 
 /** A calm cluster that does only what the test requests. */

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import type { TypeView } from '../../../../node/core/model/rollout.ts';
-import { fromBytes } from '../../../../node/core/primitives/text.ts';
+import type { TypeView } from '../../../../node/agents/model/rollout.ts';
+import type { AgentView, Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { fromBytes } from '../../../../node/lib/text.ts';
 import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster, deployment } from '../../cluster.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Results } from '../../../../node/core/interface/operation.ts';
-import { stopSettingsOf } from '../../../../node/stop-settings.ts';
+import { stopSettingsOf } from '../../../../node/config/stop-settings.ts';
+import type { AgentView, Results } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const calm = { thinkMsMin: 500, thinkMsMax: 1_000 };

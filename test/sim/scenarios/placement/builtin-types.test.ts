@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { deploymentOf } from '../../../../sim/clients/deployment.ts';
 import { Cluster } from '../../cluster.ts';
 

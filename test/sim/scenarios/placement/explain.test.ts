@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ExplanationView } from '../../../../node/core/interface/operation.ts';
+import type { ExplanationView } from '../../../../node/kernel/interface/operation.ts';
 import { sourceOf } from '../../../../sim/agents/counter-code.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

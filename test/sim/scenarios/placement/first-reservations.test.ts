@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation, StatusView } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const quiet = { agents: 1, clients: 1, thinkMsMin: 500, thinkMsMax: 1_000 };

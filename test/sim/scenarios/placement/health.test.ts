@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { NodeView, StatusView } from '../../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import type { NodeView, StatusView } from '../../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { breakLink } from '../../../../sim/checkers/eventually-bypassed.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation } from '../../../../node/core/interface/operation.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const count = 8;

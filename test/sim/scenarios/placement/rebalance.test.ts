@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RebalanceView, RebalanceWish } from '../../../../node/core/model/rebalance.ts';
+import type { RebalanceView, RebalanceWish } from '../../../../node/agents/model/rebalance.ts';
 import type { WorkloadSettings } from '../../../../sim/clients/workload.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Cluster } from '../../cluster.ts';

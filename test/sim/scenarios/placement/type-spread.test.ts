@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { ExplanationView, Operation } from '../../../../node/core/interface/operation.ts';
-import type { RebalanceView } from '../../../../node/core/model/rebalance.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { RebalanceView } from '../../../../node/agents/model/rebalance.ts';
+import type { ExplanationView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const operations = {

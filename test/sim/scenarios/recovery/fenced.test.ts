@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation, Results } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { CounterState } from '../../../../sim/agents/counter.ts';
 import { Cluster } from '../../cluster.ts';
 

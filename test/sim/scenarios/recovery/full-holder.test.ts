@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest';
-import type { AgentView, Operation } from '../../../../node/core/interface/operation.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
+import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';

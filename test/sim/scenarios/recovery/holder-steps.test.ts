@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AgentView, Operation, Results } from '../../../../node/core/interface/operation.ts';
+import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { Simulation } from '../../../../sim/run/simulation.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Node } from '../../../../node/core/node.ts';
+import type { Node } from '../../../../node/node.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const settings = { writeTimeoutMs: 10_000 };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { noBytes } from '../../../../node/core/primitives/bytes.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { noBytes } from '../../../../node/lib/bytes.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { readSurvivor, redeployedOf } from '../../../../node/recover/survivor.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { interruptCatchUp } from '../../../../sim/faults/disaster.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
 import { putPrefix } from '../../../../node/flows/blobs/protocol.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster } from '../../cluster.ts';

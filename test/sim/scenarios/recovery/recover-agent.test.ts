@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { AgentView, Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
+import type { AgentView, Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { Marks } from '../../../../sim/marks/marks.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';

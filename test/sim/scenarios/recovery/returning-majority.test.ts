@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { defaultSettings } from '../../../../node/core/model/settings.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { Cluster } from '../../cluster.ts';
 
 const { tickMs } = defaultSettings;

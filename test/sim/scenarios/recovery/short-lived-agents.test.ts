@@ -1,7 +1,7 @@
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
-import { Instance } from '../../../../node/core/hosting/instance.ts';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
+import { Instance } from '../../../../node/agents/hosting/instance.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const settings = { compactEntries: 50, keptEntries: 0 };

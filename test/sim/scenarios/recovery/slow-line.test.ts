@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
-import { backlogBytesMin } from '../../../../node/core/wire/send-queue.ts';
+import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';

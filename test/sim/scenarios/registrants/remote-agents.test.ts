@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/core/interface/operation.ts';
-import type { Plan } from '../../../../node/core/model/plan.ts';
+import type { Plan } from '../../../../node/agents/model/plan.ts';
 import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
-import type { Message } from '../../../../node/core/wire/message.ts';
+import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import type { Message } from '../../../../node/kernel/wire/message.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
 import { plainOffer } from '../../../../sim/clients/registrants/variety.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Event } from '../../../../node/core/interface/event.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Event } from '../../../../node/kernel/interface/event.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Results } from '../../../../node/core/interface/operation.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Results } from '../../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { decodeMailbox } from '../../../../node/core/model/mailbox.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
-import type { AgentOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
+import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import type { AgentOutputs } from '../../../../node/agents/tasks/agent-outputs.ts';
+import type { Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Report } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Results } from '../../../../node/core/interface/operation.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
-import type { AgentOutputs } from '../../../../node/core/tasks/agent-outputs.ts';
+import type { AgentOutputs } from '../../../../node/agents/tasks/agent-outputs.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Results } from '../../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster } from '../../cluster.ts';
 

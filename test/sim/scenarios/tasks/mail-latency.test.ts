@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { backlogBytesMin } from '../../../../node/core/wire/send-queue.ts';
+import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { deploymentOf } from '../../../../sim/clients/deployment.ts';
 import { World } from '../../../../sim/world/world.ts';

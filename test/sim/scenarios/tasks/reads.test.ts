@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 
 const read = (consistency: 'linearizable' | 'leader' | 'stale'): Operation => ({ type: 'agents', consistency });

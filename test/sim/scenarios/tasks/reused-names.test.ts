@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Operation, Outcome, Results } from '../../../../node/core/interface/operation.ts';
-import { emptyMailbox, encodeMailbox } from '../../../../node/core/model/mailbox.ts';
-import { joined } from '../../../../node/core/primitives/bytes.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
-import { Checkpoint } from '../../../../node/core/wire/messages.ts';
+import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
+import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
+import { joined } from '../../../../node/lib/bytes.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect, Write } from '../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { limits } from '../../../../node/core/model/settings.ts';
-import { fromBytes, toBytes } from '../../../../node/core/primitives/text.ts';
-import type { TraceContext } from '../../../../node/core/wire/message.ts';
+import type { Effect, Write } from '../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { limits } from '../../../../node/kernel/model/settings.ts';
+import type { TraceContext } from '../../../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

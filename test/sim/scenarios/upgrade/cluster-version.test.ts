@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../node/core/interface/operation.ts';
-import { logVersion } from '../../../../node/core/model/settings.ts';
-import { Node } from '../../../../node/core/node.ts';
+import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { logVersion } from '../../../../node/kernel/model/settings.ts';
+import { Node } from '../../../../node/node.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { NodeFactory } from '../../../../sim/world/host.ts';
 import { World } from '../../../../sim/world/world.ts';

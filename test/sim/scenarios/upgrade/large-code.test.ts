@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../node/core/interface/operation.ts';
 import { sourceIn } from '../../../../node/core/model/flows/blob-references.ts';
-import { toBytes } from '../../../../node/core/primitives/text.ts';
+import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { logVersion } from '../../../../node/core/model/settings.ts';
+import { logVersion } from '../../../../node/kernel/model/settings.ts';
 import type { UpgradeSettings } from '../../../../sim/clients/upgrade/rolling-upgrades.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
 import type { Strike } from '../../../../sim/faults/strike.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { StatusView } from '../../../../../node/core/interface/operation.ts';
+import type { StatusView } from '../../../../../node/kernel/interface/operation.ts';
 import { AsInvited } from '../../../../../sim/checkers/anytime/access/as-invited.ts';
 import { joined, report, votersAre } from '../../planted.ts';
 

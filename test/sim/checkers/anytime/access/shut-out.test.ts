@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { EffectOf } from '../../../../../node/core/interface/effect.ts';
-import type { StatusView } from '../../../../../node/core/interface/operation.ts';
+import type { EffectOf } from '../../../../../node/kernel/interface/effect.ts';
+import type { StatusView } from '../../../../../node/kernel/interface/operation.ts';
 import { ShutOut } from '../../../../../sim/checkers/anytime/access/shut-out.ts';
 import { forgedTask } from '../../../../../sim/world/stolen-node.ts';
 import { joined, message, placed, report, votersAre } from '../../planted.ts';

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { writeResult } from '../../../../../node/core/log/records.ts';
-import { emptyMailbox, encodeMailbox } from '../../../../../node/core/model/mailbox.ts';
-import { joined } from '../../../../../node/core/primitives/bytes.ts';
-import type { TaskResult } from '../../../../../node/core/wire/message.ts';
+import { emptyMailbox, encodeMailbox } from '../../../../../node/agents/model/mailbox.ts';
+import { writeResult } from '../../../../../node/kernel/log/records.ts';
+import type { TaskResult } from '../../../../../node/kernel/wire/message.ts';
+import { joined } from '../../../../../node/lib/bytes.ts';
 import { Restored } from '../../../../../sim/checkers/anytime/backup/restored.ts';
 import { bytes, report } from '../../planted.ts';
 

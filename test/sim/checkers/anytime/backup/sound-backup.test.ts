@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { emptyMailbox, encodeMailbox } from '../../../../../node/core/model/mailbox.ts';
-import { joined } from '../../../../../node/core/primitives/bytes.ts';
+import { emptyMailbox, encodeMailbox } from '../../../../../node/agents/model/mailbox.ts';
+import { joined } from '../../../../../node/lib/bytes.ts';
 import { SoundBackup } from '../../../../../sim/checkers/anytime/backup/sound-backup.ts';
 import { bytes } from '../../planted.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../../node/core/interface/effect.ts';
-import { keys, writeHolder, writeResult } from '../../../../../node/core/log/records.ts';
-import { limits } from '../../../../../node/core/model/settings.ts';
-import type { TaskResult } from '../../../../../node/core/wire/message.ts';
+import type { Write } from '../../../../../node/kernel/interface/effect.ts';
+import { keys, writeHolder, writeResult } from '../../../../../node/kernel/log/records.ts';
+import { limits } from '../../../../../node/kernel/model/settings.ts';
+import type { TaskResult } from '../../../../../node/kernel/wire/message.ts';
 import { KeptUntilSettled } from '../../../../../sim/checkers/anytime/holders/kept-until-settled.ts';
 import { bytes, created, ledgerOf, putHolder, putResult } from '../../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Report } from '../../../../../node/core/interface/effect.ts';
+import type { Report } from '../../../../../node/kernel/interface/effect.ts';
 import { MatchingParts } from '../../../../../sim/checkers/anytime/holders/matching-parts.ts';
 
 const reported = (kind: string) => (): void =>

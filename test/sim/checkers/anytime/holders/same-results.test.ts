@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../../node/core/interface/effect.ts';
+import type { Write } from '../../../../../node/kernel/interface/effect.ts';
 import { SameResults } from '../../../../../sim/checkers/anytime/holders/same-results.ts';
 import { putHolder, putResult } from '../../planted.ts';
 

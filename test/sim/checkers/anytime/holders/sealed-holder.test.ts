@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../../node/core/log/records.ts';
+import { keys } from '../../../../../node/kernel/log/records.ts';
 import { SealedHolder } from '../../../../../sim/checkers/anytime/holders/sealed-holder.ts';
 import { created, ledgerOf, putHolder } from '../../planted.ts';
 

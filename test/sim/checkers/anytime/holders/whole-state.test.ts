@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { Write } from '../../../../../node/core/interface/effect.ts';
-import { keys } from '../../../../../node/core/log/records.ts';
-import { StateBytes } from '../../../../../node/core/replication/state-bytes.ts';
-import { StateParts, StateStep } from '../../../../../node/core/wire/messages.ts';
+import { StateBytes } from '../../../../../node/agents/replication/state-bytes.ts';
+import type { Write } from '../../../../../node/kernel/interface/effect.ts';
+import { keys } from '../../../../../node/kernel/log/records.ts';
+import { StateParts, StateStep } from '../../../../../node/kernel/wire/messages.ts';
 import { WholeState } from '../../../../../sim/checkers/anytime/holders/whole-state.ts';
 import { bytes, putHolder } from '../../planted.ts';
 

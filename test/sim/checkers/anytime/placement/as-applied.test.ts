@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { entryKinds } from '../../../../../consensus/entry.ts';
-import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
-import { writeEntry } from '../../../../../node/core/log/records.ts';
-import type { Message } from '../../../../../node/core/wire/message.ts';
+import type { Operation, Outcome } from '../../../../../node/kernel/interface/operation.ts';
+import { writeEntry } from '../../../../../node/kernel/log/records.ts';
+import type { Message } from '../../../../../node/kernel/wire/message.ts';
 import { AsApplied } from '../../../../../sim/checkers/anytime/placement/as-applied.ts';
 import { bytes, report } from '../../planted.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { entryKinds } from '../../../../../consensus/entry.ts';
-import { writeEntry } from '../../../../../node/core/log/records.ts';
+import { writeEntry } from '../../../../../node/kernel/log/records.ts';
 import { AsDeclared } from '../../../../../sim/checkers/anytime/placement/as-declared.ts';
 import { bytes, eligibilityOf, ledgerOf, report } from '../../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../../node/core/interface/effect.ts';
+import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
 import { DeployedCode } from '../../../../../sim/checkers/anytime/placement/deployed-code.ts';
 import { type Deployment, laterCode } from '../../../../../sim/clients/extensions/extensions.ts';
 import { report } from '../../planted.ts';

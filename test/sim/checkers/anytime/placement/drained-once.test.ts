@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { entryKinds } from '../../../../../consensus/entry.ts';
-import { writeEntry } from '../../../../../node/core/log/records.ts';
+import { writeEntry } from '../../../../../node/kernel/log/records.ts';
 import { DrainedOnce } from '../../../../../sim/checkers/anytime/placement/drained-once.ts';
 import { bytes, report } from '../../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../../node/core/interface/effect.ts';
+import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
 import type { Declared, Offered } from '../../../../../sim/agents/picky.ts';
 import { SoundInstances } from '../../../../../sim/checkers/anytime/placement/sound-instances.ts';
 import { created, eligibilityOf, ledgerOf } from '../../planted.ts';

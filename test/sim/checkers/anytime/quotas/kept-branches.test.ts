@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { keys } from '../../../../../node/core/log/records.ts';
-import type { BranchHere } from '../../../../../node/core/wire/message.ts';
+import { keys } from '../../../../../node/kernel/log/records.ts';
+import type { BranchHere } from '../../../../../node/kernel/wire/message.ts';
 import { KeptBranchQuota } from '../../../../../sim/checkers/anytime/quotas/kept-branches.ts';
 
 /** A node that may keep one branch, and keeps `a~b1`. */

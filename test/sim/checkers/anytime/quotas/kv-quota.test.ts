@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
-import { refusal } from '../../../../../node/core/model/errors.ts';
 import { kvErrors } from '../../../../../node/features/kv/module.ts';
+import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../../node/kernel/interface/operation.ts';
+import { refusal } from '../../../../../node/kernel/model/errors.ts';
 import { KvQuota } from '../../../../../sim/checkers/anytime/quotas/kv-quota.ts';
 
 const report = (index: number, kind: string, details: Record<string, unknown>): Effect => ({

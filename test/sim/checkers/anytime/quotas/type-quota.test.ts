@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
-import { errors, refusal } from '../../../../../node/core/model/errors.ts';
+import type { Operation, Outcome } from '../../../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../../../node/kernel/model/errors.ts';
 import { TypeQuota } from '../../../../../sim/checkers/anytime/quotas/type-quota.ts';
 import { deploymentOf } from '../../../../../sim/clients/deployment.ts';
 

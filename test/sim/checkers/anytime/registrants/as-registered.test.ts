@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../../../node/core/interface/effect.ts';
-import type { Operation, Outcome } from '../../../../../node/core/interface/operation.ts';
 import type { RemoteSpec } from '../../../../../node/core/model/registrants/remote-spec.ts';
+import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../../../../node/kernel/interface/operation.ts';
 import { AsRegistered } from '../../../../../sim/checkers/anytime/registrants/as-registered.ts';
 import { plainOffer } from '../../../../../sim/clients/registrants/variety.ts';
 import { report } from '../../planted.ts';

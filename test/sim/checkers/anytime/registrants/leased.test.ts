@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../../node/core/interface/operation.ts';
+import type { Operation } from '../../../../../node/kernel/interface/operation.ts';
 import { Leased } from '../../../../../sim/checkers/anytime/registrants/leased.ts';
-import { registrantView } from '../../../../api/registrants/registrant-view.ts';
+import { registrantView } from '../../../../http/registrants/registrant-view.ts';
 import { report } from '../../planted.ts';
 
 /** A healthy cluster with a registrant whose lease of 6 s was renewed at 1 s. */

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import type { Effect } from '../../../../../node/core/interface/effect.ts';
-import type { Operation } from '../../../../../node/core/interface/operation.ts';
 import { type Allowance, allowanceDefault } from '../../../../../node/core/model/sites/allowance.ts';
 import type { Order } from '../../../../../node/core/model/sites/intent.ts';
 import { encodeFrame } from '../../../../../node/features/sites/link/frames.ts';
+import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
+import type { Operation } from '../../../../../node/kernel/interface/operation.ts';
 import { AsAllowed } from '../../../../../sim/checkers/anytime/sites/as-allowed.ts';
 import { report } from '../../planted.ts';
 

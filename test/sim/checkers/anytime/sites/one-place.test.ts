@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Event } from '../../../../../node/core/interface/event.ts';
+import type { Event } from '../../../../../node/kernel/interface/event.ts';
 import { OnePlace } from '../../../../../sim/checkers/anytime/sites/one-place.ts';
 import { putHolder, putResult, report } from '../../planted.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Event } from '../../../../../node/core/interface/event.ts';
-import { encodeOperation } from '../../../../../node/core/interface/operation-codec.ts';
-import type { Message } from '../../../../../node/core/wire/message.ts';
+import type { Event } from '../../../../../node/kernel/interface/event.ts';
+import { encodeOperation } from '../../../../../node/kernel/interface/operation-codec.ts';
+import type { Message } from '../../../../../node/kernel/wire/message.ts';
 import { MessageInTime } from '../../../../../sim/checkers/anytime/tasks/message-in-time.ts';
 import { bytes, message, received } from '../../planted.ts';
 

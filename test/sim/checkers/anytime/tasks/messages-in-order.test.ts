@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { dropsReportedMax } from '../../../../../node/core/tasks/message-drops.ts';
+import { dropsReportedMax } from '../../../../../node/agents/tasks/message-drops.ts';
 import { MessagesInOrder } from '../../../../../sim/checkers/anytime/tasks/messages-in-order.ts';
 import type { Ledger } from '../../../../../sim/oracle/ledger.ts';
 import { bytes, created, ledgerOf, report } from '../../planted.ts';

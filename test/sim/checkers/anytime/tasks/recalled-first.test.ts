@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Effect } from '../../../../../node/core/interface/effect.ts';
+import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
 import { RecalledFirst } from '../../../../../sim/checkers/anytime/tasks/recalled-first.ts';
 
 function watching() {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Event } from '../../../../../node/core/interface/event.ts';
+import type { Event } from '../../../../../node/kernel/interface/event.ts';
 import { ResentOnce } from '../../../../../sim/checkers/anytime/tasks/resent-once.ts';
 import { bytes, message, putResult, received } from '../../planted.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Event } from '../../../../../node/core/interface/event.ts';
-import type { Operation } from '../../../../../node/core/interface/operation.ts';
-import { toBytes, toJson } from '../../../../../node/core/primitives/text.ts';
+import type { Event } from '../../../../../node/kernel/interface/event.ts';
+import type { Operation } from '../../../../../node/kernel/interface/operation.ts';
+import { toBytes, toJson } from '../../../../../node/lib/text.ts';
 import { TaskInTime } from '../../../../../sim/checkers/anytime/tasks/task-in-time.ts';
 import { bytes, message, received } from '../../planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Message } from '../../../../../node/core/wire/message.ts';
+import type { Message } from '../../../../../node/kernel/wire/message.ts';
 import { KnownVersion } from '../../../../../sim/checkers/anytime/upgrade/known-version.ts';
 import type { LedgerMember } from '../../../../../sim/oracle/ledger.ts';
 import { report } from '../../planted.ts';

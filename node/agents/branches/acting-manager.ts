@@ -1,0 +1,257 @@
+import { whyNone } from '../../../strategies/rejections.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import { Backoff, delayAfter } from '../../lib/backoff.ts';
+import { drawBranch, isApart, numberAfter, numbersAfter } from '../model/branch.ts';
+import { candidatesFor, decide } from '../placement/placement.ts';
+import { whyPaused } from '../registry/pauses.ts';
+import { byPriority } from '../registry/priority.ts';
+import type { AutonomyBoard, BranchThere } from './autonomy-board.ts';
+import { branchesIn, isOf } from './autonomy-board.ts';
+import { BranchRoom } from './branch-room.ts';
+import type { BranchOrder } from './branch-runs.ts';
+
+/** What the nodes of a side without a majority report. */
+interface Side {
+  reports: Map<NodeId, MessageOf<'autonomy'>>;
+  /** The branches on these nodes, and on others that are heard; the one with the highest number comes first. */
+  branches: BranchThere[];
+  room: BranchRoom;
+}
+
+interface Ordered {
+  order: BranchOrder;
+  host: NodeId;
+  atMs: number;
+  /** Number of orders up to this one that had no effect yet. */
+  tries: number;
+  /** How often the agent was found to take longer to start than the time that it had. */
+  slowStarts: number;
+}
+
+/** Longest time in which no other order is given for an agent that is starting, ms. */
+const startWaitMsMax = 60_000;
+/** Maximum number of sources that an order names. */
+const sourcesMax = 16;
+
+/**
+ * The acting manager of a partition without a majority. It has each autonomous agent whose state is there run as a
+ * branch on one of the nodes that it hears. It decides by what these nodes report, and keeps nothing that another
+ * acting manager would miss.
+ */
+export class ActingManager {
+  readonly #context: Context;
+  readonly #state: ClusterState;
+  readonly #loads: LoadBoard;
+  readonly #board: AutonomyBoard;
+  readonly #sendOrder: (host: NodeId, order: BranchOrder) => void;
+  readonly #lastOrders = new Map<string, Ordered>();
+  /**
+   * For each agent, the node that was asked last to become another keeper of its branch, and the number of that order.
+   */
+  readonly #lastKeeperRequests = new Map<string, { node: NodeId; number: number }>();
+  /** Pauses after such a request had no effect. */
+  readonly #pauses = new Backoff({ msMin: 30_000, msMax: 3_600_000, calmMs: Number.POSITIVE_INFINITY });
+  /** When a closed branch was first seen, by its id. */
+  readonly #closedMs = new Map<string, number>();
+  /** For each autonomous agent, why it runs where it does, or why it does not run. */
+  readonly reasons = new Map<string, string>();
+  #sinceMs: number | undefined;
+  #turn = 0;
+
+  constructor(
+    context: Context,
+    state: ClusterState,
+    loads: LoadBoard,
+    board: AutonomyBoard,
+    sendOrder: (host: NodeId, order: BranchOrder) => void,
+  ) {
+    this.#context = context;
+    this.#state = state;
+    this.#loads = loads;
+    this.#board = board;
+    this.#sendOrder = sendOrder;
+  }
+
+  /** Called at each tick while this node is the acting manager. */
+  tick(): void {
+    const { nowMs } = this.#context;
+    this.#sinceMs ??= nowMs;
+    // Before the other nodes have reported their branches, the manager would start again what runs already.
+    if (nowMs - this.#sinceMs < 2 * this.#board.reportEveryMs) return;
+    const branches = branchesIn(this.#board.all()).sort((a, b) => b.number - a.number);
+    const side: Side = { reports: this.#board.autonomous(), branches, room: new BranchRoom(this.#state) };
+    for (const there of branches.filter(({ runs }) => runs)) {
+      side.room.add(there.node, there.agent);
+      if (this.#isGone(there)) this.#close(there);
+    }
+    // A host reports a branch only a while after its order.
+    for (const [agent, last] of this.#lastOrders)
+      if (last.tries > 0 && nowMs - last.atMs < this.#startMs(last)) side.room.add(last.host, agent);
+    for (const agent of byPriority(this.#state.agents.autonomous()))
+      if (whyPaused(this.#state, agent) === undefined) this.#look(agent, side);
+  }
+
+  /** Whether the branch's agent was deleted; another agent may have its name by now. */
+  #isGone(there: BranchThere): boolean {
+    const agent = this.#state.agents.get(there.agent);
+    return (agent === undefined || !isOf(there, agent)) && this.#state.index >= there.created;
+  }
+
+  #look(agent: AgentRecord, side: Side): void {
+    const { nowMs, settings } = this.#context;
+    const { reports } = side;
+    const there = side.branches.filter((each) => each.agent === agent.id && isOf(each, agent));
+    const closed = new Set(there.filter((each) => each.closed).map(({ branch }) => branch));
+    for (const branch of closed) if (!this.#closedMs.has(branch)) this.#closedMs.set(branch, nowMs);
+    for (const each of there) if (each.runs && closed.has(each.branch)) this.#close(each);
+    const open = there.filter(({ branch, node }) => !closed.has(branch) && reports.has(node));
+    const copies = open.filter(({ runs, number }) => !runs && number > 0);
+    const last = this.#lastOrders.get(agent.id);
+    const isStarting = last !== undefined && nowMs - last.atMs < this.#startMs(last) && reports.has(last.host);
+    const running = open.find(({ active }) => active);
+    if (running?.keepers.every((node) => reports.has(node))) {
+      if (last !== undefined) last.tries = 0;
+      for (const each of open) {
+        if (each.runs && each.branch !== running.branch) this.#close(each);
+        // Its copy there stays until a majority takes it in.
+        else if (each.runs && each.number < running.number)
+          this.#sendOrder(each.node, { ...noOrder, ...nameIn(running) });
+      }
+      if (running.keepers.length < agent.holdersWanted && !isStarting) this.#grow(agent.id, side, copies, running);
+      return;
+    }
+    if (isStarting && !closed.has(last.order.branch)) return;
+    const isLate = [...closed].some((id) => nowMs - (this.#closedMs.get(id) ?? 0) < settings.autonomyAfterMs);
+    if (copies.length > 0) this.#goOn(agent, side, copies, running);
+    else if (!isLate) this.#begin(agent, side);
+    else this.reasons.set(agent.id, 'a node of its side hears a majority: its branch is about to be reconciled');
+  }
+
+  /** Time that an agent has to start before another order is given, ms. */
+  #startMs({ slowStarts }: Ordered): number {
+    return delayAfter(slowStarts + 1, { msMin: this.#context.settings.branchStartMs, msMax: startWaitMsMax });
+  }
+
+  #close({ node, agent, branch }: BranchThere): void {
+    this.#sendOrder(node, { ...noOrder, agent, branch, close: true });
+  }
+
+  /**
+   * Adds a keeper to a branch that has fewer than it should have. One node is asked at a time, and after a failure
+   * another one: a node may be slow or full, and each attempt can cost the agent some seconds.
+   */
+  #grow(agent: string, { reports }: Side, copies: readonly BranchThere[], running: BranchThere): void {
+    const { nowMs } = this.#context;
+    const last = this.#lastKeeperRequests.get(agent);
+    if (last?.number === running.number) this.#pauses.forget(agent);
+    if (!this.#pauses.isOver(agent, nowMs)) return;
+    const newest = copies.find(({ branch }) => branch === running.branch);
+    if (newest?.number !== running.number) return;
+    const { apart, ...part } = partOf(copies, newest);
+    const free = [...reports.keys()].filter((node) => !running.keepers.includes(node) && !apart.includes(node)).sort();
+    const node = free[(free.indexOf(last?.node ?? '') + 1) % free.length];
+    if (node === undefined) return;
+    this.#pauses.fail(agent, nowMs);
+    const number = this.#order(agent, running.node, { ...part, keepers: [...running.keepers, node] }, 0);
+    this.#lastKeeperRequests.set(agent, { node, number });
+  }
+
+  /** Restarts a branch from its newest copy, since its host or one of its keepers is silent. */
+  #goOn(agent: AgentRecord, side: Side, copies: readonly BranchThere[], running: BranchThere | undefined): void {
+    const { apart, ...part } = partOf(copies, copies[0] as BranchThere);
+    const reports = new Map([...side.reports].filter(([node]) => !apart.includes(node)));
+    const stays = running?.branch === part.branch && reports.has(running.node);
+    this.#place(agent, { ...side, reports }, part, stays ? running.node : undefined);
+  }
+
+  #begin(agent: AgentRecord, side: Side): void {
+    const states = [...side.reports].flatMap(([node, { states: all }]) =>
+      all.filter((each) => each.agent === agent.id && each.epoch >= agent.created).map((each) => ({ ...each, node })),
+    );
+    const best = states.sort((a, b) => b.epoch - a.epoch || b.sequence - a.sequence || (a.node < b.node ? -1 : 1))[0];
+    if (best === undefined) return void this.reasons.set(agent.id, 'no node on this side has its state');
+    const branch = drawBranch(this.#context.random);
+    this.#place(agent, side, { branch, numbers: [], sources: [best.node], fresh: true });
+  }
+
+  /** Chooses the keepers of a branch and, unless it stays, its host. */
+  #place(agent: AgentRecord, side: Side, from: Omit<Part, 'keepers'>, stay?: NodeId): void {
+    const { reports, room } = side;
+    const { tries = 0 } = this.#lastOrders.get(agent.id) ?? {};
+    const host = stay ?? this.#chooseHost(agent, side);
+    if (host === undefined) return;
+    room.add(host, agent.id);
+    const others = [...reports.keys()].filter((node) => node !== host).sort();
+    const holders = agent.active?.holders ?? [];
+    const rank = (node: NodeId): number => (from.sources.includes(node) ? 2 : Number(holders.includes(node)));
+    others.sort((a, b) => rank(b) - rank(a) || (a < b ? -1 : 1));
+    // The last order may only need more time. But a node whose disk hangs is heard as well, so later orders name fewer
+    // and fewer keepers.
+    const fewer = Math.max(0, tries - 1);
+    const keepers = [host, ...others.slice(0, Math.max(0, agent.holdersWanted - 1 - fewer))];
+    this.#order(agent.id, host, { ...from, keepers }, tries + 1);
+  }
+
+  /** Orders a node to run a branch under a new number; returns the number. */
+  #order(agent: string, host: NodeId, part: Part, tries: number): number {
+    const { nowMs, random } = this.#context;
+    const last = this.#lastOrders.get(agent);
+    const number = numberAfter(Math.max(last?.order.number ?? 0, part.numbers.at(-1) ?? 0), random);
+    const order = { ...part, agent, number, sources: part.sources.slice(0, sourcesMax), close: false };
+    const slowStarts = (last?.slowStarts ?? 0) + Number(last !== undefined && last.tries > 0);
+    this.#lastOrders.set(agent, { order, host, atMs: nowMs, tries, slowStarts });
+    this.#sendOrder(host, order);
+    return number;
+  }
+
+  #chooseHost(agent: AgentRecord, { reports, room }: Side): NodeId | undefined {
+    const knows = (node: NodeId): boolean => (reports.get(node)?.index ?? 0) >= agent.created;
+    const present = agent.active?.host ?? '';
+    const last = this.#lastOrders.get(agent.id)?.host;
+    // The host of the last order, which had no effect, is not ordered again at once.
+    if (reports.has(present) && knows(present) && last !== present && room.hasRoom(present, agent)) {
+      this.reasons.set(agent.id, 'its host is on this side');
+      return present;
+    }
+    // A node that reports is running, also if its death is the last entry that reached this side.
+    const members = [...this.#state.members.values()].filter(
+      ({ node, membership }) => membership !== 'left' && reports.has(node) && knows(node),
+    );
+    const decision = room.offer(agent, candidatesFor(this.#state, this.#loads, agent, members), (all) => {
+      const others = all.filter(({ node }) => node !== last);
+      const elsewhere = decide(agent, others, this.#turn);
+      return elsewhere.node === undefined ? decide(agent, all, this.#turn) : elsewhere;
+    });
+    this.#turn += 1;
+    const why =
+      decision.node === undefined
+        ? `no node on this side can take it: ${whyNone(decision, limits.refusersToldMax)}`
+        : `chosen by ${agent.strategy} among the nodes on this side`;
+    this.reasons.set(agent.id, why);
+    return decision.node;
+  }
+}
+
+/** What a branch goes on from, and the nodes that are to keep it. */
+type Part = Pick<BranchOrder, 'branch' | 'numbers' | 'sources' | 'fresh' | 'keepers'>;
+
+/** An order that runs nothing. */
+const noOrder = { number: 0, numbers: [], keepers: [], sources: [], fresh: false, close: false };
+
+const nameIn = ({ agent, branch, number }: BranchThere) => ({ agent, branch, number });
+
+/**
+ * What a branch goes on from if `newest` is the copy that counts. `apart`: nodes whose copy has diverged; if such a
+ * node became a keeper, the steps that it acknowledged would be overwritten.
+ */
+function partOf(copies: readonly BranchThere[], { branch, number, numbers: before }: BranchThere) {
+  const numbers = numbersAfter(before, number);
+  const all = copies.filter((copy) => copy.branch === branch);
+  const sources = all.filter((copy) => copy.number === number).map(({ node }) => node);
+  const apart = all.filter((copy) => isApart(copy, numbers)).map(({ node }) => node);
+  return { branch, numbers, sources, fresh: false, apart };
+}

@@ -1,0 +1,365 @@
+import { type Context, reportLocally } from '../../kernel/interface/context.ts';
+import { quotaOf } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { BranchHere, BranchRecord, MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import { SendWindows } from '../../kernel/wire/send-windows.ts';
+import { type Assignment, workOf } from '../hosting/assignment.ts';
+import type { Hosting } from '../hosting/hosting.ts';
+import { Instance } from '../hosting/instance.ts';
+import type { InstanceEvents } from '../hosting/instance-events.ts';
+import { branchPattern, instanceName } from '../model/branch.ts';
+import type { Holder } from '../replication/holder.ts';
+import { all } from '../replication/replication.ts';
+import { StateBytes } from '../replication/state-bytes.ts';
+import type { RecoveredState } from '../replication/state-recovery.ts';
+import { type BranchFetches, patienceMax } from './branch-fetches.ts';
+import { BranchRoom } from './branch-room.ts';
+import type { BranchStore, SendMessage } from './branch-store.ts';
+
+/** The longest pause before the first repetition of a record, as a multiple of `holderRetryMs`. */
+const firstPauseRetriesMax = 3;
+
+export type BranchOrder = MessageOf<'branchOrder'>;
+
+/** A branch that this node was ordered to run. */
+interface BranchRun {
+  order: BranchOrder;
+  /** Log index of the agent's creation. */
+  created: number;
+  /** Where the branch begins; undefined until that is found. */
+  record: BranchRecord | undefined;
+  /** The state from which a new branch begins. */
+  from: RecoveredState | undefined;
+  /** Keepers that have confirmed the record of the branch. */
+  kept: Set<NodeId>;
+  /** For each keeper, how often it was sent the record, and from when on the record may be repeated. */
+  sent: Map<NodeId, { times: number; againMs: number }>;
+  instance: Instance | undefined;
+  /** The order to go on with more keepers, which takes effect once these have confirmed the record. */
+  more: { order: BranchOrder; kept: Set<NodeId>; atMs: number } | undefined;
+  askedMs: number;
+  asked: number;
+}
+
+/** The parts of a node that run and reconcile branches. */
+export interface BranchParts {
+  context: Context;
+  state: ClusterState;
+  holder: Holder;
+  hosting: Hosting;
+  store: BranchStore;
+  fetches: BranchFetches;
+  events: InstanceEvents;
+  send: SendMessage;
+}
+
+/** The branches that run on this node, from the order of the acting manager to their end. */
+export class BranchRuns {
+  readonly #parts: BranchParts;
+  readonly #runs = new Map<string, BranchRun>();
+  /** A record has the whole state from which its branch began. */
+  readonly #windows: SendWindows;
+
+  constructor(parts: BranchParts) {
+    const { context } = parts;
+    this.#parts = parts;
+    // `SendWindows` passes 0 bytes for a record whose connection was lost.
+    this.#windows = new SendWindows(
+      context,
+      (bytes) => (bytes === 0 ? 1 : patienceMax) * context.settings.holderRetryMs,
+    );
+  }
+
+  /** The instance of an agent's branch that answers on this node. */
+  instance(agent: string): Instance | undefined {
+    const runs = [...this.#runs.values()];
+    return runs.find(({ order, instance }) => order.agent === agent && instance?.isActive)?.instance;
+  }
+
+  here(): BranchHere[] {
+    return [...this.#runs.values()].map(({ order, created, instance, record }) => ({
+      ...order,
+      created,
+      active: instance?.isActive === true,
+      closed: false,
+      sequence: instance?.merges.sequence ?? 0,
+      runs: true,
+      tasks: instance?.merges.doneSince(record?.baseSequence ?? 0) ?? 0,
+      baseSequence: 0,
+    }));
+  }
+
+  /** Handles an order of the acting manager to run, stop or close a branch here. */
+  onOrder(order: BranchOrder): void {
+    const { context, state, holder } = this.#parts;
+    const key = instanceName(order);
+    const run = this.#runs.get(key);
+    if (!branchPattern.test(order.branch)) return;
+    if (order.close) return this.close(key);
+    if (order.sources.length === 0 && run !== undefined && run.order.number < order.number) return this.#end(key);
+    const sealed = holder.stepOf(key)?.sealedEpoch ?? 0;
+    const agent = state.agents.get(order.agent);
+    if (sealed > order.number || (run?.order.number ?? 0) >= order.number || agent === undefined) return;
+    if (!order.keepers.includes(context.self) || order.sources.length === 0) return;
+    if (run?.instance?.isActive && isMore(run.order, order)) this.#askMore(run, order);
+    else if (this.#hasRoom(agent)) this.#follow(key, order, agent.created);
+    else {
+      const text = `the branch of ${agent.id} cannot run here: the node's agents and branches leave no room for it`;
+      reportLocally(context, 'branchStopped', text, { agent: agent.id, branch: order.branch });
+    }
+  }
+
+  /** The acting manager may have another log than this node, or not know yet what an earlier one has ordered. */
+  #hasRoom(agent: AgentRecord): boolean {
+    const { context, state } = this.#parts;
+    const room = new BranchRoom(state);
+    for (const { order } of this.#runs.values()) room.add(context.self, order.agent);
+    return room.hasRoom(context.self, agent);
+  }
+
+  #follow(key: string, order: BranchOrder, created: number, kept = new Set<NodeId>()): void {
+    for (const [other, { order: before }] of this.#runs) if (before.agent === order.agent) this.#end(other);
+    if (this.#runs.size >= quotaOf(this.#parts.context.settings, 'branchesKeptMax')) return;
+    const run: BranchRun = {
+      order,
+      created,
+      record: undefined,
+      from: undefined,
+      kept,
+      sent: new Map(),
+      instance: undefined,
+      more: undefined,
+      askedMs: Number.NEGATIVE_INFINITY,
+      asked: 0,
+    };
+    this.#runs.set(key, run);
+    const agent = this.#parts.hosting.get(order.agent);
+    // The branch begins from the state of which this instance is sure now.
+    const base = order.fresh ? agent?.base() : undefined;
+    agent?.suspend();
+    if (base !== undefined) this.#beginFrom(run, base);
+    this.#goOn(key, run);
+  }
+
+  /**
+   * Asks new keepers while the branch goes on with its present ones: a node whose disk hangs, or that is not heard
+   * here, would end the branch.
+   */
+  #askMore(run: BranchRun, order: BranchOrder): void {
+    const { context } = this.#parts;
+    if (run.record === undefined) return;
+    const more = { order, kept: new Set<NodeId>(), atMs: context.nowMs };
+    this.#leaveWindows(run);
+    run.more = more;
+    const record = recordOf(run.record, order, context.self);
+    for (const node of order.keepers)
+      if (!run.order.keepers.includes(node)) this.#sendRecord(node, run, record, () => (more.atMs = context.nowMs));
+  }
+
+  #onMoreKept(key: string, { order, created, more }: BranchRun, from: NodeId): void {
+    const { nowMs, settings } = this.#parts.context;
+    // With such a slow keeper, every task would wait for its disk.
+    if (more === undefined || nowMs - more.atMs > settings.holderRetryMs) return;
+    more.kept.add(from);
+    const isReady = (node: NodeId): boolean => order.keepers.includes(node) || more.kept.has(node);
+    if (more.order.keepers.every(isReady)) this.#follow(key, more.order, created, more.kept);
+  }
+
+  /** Closes a branch: it goes on neither here nor elsewhere, and its copies wait for a majority. */
+  close(key: string): void {
+    this.#end(key);
+    this.#parts.store.close(key);
+  }
+
+  /** Closes the branches that run on this node. */
+  closeRunning(): void {
+    for (const key of [...this.#runs.keys()]) this.close(key);
+  }
+
+  closeAll(): void {
+    const { store } = this.#parts;
+    for (const key of [...this.#runs.keys()]) this.#end(key);
+    for (const { key } of store.all()) store.close(key);
+    store.sweep();
+  }
+
+  #end(key: string): void {
+    const { hosting } = this.#parts;
+    const run = this.#runs.get(key);
+    if (run === undefined) return;
+    this.#runs.delete(key);
+    this.#leaveWindows(run);
+    if (run.instance !== undefined) hosting.release(run.instance);
+    hosting.get(run.order.agent)?.resume();
+  }
+
+  // ---- the base of a branch ----
+
+  #goOn(key: string, run: BranchRun): void {
+    if (run.instance !== undefined) return;
+    run.askedMs = this.#parts.context.nowMs;
+    if (run.record === undefined) this.#seek(key, run);
+    this.#sendToKeepers(key, run);
+  }
+
+  #seek(key: string, run: BranchRun): void {
+    const { context, holder, store, fetches } = this.#parts;
+    const { self } = context;
+    const { agent, branch, sources, fresh } = run.order;
+    if (run.asked > 0 && sources.includes(fetches.awaitedFrom(agent, fresh ? '' : branch) ?? '')) return;
+    const source = sources[run.asked % sources.length] ?? self;
+    run.asked += 1;
+    const known = fresh ? undefined : store.get(agent, branch);
+    const state = fresh && source === self ? holder.kept(agent) : undefined;
+    if (known !== undefined) run.record = recordOf(known, run.order, self);
+    else if (state !== undefined) this.#beginFrom(run, state);
+    else if (source !== self)
+      fetches.request(source, { agent, branch: fresh ? '' : branch, base: !fresh }, (from, copy) =>
+        this.#onCopy(key, run, from, copy),
+      );
+    else if (fresh) this.#end(key);
+  }
+
+  #onCopy(key: string, run: BranchRun, from: NodeId, { checkpoint, record }: MessageOf<'branchCopy'>): void {
+    const { order } = run;
+    if (this.#runs.get(key) !== run || run.record !== undefined || !order.sources.includes(from)) return;
+    if (order.fresh && checkpoint !== undefined) this.#beginFrom(run, checkpoint);
+    if (!order.fresh && record !== undefined) run.record = recordOf(record, order, this.#parts.context.self);
+    this.#sendToKeepers(key, run);
+  }
+
+  #beginFrom(run: BranchRun, found: RecoveredState): void {
+    const { self, wallMs, settings } = this.#parts.context;
+    const { order, created } = run;
+    const state = found.state instanceof StateBytes ? found.state : StateBytes.of(found.state, settings.statePartBytes);
+    run.from = { ...found, state };
+    run.record = {
+      ...order,
+      created,
+      host: self,
+      sinceMs: wallMs,
+      untilMs: 0,
+      baseEpoch: found.epoch,
+      baseSequence: found.sequence,
+      baseChecksum: state.checksum,
+      baseState: state.bytes(),
+    };
+  }
+
+  // ---- the keepers of a branch ----
+
+  #sendToKeepers(key: string, run: BranchRun): void {
+    const { record } = run;
+    const { context } = this.#parts;
+    if (record === undefined) return;
+    for (const node of run.order.keepers) {
+      // The answer of this node itself, which comes at once, may begin or end the branch.
+      if (run.kept.has(node) || this.#runs.get(key) !== run) continue;
+      const { times = 0, againMs = context.nowMs } = run.sent.get(node) ?? {};
+      if (context.nowMs < againMs || this.#windows.isWaiting(node, run)) continue;
+      this.#sendRecord(node, run, record, () =>
+        run.sent.set(node, { times: times + 1, againMs: context.nowMs + this.#pauseMs(record, times) }),
+      );
+    }
+  }
+
+  /** The pause before a record is repeated. It grows with the size, and doubles with each repetition. */
+  #pauseMs({ baseState }: BranchRecord, repetitions: number): number {
+    const { holderRetryMs, stepWindowBytes } = this.#parts.context.settings;
+    // The first repetition must come before the manager gives the start up.
+    const windows = Math.min(Math.floor(baseState.byteLength / stepWindowBytes), firstPauseRetriesMax);
+    return holderRetryMs * Math.min(windows * 2 ** Math.min(repetitions, patienceMax), patienceMax);
+  }
+
+  /** Sends a record as soon as the window of the keeper has room. */
+  #sendRecord(node: NodeId, run: BranchRun, record: BranchRecord, onSent: () => void): void {
+    const { context, send } = this.#parts;
+    const later = (): void => this.#sendRecord(node, run, record, onSent);
+    if (node !== context.self && !this.#windows.take(node, run, record.baseState.byteLength, later)) return;
+    onSent();
+    send(node, { type: 'branchKeep', body: { record } });
+  }
+
+  #leaveWindows(run: BranchRun): void {
+    for (const node of (run.more?.order ?? run.order).keepers) this.#windows.leave(node, run);
+  }
+
+  /** Frees the room of lost records. After a disconnect that would be too early: the waiting ones would be lost too. */
+  onConnected(node: NodeId): void {
+    this.#windows.onConnectionChanged(node);
+  }
+
+  onKept(from: NodeId, kept: MessageOf<'branchKept'>): void {
+    const { number, accepted } = kept;
+    const key = instanceName(kept);
+    const run = this.#runs.get(key);
+    if (run?.order.number === number || run?.more?.order.number === number) this.#windows.answered(from, run);
+    if (run?.more?.order.number === number && accepted) return this.#onMoreKept(key, run, from);
+    if (run?.order.number !== number || run.instance !== undefined || !run.order.keepers.includes(from)) return;
+    if (!accepted) return this.#end(key);
+    run.kept.add(from);
+    if (run.order.keepers.every((node) => run.kept.has(node))) this.#start(key, run);
+  }
+
+  #start(key: string, run: BranchRun): void {
+    const { context, state, holder, hosting } = this.#parts;
+    const { agent: id, branch, number, keepers, sources } = run.order;
+    const agent = state.agents.get(id);
+    const work = agent && workOf(state, agent);
+    if (work === undefined || run.record === undefined) return this.#end(key);
+    const assignment: Assignment = {
+      ...work,
+      branch: { id: branch, base: { epoch: run.record.baseEpoch, sequence: run.record.baseSequence } },
+      epoch: number,
+      holders: keepers,
+      previousHolders: sources,
+      // Every keeper had each step, and all of them have to stop.
+      sealing: all,
+      planned: false,
+      from: run.from,
+    };
+    run.instance = new Instance(context, holder, assignment, this.#eventsOf(key, run));
+    hosting.host(run.instance);
+    run.instance.begin();
+  }
+
+  #eventsOf(key: string, run: BranchRun): InstanceEvents {
+    const { context, events } = this.#parts;
+    const { agent, branch, number, keepers, fresh } = run.order;
+    return {
+      ...events,
+      copied: () => {
+        if (this.#runs.get(key) !== run || run.instance === undefined || run.instance.isActive) return;
+        const text = `a branch of ${agent} ${fresh ? 'began' : 'continues'} here, with copies on ${keepers.length} nodes`;
+        reportLocally(context, 'branchBegan', text, { agent, branch, number, keepers, fresh });
+        run.instance.onActive();
+      },
+      relinquish: (_key, _number, reason) => {
+        const text = `the branch of ${agent} cannot run here: ${reason}`;
+        reportLocally(context, 'branchStopped', text, { agent, branch });
+        if (this.#runs.get(key) === run) this.#end(key);
+      },
+      answer: (task, answer) => events.answer(task, { ...answer, agent, branch, number }),
+      progress: (task, progress) => events.progress(task, { ...progress, agent }),
+    };
+  }
+
+  tick(): void {
+    const { nowMs, settings } = this.#parts.context;
+    for (const [key, run] of [...this.#runs]) {
+      if (run.instance?.hasEnded) this.#end(key);
+      else if (nowMs - run.askedMs >= settings.holderRetryMs) this.#goOn(key, run);
+    }
+    this.#windows.tick();
+  }
+}
+
+/** Whether an order keeps all present keepers of a branch and adds others. */
+const isMore = (before: BranchOrder, next: BranchOrder): boolean =>
+  next.keepers.length > before.keepers.length && before.keepers.every((node) => next.keepers.includes(node));
+
+/** The record that the keepers of a branch need when it goes on. */
+function recordOf(before: BranchRecord, order: BranchOrder, host: NodeId): BranchRecord {
+  const { number, numbers, keepers } = order;
+  return { ...before, number, numbers, keepers, host };
+}

@@ -1,0 +1,114 @@
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { DeadMembers } from '../../kernel/membership/dead-members.ts';
+import type { DrainView } from '../../kernel/model/drain.ts';
+import type { AgentRecord, ClusterState, Member } from '../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import type { AutonomyBoard } from '../branches/autonomy-board.ts';
+import type { Placer } from '../placement/placer.ts';
+import { type BarredFor, drainsProgress, type Lacking, type Preview } from './drain-progress.ts';
+import type { HolderBoard } from './holder-board.ts';
+
+/** DrainStarts has when this node first saw each drain. Every node notes that, so that a new leader keeps the deadline. */
+export class DrainStarts {
+  readonly #context: Context;
+  readonly #state: ClusterState;
+  readonly #starts = new Map<NodeId, { since: number; atMs: number; stoppingBoot: number | undefined }>();
+
+  constructor(context: Context, state: ClusterState) {
+    this.#context = context;
+    this.#state = state;
+  }
+
+  observe(): void {
+    for (const node of this.#starts.keys()) if (!this.#state.isDraining(node)) this.#starts.delete(node);
+    for (const { node, boot, drain } of this.#state.members.draining()) {
+      const known = this.#starts.get(node);
+      if (drain === undefined || known?.since === drain.since) continue;
+      const stoppingBoot = drain.stopping ? boot : undefined;
+      // An operator's drain does not extend a stop: the process exits at its own time limit.
+      const isSameStop = drain.asked && drain.stopping && known?.stoppingBoot === boot;
+      const atMs = isSameStop ? known.atMs : this.#context.nowMs;
+      this.#starts.set(node, { since: drain.since, atMs, stoppingBoot });
+    }
+  }
+
+  isOverdue(node: NodeId, deadlineMs: number | undefined): boolean {
+    const { nowMs } = this.#context;
+    return deadlineMs !== undefined && nowMs - (this.#starts.get(node)?.atMs ?? nowMs) >= deadlineMs;
+  }
+}
+
+interface DrainParts {
+  starts: DrainStarts;
+  placer: Pick<Placer, 'preview'>;
+  holders: HolderBoard;
+  branches: Pick<AutonomyBoard, 'branchesAt'>;
+  deadMembers: Pick<DeadMembers, 'isSilent' | 'mayBeSilent'>;
+  barredFor: BarredFor;
+}
+
+/**
+ * DrainController decides that a drain is done or overdue, and that a node which was asked to stop may leave. The
+ * agents and their state are moved by `scheduler.ts`, votes by `voters.ts`, and the leadership by `fitness.ts`.
+ */
+export class DrainController {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #parts: DrainParts;
+
+  constructor(context: Context, decisions: Decisions, parts: DrainParts) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#parts = parts;
+  }
+
+  /** Progress of the drains of these nodes, as far as this node knows. */
+  progress(
+    nodes: readonly NodeId[],
+    isSilent = (node: NodeId) => this.#parts.deadMembers.isSilent(node),
+  ): Map<NodeId, DrainView> {
+    const { state, raft, leader } = this.#decisions;
+    const { branches, holders, placer, barredFor } = this.#parts;
+    const roles = { leader, voters: raft.configuration().voters };
+    const branchesAt = (node: NodeId) => branches.branchesAt(node);
+    const taskBefore = (agent: AgentRecord): string | undefined => holders.movesAfter(agent);
+    // Hosts report the holders of their agents only to the leader.
+    const lacking: Lacking = (agent) => (leader === this.#context.self ? holders.lacking(agent) : []);
+    const preview: Preview = (agent) => placer.preview(agent);
+    return drainsProgress(state, preview, roles, nodes, { taskBefore, branchesAt, lacking, barredFor, isSilent });
+  }
+
+  /** Proposes which drains are done or overdue, and which nodes may leave; runs on the leader. */
+  tick(): void {
+    this.#parts.starts.observe();
+    const draining = this.#decisions.state.members.draining();
+    const open = draining.filter(({ drain }) => drain?.done !== true).map(({ node }) => node);
+    const progress = this.progress(open);
+    // Draining a leader transfers the leadership, and the new leader cannot tell yet which members are unreachable.
+    const ready = open.filter((node) => progress.get(node)?.waitsFor.length === 0);
+    const atWorst = this.progress(ready, (node) => this.#parts.deadMembers.mayBeSilent(node));
+    for (const [node, view] of atWorst) if (view.waitsFor.length > 0) progress.set(node, view);
+    for (const member of draining) this.#decide(member, progress.get(member.node));
+  }
+
+  #decide({ node, boot, membership, drain }: Member, progress: DrainView | undefined): void {
+    if (drain === undefined) return;
+    const { since } = drain;
+    if (progress !== undefined && progress.waitsFor.length === 0) {
+      // A member that is being declared dead still counts as a holder, and may have the only other copy of a state.
+      if (this.#decisions.countProposed('memberDead') > 0) return;
+      const { kept } = progress;
+      this.#decisions.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
+    } else if (
+      progress !== undefined &&
+      drain.overdue === undefined &&
+      this.#parts.starts.isOverdue(node, drain.deadlineMs)
+    ) {
+      const { waitsFor } = progress;
+      this.#decisions.proposeOnce('drainOverdue', `${node}/${since}`, { kind: 'drainOverdue', node, since, waitsFor });
+    }
+    if (!drain.stopping || membership !== 'alive' || !(drain.done || drain.overdue !== undefined)) return;
+    this.#decisions.proposeOnce('memberLeft', `${node}/${boot}`, { kind: 'memberLeft', node, boot });
+  }
+}

@@ -1,0 +1,359 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
+import type { HoldersOfAgent, NodeId } from '../../kernel/wire/message.ts';
+import type { StateCounts } from '../placement/placement.ts';
+import { chooseHolders, drainingKept, type HolderRing } from '../placement/placement.ts';
+import { couldBeFurtherApart, Places, type Spread, whatIsFurtherApart } from '../placement/spread.ts';
+import { hasRecoveryQuorum } from '../registry/sealing.ts';
+import type { BrokenLinks } from './broken-links.ts';
+import type { HolderBoard } from './holder-board.ts';
+
+/** A holder that has not answered the leader for this long may be dead already, ms. */
+const quietMs = 1_000;
+
+interface HolderNeedsInit {
+  /** For how long this leader has known a node to be dead, ms. */
+  deadForMs(node: NodeId): number;
+  /** The living members that are unreachable, and may be back in a moment. */
+  uncertain(): readonly NodeId[];
+  /** The living members that have not answered this leader for a time, ms; by default, for long. Others may reach them. */
+  silent(forMs?: number): readonly NodeId[];
+  /** Whether an agent on a drained host has found no other node, or its last move has failed. */
+  isUnmovable(agent: AgentRecord): boolean;
+  board: HoldersTold;
+  links: BrokenLinks;
+}
+
+/**
+ * HolderNeeds decides whether agents that stay on their host need other holders: as many as wanted, alive, and far
+ * apart.
+ */
+export class HolderNeeds {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #events: HolderNeedsInit;
+  readonly steps: HolderSteps;
+  /** Spread of all living nodes that are not drained. */
+  #mostSpread: Spread = { sites: 1, machines: 1 };
+  #isUncertain = false;
+  /** Number of living members that are not drained and answer this leader. */
+  #openCount = 0;
+  /** Those and the silent ones. */
+  readonly #open: () => HolderRing;
+  /** The numbers of open nodes, sites and machines at the last `look`, as text to compare. */
+  #lastCounts = '';
+
+  constructor(context: Context, decisions: Decisions, events: HolderNeedsInit) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#events = events;
+    this.steps = new HolderSteps(context, decisions.state, events.board, events.links);
+    this.#open = decisions.state.members.derive(() => {
+      const nodes = decisions.state.alive().flatMap(({ node, drain }) => (drain === undefined ? node : []));
+      return { nodes: nodes.toSorted(), spread: new Places(decisions.state, nodes).spread };
+    });
+  }
+
+  /**
+   * Updates the view of the members, once for all agents. Returns whether agents that were content may need other holders
+   * now, although nothing happened to theirs: there are more nodes, machines or sites than before, or fewer.
+   */
+  look(): boolean {
+    const { state } = this.#decisions;
+    const silent = this.#events.silent();
+    const silentNow = new Set(silent);
+    for (const node of this.steps.silentNodes) if (!silentNow.has(node)) this.#events.links.forget(node);
+    this.steps.silentNodes = silentNow;
+    this.steps.quietNodes = new Set(this.#events.silent(quietMs));
+    const open = this.#open();
+    this.#mostSpread = open.spread;
+    this.steps.ring = open.nodes.length > this.#context.settings.fullMeshMax ? open : undefined;
+    this.#isUncertain = this.#events.uncertain().length > 0;
+    this.#openCount = open.nodes.length - silent.filter((node) => !state.isDraining(node)).length;
+    const before = this.#lastCounts;
+    const counts = [this.#openCount, this.#mostSpread.sites, this.#mostSpread.machines];
+    // Numbers above the maximum of holders change no choice, so joins in a large cluster cause no pass over all agents.
+    this.#lastCounts = counts.map((count) => Math.min(count, limits.holdersMax)).join();
+    return this.#lastCounts !== before;
+  }
+
+  /**
+   * Whether the agent has the best holders that the cluster offers. It then needs no others, however much time passes,
+   * until something happens to one of them or `look` says so.
+   */
+  isContent(agent: AgentRecord): boolean {
+    const { state } = this.#decisions;
+    const holders = agent.placement?.holders ?? [];
+    const apart = this.#events.links.suspectedOf(agent.placement?.host ?? '');
+    const isWell = (node: NodeId): boolean =>
+      state.isAlive(node) && !state.isDraining(node) && !this.steps.silentNodes.has(node) && !apart.has(node);
+    if (holders.length !== Math.min(agent.holdersWanted, this.#openCount) || !holders.every(isWell)) return false;
+    return !couldBeFurtherApart(new Places(state, holders).spread, this.#mostSpread, holders.length);
+  }
+
+  /** Why the agent needs other holders now; undefined when it needs none. */
+  of(agent: AgentRecord, stateCounts: StateCounts): string | undefined {
+    const turnedAwayBy = this.#events.board.turnedAwayBy(agent);
+    const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, turnedAwayBy);
+    return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
+  }
+
+  /** Whether too many holders of the agent's placement are lost for good or silent, and other holders would be enough. */
+  areLost(agent: AgentRecord, stateCounts: StateCounts): boolean {
+    const { placement } = agent;
+    if (placement === undefined) return false;
+    // The host may reach the holders that this leader does not hear, so silence alone is no reason.
+    if (!placement.holders.some((node) => this.#isLostForGood(node))) return false;
+    const isLost = (node: NodeId): boolean => this.#isLostForGood(node) || this.steps.silentNodes.has(node);
+    const isEnough = (nodes: readonly NodeId[]): boolean =>
+      nodes.length - nodes.filter(isLost).length >= majorityOf(nodes.length);
+    return !isEnough(placement.holders) && isEnough(this.steps.last(agent, placement.host, stateCounts));
+  }
+
+  #isLostForGood(node: NodeId): boolean {
+    return !this.#decisions.state.isAlive(node) && this.#events.deadForMs(node) >= this.#context.settings.holderGraceMs;
+  }
+
+  #reasonFor(
+    agent: AgentRecord,
+    holders: readonly NodeId[],
+    stateCounts: StateCounts,
+    turnedAwayBy: readonly NodeId[],
+  ): string | undefined {
+    const { state } = this.#decisions;
+    const { silentNodes } = this.steps;
+    const isClosed = (node: NodeId): boolean =>
+      state.isAlive(node) && (state.isDraining(node) || silentNodes.has(node));
+    // Nodes that take no new replicas count where they have this one already.
+    const alive = this.#openCount + holders.filter(isClosed).length;
+    const lost = holders.filter((node) => !this.#decisions.state.isAlive(node));
+    const lostForGood = lost.filter((node) => this.#isLostForGood(node));
+    const living = holders.length - lost.length;
+    const isReplaceable = alive > living;
+    if (lostForGood.length > 0 && (isReplaceable || this.#isBurden(agent, holders, lostForGood)))
+      return 'a holder was lost';
+    if (lost.length > 0) return undefined;
+    const host = agent.placement?.host ?? '';
+    if (this.#isHeldUpBySilence(agent, host, holders, stateCounts)) return 'too few of its holders answer';
+    const apart = this.#furtherApart(agent, host, stateCounts);
+    if (apart !== undefined) return `its holders can be on more ${apart} now`;
+    const unfit = this.#whyUnfit(agent, host, stateCounts, turnedAwayBy);
+    if (unfit !== undefined) return unfit;
+    const draining = holders.filter((node) => node !== host && state.isDraining(node));
+    // This happens when the agent's group was declared again with fewer holders.
+    if (holders.length - draining.length > agent.holdersWanted) return 'it should have fewer holders';
+    if (draining.length === 0 && holders.length >= Math.min(agent.holdersWanted, alive)) return undefined;
+    const kept = drainingKept(holders.length - draining.length, draining.length, agent.holdersWanted);
+    if (alive <= holders.length && kept >= draining.length) return undefined;
+    const better = this.steps.last(agent, host, stateCounts);
+    if (better.length > holders.length) return 'there are enough nodes for all its holders now';
+    if (draining.every((node) => better.includes(node))) return undefined;
+    if (state.isDraining(host) && this.#waitsForMove(agent, better)) return undefined;
+    return 'a holder is drained';
+  }
+
+  /**
+   * Why a holder that is full, or cut off from the host, has to be replaced. A move usually replaces it. But a move waits
+   * until the last step is on a majority, so the holder is replaced first if the others are too few for that.
+   */
+  #whyUnfit(agent: AgentRecord, host: NodeId, stateCounts: StateCounts, full: readonly NodeId[]): string | undefined {
+    const holders = agent.placement?.holders ?? [];
+    const cutOff = holders.filter((node) => this.#events.links.suspectedOf(host).has(node));
+    if (full.length + cutOff.length === 0) return undefined;
+    const isMoving = agent.migration !== undefined || this.#decisions.state.isDraining(host);
+    const fit = holders.filter((node) => !full.includes(node) && !cutOff.includes(node));
+    if (isMoving && (fit.length >= majorityOf(holders.length) || this.#isLastStepDurable(agent))) return undefined;
+    const others = this.steps.last(agent, host, stateCounts);
+    if (isMoving && this.#wouldOnlyLose(agent, others)) return undefined;
+    if (full.some((node) => !others.includes(node))) return 'a holder has no room for its state';
+    return cutOff.some((node) => !others.includes(node)) ? 'a holder has no connection to its host' : undefined;
+  }
+
+  /** Whether no holder, the host included, has a step beyond the durable one. */
+  #isLastStepDurable(agent: AgentRecord): boolean {
+    const { sequence = 0, holders = [] } = this.#events.board.of(agent)?.holders ?? {};
+    return holders.every((step) => step.sequence <= sequence);
+  }
+
+  /** An agent on a drained host changes its holders with its move. One that cannot move gets the `better` holders at once. */
+  #waitsForMove(agent: AgentRecord, better: readonly NodeId[]): boolean {
+    return this.#wouldOnlyLose(agent, better) || !this.#events.isUnmovable(agent);
+  }
+
+  /** Whether a change to `others` would drop replicas and leave no majority on nodes that are not drained. */
+  #wouldOnlyLose(agent: AgentRecord, others: readonly NodeId[]): boolean {
+    const staying = others.filter((node) => !this.#decisions.state.isDraining(node)).length;
+    const isFewer = others.length < Math.min(agent.holdersWanted, agent.placement?.holders.length ?? 0);
+    return isFewer && staying < majorityOf(others.length);
+  }
+
+  /**
+   * When no node can replace a lost holder, the holder is removed only where that makes the majority smaller. Drained and
+   * surplus holders leave in the same step, if the others are a majority without them.
+   */
+  #isBurden({ placement, holdersWanted }: AgentRecord, holders: readonly NodeId[], lost: readonly NodeId[]): boolean {
+    const majority = majorityOf(holders.length);
+    const others = holders.filter((node) => !lost.includes(node));
+    const staying = others.filter((node) => node === placement?.host || !this.#decisions.state.isDraining(node)).length;
+    return majorityOf(staying >= majority ? Math.min(staying, holdersWanted) : others.length) < majority;
+  }
+
+  /**
+   * Whether the agent may wait for holders that this leader does not hear, while others could take their place. The link
+   * to such a node can be down for any time, and the others do not declare it dead.
+   */
+  #isHeldUpBySilence(agent: AgentRecord, host: NodeId, holders: readonly NodeId[], stateCounts: StateCounts): boolean {
+    const { silentNodes } = this.steps;
+    if (silentNodes.size === 0) return false;
+    const isEnough = (nodes: readonly NodeId[]): boolean =>
+      nodes.filter((node) => !silentNodes.has(node)).length >= majorityOf(nodes.length);
+    return !isEnough(holders) && isEnough(this.steps.last(agent, host, stateCounts));
+  }
+
+  /**
+   * Says whether other holders would be on more sites or machines, and so less likely to be lost together. An agent
+   * that moves changes its holders with the move.
+   */
+  #furtherApart(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): 'sites' | 'machines' | undefined {
+    const { state } = this.#decisions;
+    const holders = agent.placement?.holders ?? [];
+    const { spread } = new Places(state, holders);
+    if (!couldBeFurtherApart(spread, this.#mostSpread, holders.length)) return undefined;
+    const isMoving = agent.migration !== undefined || holders.some((node) => state.isDraining(node));
+    if (isMoving || this.#isUncertain) return undefined;
+    return whatIsFurtherApart(state, this.steps.last(agent, host, stateCounts), holders);
+  }
+}
+
+/** What hosts reported about the holders of their agents. */
+export type HoldersTold = Pick<HolderBoard, 'of' | 'turnedAwayBy' | 'withoutRoom'>;
+
+/**
+ * HolderSteps changes the holders of a running agent step by step. No task begins in a new epoch until a majority of
+ * its holders has the whole state, which may take minutes. So each step keeps a majority that has the state, and the
+ * next step begins when the new holders have caught up. A new holder without room for the state is replaced at once.
+ */
+export class HolderSteps {
+  readonly #context: Context;
+  readonly #state: ClusterState;
+  readonly #board: HoldersTold;
+  readonly #links: BrokenLinks;
+  /** Members that have not answered this leader for long. */
+  silentNodes: ReadonlySet<NodeId> = new Set();
+  /** Members that do not answer this leader right now: they do not count towards the majority that has the state. */
+  quietNodes: ReadonlySet<NodeId> = new Set();
+  /** Undefined in a small cluster. */
+  ring: HolderRing | undefined;
+  /** Since when a placement waits for its new holders to catch up. */
+  readonly #sinceMs = new WeakMap<Placement, number>();
+
+  constructor(context: Context, state: ClusterState, board: HoldersTold, links: BrokenLinks) {
+    this.#context = context;
+    this.#state = state;
+    this.#board = board;
+    this.#links = links;
+  }
+
+  /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */
+  last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
+    const unfit = new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
+    const silent = this.silentNodes;
+    const holders = chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent }, this.ring);
+    const answering = holders.filter((node) => node === host || !silent.has(node));
+    const isBlocked = answering.length < majorityOf(holders.length);
+    return isBlocked && this.#mayDropSilent(agent, host, unfit) ? answering : holders;
+  }
+
+  /**
+   * Whether an agent may go on without silent holders that no node can replace. The leader must be the host: another
+   * host may still reach a holder that the leader does not.
+   */
+  #mayDropSilent(agent: AgentRecord, host: NodeId, unfit: ReadonlySet<NodeId>): boolean {
+    const answers = (node: NodeId): boolean => this.#answers(node);
+    if (host !== this.#context.self || !hasRecoveryQuorum(agent, answers)) return false;
+    // An unfit node would take the free place and block the agent again. A draining holder keeps a second copy.
+    const isKeptByDrain = (node: NodeId): boolean => answers(node) && this.#state.isDraining(node);
+    return ![...unfit].some(answers) && !agent.placement?.holders.some(isKeptByDrain);
+  }
+
+  #answers(node: NodeId): boolean {
+    return this.#state.isAlive(node) && !this.silentNodes.has(node);
+  }
+
+  /**
+   * The holders that the agent is to have next on that host; the present ones while new holders have to catch up first.
+   */
+  next(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
+    const last = this.last(agent, host, stateCounts);
+    const { placement, active } = agent;
+    // An agent that is not active has no running tasks that would have to wait.
+    if (placement === undefined || active?.epoch !== placement.epoch) return last;
+    const { known, caughtUp } = this.#having(agent, placement);
+    const isReady = (node: NodeId): boolean => node === host || caughtUp.includes(node);
+    const rank = (node: NodeId): number =>
+      (isReady(node) ? 0 : 4) + (last.includes(node) ? 0 : 2) + (this.#state.isDraining(node) ? 1 : 0);
+    const others = known.filter((node) => node !== host).sort((a, b) => rank(a) - rank(b));
+    return stepTo(last, [host, ...others], isReady);
+  }
+
+  /** Whether the next step of an agent that needs other holders can begin now. */
+  isDue(agent: AgentRecord, stateCounts: StateCounts): boolean {
+    const { placement } = agent;
+    if (placement === undefined) return true;
+    const { host, holders } = placement;
+    const alive = holders.filter((node) => this.#answers(node));
+    const report = this.#reportOf(agent);
+    // Without a living majority there is no holder to wait for.
+    if (alive.length < majorityOf(holders.length)) return true;
+    if (report === undefined) return alive.length < holders.length;
+    const known = report.holders.filter((step) => step.known && alive.includes(step.node)).length;
+    // With fewer, the agent answers again once one more holder has the state. A new epoch would take at least as long,
+    // and count as a recovery.
+    const mayChange = known >= majorityOf(holders.length) || this.#board.turnedAwayBy(agent).length > 0;
+    const next = this.next(agent, host, stateCounts);
+    const isOther = next.length !== holders.length || next.some((node) => !holders.includes(node));
+    if (mayChange && isOther) return true;
+    if (!this.#sinceMs.has(placement)) this.#sinceMs.set(placement, this.#context.nowMs);
+    return false;
+  }
+
+  /** The living holders that have the state, and those of them that have all of it. */
+  #having(agent: AgentRecord, placement: Placement): { known: NodeId[]; caughtUp: NodeId[] } {
+    const alive = placement.holders.filter((node) => this.#answers(node) && !this.quietNodes.has(node));
+    const report = this.#reportOf(agent);
+    if (report === undefined) return { known: alive, caughtUp: alive };
+    const known = report.holders.filter((step) => step.known && alive.includes(step.node));
+    // After `migrationTimeoutMs` a holder that is always a little behind counts as caught up, so that it cannot block
+    // the change for ever.
+    const caughtUp = this.#waitsLong(placement) ? known : known.filter(({ keepsPace }) => keepsPace);
+    return { known: known.map(({ node }) => node), caughtUp: caughtUp.map(({ node }) => node) };
+  }
+
+  #reportOf(agent: AgentRecord): HoldersOfAgent | undefined {
+    const report = this.#board.of(agent)?.holders;
+    return report?.sealing === false ? report : undefined;
+  }
+
+  #waitsLong(placement: Placement): boolean {
+    const { nowMs, settings } = this.#context;
+    return nowMs - (this.#sinceMs.get(placement) ?? nowMs) >= settings.migrationTimeoutMs;
+  }
+}
+
+/**
+ * The next holders on the way to `last`. `having` lists the nodes that have the state, the best to keep first. The
+ * result keeps a majority of nodes from `having`, or all of them when there are fewer. For two holders a majority is
+ * both, so the way from one pair to another leads over three holders.
+ */
+export function stepTo(
+  last: readonly NodeId[],
+  having: readonly NodeId[],
+  isReady: (node: NodeId) => boolean,
+): NodeId[] {
+  if (last.filter(isReady).length >= majorityOf(last.length)) return [...last];
+  const count = Math.max(3, last.length);
+  return [...new Set([...having.slice(0, majorityOf(count)), ...last])].slice(0, count);
+}

@@ -1,0 +1,343 @@
+import { type Controller, PerTerm } from '../../kernel/controller.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { ClusterVersion } from '../../kernel/membership/cluster-version.ts';
+import { DeadMembers } from '../../kernel/membership/dead-members.ts';
+import type { Detector } from '../../kernel/membership/detector.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import { VoterChanges } from '../../kernel/membership/voter-changes.ts';
+import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
+import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { AutonomyBoard } from '../branches/autonomy-board.ts';
+import { Health, Restarts } from '../placement/health.ts';
+import { LastResort } from '../placement/last-resort.ts';
+import { Placer } from '../placement/placer.ts';
+import { RegistrantPlacer } from '../placement/registrant-placer.ts';
+import type { StartConditions } from '../placement/start-turns.ts';
+import { Together } from '../placement/together.ts';
+import type { Holder } from '../replication/holder.ts';
+import { clearAbandonedRestore } from './abandoned-restore.ts';
+import { AgentDeletion } from './agent-deletion.ts';
+import { BrokenLinks } from './broken-links.ts';
+import { ClusterStability } from './cluster-stability.ts';
+import { CrashLoopController } from './crash-loop-controller.ts';
+import { DegradedNodeEvacuation } from './degraded-node-evacuation.ts';
+import { DrainController, DrainStarts } from './drain-controller.ts';
+import type { BarredFor } from './drain-progress.ts';
+import { GroupController } from './group-controller.ts';
+import { HolderBoard } from './holder-board.ts';
+import { HolderNeeds } from './holder-needs.ts';
+import { LeaseController } from './lease-controller.ts';
+import { LossDelay } from './loss-delay.ts';
+import { MigrationController } from './migration-controller.ts';
+import { PlanController } from './plan-controller.ts';
+import { Rebalancer } from './rebalancer.ts';
+import { RolloutController } from './rollout-controller.ts';
+import { Scheduler } from './scheduler.ts';
+import { WorkQueue } from './work-queue.ts';
+
+/** Interval at which a node that does not lead follows the members, ms. It needs only the approximate times of changes. */
+const followEveryMs = 1_000;
+/** Pause between two passes while nothing changes, ms. */
+const passEveryMs = 200;
+
+/** The parts of the node that the manager reads or directs. */
+interface ManagerInit {
+  context: Context;
+  decisions: Decisions;
+  detector: Detector;
+  loads: LoadBoard;
+  holder: Holder;
+  branches: Pick<AutonomyBoard, 'branchesAt'>;
+  /** Whether the activation of an agent may be proposed now. If not, its host asks again. */
+  mayActivate(agent: string): boolean;
+}
+
+/** What the controllers of a term get besides: the parts that outlive terms. */
+interface TermInit extends ManagerInit {
+  restarts: Restarts;
+  drainStarts: DrainStarts;
+  stability: ClusterStability;
+  /** Requests another pass. */
+  touch(): void;
+}
+
+/**
+ * Manager runs the control loops while this node leads. The loops live for one term, so a new leader begins with the
+ * replicated state alone. The exceptions are the times of restarts, drains and joins, which the log does not have:
+ * every node observes them.
+ */
+export class Manager {
+  readonly #init: TermInit;
+  readonly #term: PerTerm<Controllers>;
+  #dirty = true;
+  #followMs = Number.NEGATIVE_INFINITY;
+  #nextMs = 0;
+  #index = -1;
+
+  constructor(init: ManagerInit) {
+    const { context, decisions } = init;
+    this.#init = {
+      ...init,
+      restarts: new Restarts(context, decisions.state),
+      drainStarts: new DrainStarts(context, decisions.state),
+      stability: new ClusterStability(context, decisions.state),
+      touch: () => this.touch(),
+    };
+    this.#term = new PerTerm(() => new Controllers(this.#init));
+  }
+
+  /**
+   * The controllers of the present term; callers must not keep them. On a node that does not lead they never run, and
+   * answer views from the replicated state.
+   */
+  get term(): Controllers {
+    return this.#term.current;
+  }
+
+  /** Drops the controllers, and with them everything that is not in the log. */
+  endTerm(): void {
+    this.#term.end();
+    this.#dirty = true;
+  }
+
+  /** Requests another pass, because something changed on which a decision may depend. */
+  touch(): void {
+    this.#dirty = true;
+  }
+
+  /** Runs one pass of the control loops if it is due and this node leads. Other nodes only observe. */
+  reconcile(): void {
+    const { context, decisions, stability } = this.#init;
+    if (!decisions.isReady()) return this.#follow();
+    const { term } = this;
+    term.scheduler.repeatActivations();
+    stability.observe();
+    term.health.observe();
+    if (!this.#dirty && decisions.decidedIndex === this.#index && context.nowMs < this.#nextMs) return;
+    this.#dirty = false;
+    this.#index = decisions.decidedIndex;
+    this.#nextMs = context.nowMs + passEveryMs;
+    term.reconcile();
+  }
+
+  /** Follows, on a node that does not lead, what it could not find out later if it became the leader. */
+  #follow(): void {
+    const { context, stability, restarts, drainStarts } = this.#init;
+    if (context.nowMs < this.#followMs) return;
+    this.#followMs = context.nowMs + followEveryMs;
+    stability.observe();
+    restarts.observe();
+    drainStarts.observe();
+  }
+}
+
+/** The parts that observe nodes and replicas for the leader, and what most controllers ask them. */
+interface Observers {
+  deadMembers: DeadMembers;
+  health: Health;
+  /** What the holders of agents have, by the reports of hosts. */
+  holders: HolderBoard;
+  links: BrokenLinks;
+  deadForMs(node: NodeId): number;
+  isSilent(node: NodeId): boolean;
+  /** The living members of which `isSilent` is true. */
+  silent(): NodeId[];
+  /** Whether a node is degraded, so that it gets no agents. */
+  isAvoided(node: NodeId): boolean;
+  /** Whether a degraded node still gets the agents that no other node can take. */
+  isLastResort(node: NodeId): boolean;
+  /** Whether too few holders are left to recover an agent. */
+  isStuck(agent: AgentRecord): boolean;
+  /** Whether an agent's move waits for something that may take minutes. */
+  isHeldUp(agent: AgentRecord): boolean;
+  barredFor: BarredFor;
+  startConditions: StartConditions;
+}
+
+function createObservers({ context, decisions, detector, loads, restarts, touch }: TermInit): Observers {
+  const { state } = decisions;
+  const deadMembers = new DeadMembers(context, decisions, detector, touch);
+  const health = new Health(context, decisions, loads, restarts);
+  const holders = new HolderBoard(context, state, {
+    isReachable: (node) => state.isAlive(node) && !detector.isSuspect(node),
+    // Only the leader can tell.
+    hasStopped: (node) => decisions.mayLead() && deadMembers.hasStopped(node),
+    keptBytes: (node) => loads.of(node)?.keptBytes ?? 0,
+  });
+  const links = new BrokenLinks(context, state);
+  return {
+    deadMembers,
+    health,
+    holders,
+    links,
+    deadForMs: (node) => deadMembers.deadForMs(node),
+    isSilent: (node) => detector.isSuspect(node) || deadMembers.isSilent(node),
+    silent: () => [
+      ...detector.suspected().filter((node) => detector.isSuspect(node) && state.isAlive(node)),
+      ...deadMembers.silent(),
+    ],
+    isAvoided: (node) => health.isAvoided(node),
+    isLastResort: (node) => health.isLastResort(node),
+    isStuck: (agent) => holders.stuck(agent) !== undefined,
+    isHeldUp: (agent) => holders.isHeldUp(agent),
+    barredFor(agent) {
+      const [full, apart] = [holders.withoutRoom(agent), links.suspectedOf(agent.placement?.host ?? '')];
+      return apart.size === 0 ? full : new Set([...full, ...apart]);
+    },
+    startConditions: {
+      isOnTrial: (node) => health.isOnTrial(node),
+      isSilent: (node) => deadMembers.isSilent(node),
+      patience: () => decisions.raft.sharedPatience,
+    },
+  };
+}
+
+/**
+ * The control loops of one term. They keep the members in the log in line with the observations of the nodes, and the
+ * placements in line with what is wanted.
+ */
+export class Controllers implements Controller {
+  readonly deadMembers: DeadMembers;
+  readonly health: Health;
+  /** What the holders of agents have, by the reports of hosts. */
+  readonly holders: HolderBoard;
+  readonly voters: VoterChanges;
+  readonly leases: LeaseController;
+  readonly lossDelay: LossDelay;
+  /** Fences deleted agents. */
+  readonly deletions: AgentDeletion;
+  readonly scheduler: Scheduler;
+  readonly migrations: MigrationController;
+  readonly rebalancer: Rebalancer;
+  readonly drains: DrainController;
+  readonly rollouts: RolloutController;
+  readonly plans: PlanController;
+  readonly #init: TermInit;
+  readonly #clusterVersion: ClusterVersion;
+  readonly #links: BrokenLinks;
+  readonly #barredFor: BarredFor;
+  readonly #queue: WorkQueue;
+  readonly #together: Together;
+  readonly #evacuation: DegradedNodeEvacuation;
+  readonly #crashLoops: CrashLoopController;
+  readonly #groups: GroupController;
+
+  constructor(init: TermInit) {
+    const { context, decisions, detector, loads } = init;
+    const { state } = decisions;
+    const observers = createObservers(init);
+    const { deadMembers, health, holders, links, isSilent, silent, isAvoided, isStuck, deadForMs } = observers;
+    const queue = new WorkQueue(state, deadMembers, loads);
+    this.#init = init;
+    this.deadMembers = deadMembers;
+    this.health = health;
+    this.holders = holders;
+    this.#links = links;
+    this.#barredFor = observers.barredFor;
+    this.#queue = queue;
+    this.leases = new LeaseController(context, decisions);
+
+    // Which nodes vote, and which keep the states of agents.
+    this.#clusterVersion = new ClusterVersion(context, decisions);
+    this.voters = new VoterChanges(context, decisions, detector, deadForMs);
+    const holderNeeds = new HolderNeeds(context, decisions, {
+      deadForMs,
+      uncertain: silent,
+      silent: (forMs) => deadMembers.silent(forMs),
+      isUnmovable: (agent) => this.scheduler.isUnmovable(agent),
+      board: holders,
+      links,
+    });
+    this.lossDelay = new LossDelay(context, state);
+    this.deletions = new AgentDeletion(context, decisions, init.holder, (node) => deadMembers.hasStopped(node));
+
+    // Where agents can start.
+    const heard = { nowMs: () => context.nowMs, loadOf: (id: string) => this.leases.heartbeatOf(id) };
+    const doubts = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
+    const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard), context.settings.ratedMax);
+    const lastResort = new LastResort(context, state, health, placer, isSilent);
+    this.#together = new Together(context, decisions, loads, observers);
+
+    // Why agents that run move, or run another version.
+    const migrations = new MigrationController(context, decisions, placer, {
+      isSilent: (node) => deadMembers.isSilent(node),
+      apartFrom: (node) => links.suspectedOf(node),
+      taskBefore: (agent) => holders.movesAfter(agent),
+      holdersOn: (agent, host) => holderNeeds.steps.next(agent, host, state.agents.countsByHolder),
+      onTargetFull: (target, stateBytes) => holders.onTargetFull(target, stateBytes),
+    });
+    this.migrations = migrations;
+    this.rebalancer = new Rebalancer(context, decisions, loads, migrations, init.stability, {
+      ...observers,
+      inDoubt: () => [...detector.suspected(), ...deadMembers.silent()],
+      isOnTrial: (node) => health.isOnTrial(node),
+      registrants: placer.registrants,
+      queuedAgents: () => queue.agents(),
+    });
+    const parts = { ...init, ...observers, placer, lastResort, migrations };
+    this.drains = new DrainController(context, decisions, { ...parts, starts: init.drainStarts });
+    this.#evacuation = new DegradedNodeEvacuation(context, state, health, placer, migrations);
+    const awayReasons = { isStuck, whyGivenUp: (agent: AgentRecord) => this.scheduler.whyGivenUp(agent) };
+    const isBeingRemoved = (node: NodeId): boolean => this.voters.beingRemoved.has(node);
+    this.rollouts = new RolloutController(context, decisions, migrations, awayReasons, { isBeingRemoved });
+    this.#groups = new GroupController(context, decisions, parts);
+    this.plans = new PlanController(context, decisions, { ...parts, moveCosts: () => this.rebalancer.moveCosts() });
+    const { rollouts, lossDelay } = this;
+    this.scheduler = new Scheduler({ ...parts, queue, holderNeeds, rollouts, lossDelay });
+    this.#crashLoops = new CrashLoopController(decisions, this.scheduler.delay);
+  }
+
+  /** One pass over all loops. */
+  reconcile(): void {
+    const { deadMembers } = this;
+    deadMembers.tick();
+    if (this.#links.observe(deadMembers.wrongSuspicions(), deadMembers.silentAfterMs)) this.#queue.requeueAll();
+    this.voters.tick();
+    this.#clusterVersion.tick();
+    this.leases.tick();
+    this.migrations.tick();
+    this.#crashLoops.tick();
+    this.rollouts.tick();
+    this.#groups.tick();
+    this.#together.tick();
+    this.holders.look();
+    this.lossDelay.tick();
+    this.health.tick();
+    this.scheduler.tick();
+    this.#evacuation.tick(
+      (agent) => this.scheduler.isProposed(agent),
+      (agent) => this.holders.isHeldUp(agent),
+      this.#barredFor,
+    );
+    this.plans.tick();
+    this.drains.tick();
+    clearAbandonedRestore(this.#init.decisions);
+    this.deletions.tick();
+    this.rebalancer.tick();
+  }
+
+  /** Undoes what the loops have registered with parts that outlive them. */
+  end(): void {
+    this.#init.detector.standIn(new Set());
+    this.#init.decisions.state.agents.forgetReaders();
+  }
+
+  /** A member of a large cluster reports the members to which it can open no connection. */
+  onUnreached(from: NodeId, nodes: readonly NodeId[]): void {
+    if (!this.#init.decisions.isReady() || !this.deadMembers.isAnswering(from)) return;
+    for (const node of nodes)
+      if (node !== from && this.deadMembers.isAnswering(node)) this.#links.onUnreached([from, node]);
+  }
+
+  /** A host's crash report: the agent failed there, or a start has held. */
+  onCrashReport(from: NodeId, report: MessageOf<'crashReport'>): void {
+    this.rollouts.onCrashReport(from, report);
+    this.#crashLoops.onCrashReport(from, report);
+  }
+
+  onHoldersReport(from: NodeId, report: MessageOf<'holdersReport'>): void {
+    this.holders.onReport(from, report);
+    this.#links.onHoldersReport(from, report);
+  }
+}

@@ -1,0 +1,116 @@
+import type { Decision } from '../../../strategies/strategy.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import type { Plan, PlanAsked } from '../model/plan.ts';
+import { instead } from '../placement/placement.ts';
+import type { Placer } from '../placement/placer.ts';
+import { makePlan, type PlanGrounds } from '../placement/plan-maker.ts';
+import { withNewNeeds } from '../registry/group-apply.ts';
+import { type BarredFor, drainObstacles } from './drain-progress.ts';
+import type { HolderBoard } from './holder-board.ts';
+import type { MigrationController } from './migration-controller.ts';
+
+interface PlansInit {
+  loads: LoadBoard;
+  holders: HolderBoard;
+  migrations: MigrationController;
+  placer: Placer;
+  isSilent(node: NodeId): boolean;
+  /** Whether the node gets no new agents although it is reachable, because it is degraded. */
+  isAvoided(node: NodeId): boolean;
+  isLastResort: PlanGrounds['isLastResort'];
+  barredFor: BarredFor;
+  moveCosts: PlanGrounds['moveCosts'];
+}
+
+/**
+ * PlanController makes plans on the leader, and begins the moves of an accepted plan, at most `drainMovesMax` at a
+ * time.
+ */
+export class PlanController {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #init: PlansInit;
+
+  constructor(context: Context, decisions: Decisions, init: PlansInit) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#init = init;
+  }
+
+  /** Makes a plan. Throws the `ConclaveError` that says why there can be none. */
+  make(asked: PlanAsked): Plan {
+    const { state, raft, leader } = this.#decisions;
+    const { loads, holders, placer, isSilent, isAvoided, isLastResort, moveCosts } = this.#init;
+    const { planner, registrants } = placer;
+    const bytesOf = (agent: Parameters<HolderBoard['of']>[0]) => holders.of(agent)?.holders.stateBytes;
+    const { voters } = raft.configuration();
+    const plan = makePlan(
+      {
+        state,
+        loads,
+        planner,
+        registrants,
+        isSilent,
+        isAvoided,
+        isLastResort,
+        moveCosts,
+        bytesOf,
+        voters,
+      },
+      asked,
+    );
+    if (asked.kind !== 'drain') return plan;
+    return { ...plan, obstacles: drainObstacles(state, { leader, voters }, asked.node, plan.unplaced, isSilent) };
+  }
+
+  tick(): void {
+    const { plannedMoves, agents } = this.#decisions.state;
+    if (plannedMoves.size === 0) return;
+    const { migrations, holders, isAvoided, barredFor } = this.#init;
+    let moving = migrations.moving().filter((agent) => holders.movesAfter(agent) === undefined).length;
+    for (const [id, { to, drains }] of plannedMoves) {
+      if (moving >= this.#context.settings.drainMovesMax) return;
+      const agent = agents.get(id);
+      const isSettled = agent?.active !== undefined && agent.active.epoch === agent.placement?.epoch;
+      if (!isSettled || agent.migration !== undefined || !migrations.mayBegin(id)) continue;
+      moving += 1;
+      if (isAvoided(to) || barredFor(agent).has(to)) this.#drop(agent);
+      else if (drains) this.#drain(agent, to);
+      else migrations.begin(agent, to, 'as planned', {});
+    }
+  }
+
+  /**
+   * Ends a planned move that must not be made, so that a drain can choose another node. The log forgets a planned move
+   * when it refuses a move of the agent, and it refuses one to the agent's own host.
+   */
+  #drop(agent: AgentRecord): void {
+    this.#init.migrations.begin(agent, agent.placement?.host ?? '', 'the planned node cannot take it', {});
+  }
+
+  /** An outdated agent moves by the present needs of its group if the planned node meets them, and else by its own. */
+  #drain(agent: AgentRecord, to: NodeId): void {
+    if (agent.group !== undefined && this.#decisions.isGroupChanging(agent.group.name)) return;
+    const { migrations } = this.#init;
+    const reason = 'its host is drained, as planned';
+    const wanted = withNewNeeds(this.#decisions.state, agent);
+    const decision = wanted && this.#decideFor(to, agent, wanted);
+    if (wanted?.group === undefined || decision === undefined) migrations.begin(agent, to, reason, { drains: true });
+    else migrations.begin(wanted, to, reason, { decision, drains: true, group: wanted.group.since });
+  }
+
+  /**
+   * The decision for the planned node, if it can take an agent with other needs. A plan names no registrant, so that of
+   * a remote agent is chosen again.
+   */
+  #decideFor(host: NodeId, agent: AgentRecord, wanted: AgentRecord): Decision | undefined {
+    const { placer } = this.#init;
+    placer.look();
+    const decision = placer.decide(agent, { wanted, isWhole: true });
+    return decision.ranked.some(({ node }) => node === host) ? instead(decision, host, 'as planned') : undefined;
+  }
+}

@@ -1,0 +1,346 @@
+import { type Move, type MoveCost, planRebalance, rebalanceRules } from '../../../strategies/planner/rebalance.ts';
+import { type Evenness, Scales } from '../../../strategies/planner/scales.ts';
+import { type Context, reportLocally } from '../../kernel/interface/context.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import type { RebalanceView } from '../model/rebalance.ts';
+import { candidatesFor, decide } from '../placement/placement.ts';
+import { plannerInputOf } from '../placement/planner-input.ts';
+import { planRegistrantMoves, registrantScales } from '../placement/registrant-balance.ts';
+import type { RegistrantPlacer } from '../placement/registrant-placer.ts';
+import { candidateOf } from '../registry/reservations.ts';
+import type { ClusterStability, LeaderObservations } from './cluster-stability.ts';
+import type { BarredFor } from './drain-progress.ts';
+import type { MigrationController } from './migration-controller.ts';
+import { betweenNodes, moveCostsOf, withBarred } from './move-costs.ts';
+
+const movesText = (count: number): string => `${count} ${count === 1 ? 'move' : 'moves'}`;
+
+/** Moves of one plan. The rest is planned again later, so that no plan takes the leader long. */
+const movesMax = 256;
+/** Moves at the same time, and of those to the same node, so that new nodes fill up gradually. */
+const atOnceMax = 16;
+export const intoNodeMax = 4;
+/** Moves at the same time together with those that are held up, which do not count towards the two limits above. */
+const openMax = 4 * atOnceMax;
+/** After a rebalance was stopped, the next plan waits for this share of `rebalanceCalmMs`. */
+const againShare = 0.1;
+
+interface Observations extends LeaderObservations {
+  barredFor: BarredFor;
+  /** Whether starts have failed on the node, so that it gets one agent at a time. */
+  isOnTrial(node: NodeId): boolean;
+  /** Whether the agent's move waits for something that may take minutes. */
+  isHeldUp(agent: AgentRecord): boolean;
+  registrants: Pick<RegistrantPlacer, 'isHealthy' | 'avoidedBy'>;
+}
+
+/** A move of a rebalance that has begun and not ended. */
+interface OpenMove {
+  to: string;
+  isHeldUp: boolean;
+}
+
+/** A plan that is being carried out. */
+interface RunningPlan {
+  waiting: Move[];
+  underWay: Move[];
+  readonly all: number;
+  /** Number of agents that arrived. */
+  done: number;
+}
+
+/**
+ * Rebalancer moves agents from full nodes to empty ones, and remote agents likewise between registrants, where that
+ * gains more than it costs. It runs periodically, soon after a node joined, and when an operator asks for it, but only while the leader has nothing else to do. Its own
+ * state may be lost: the next leader looks again, and the log says which agents have moved lately.
+ */
+export class Rebalancer {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #loads: LoadBoard;
+  readonly #migrations: MigrationController;
+  readonly #observations: Observations;
+  readonly #stability: ClusterStability;
+  #run: RunningPlan | undefined;
+  /** Whether the last plan moved agents or was stopped: then smaller differences are a reason for the next one. */
+  #isUnfinished = false;
+  /** Why the last plan moved nothing, if it moved nothing. */
+  #stays: string | undefined;
+  /** Log index up to which joins and operators' requests are handled; a new leader looks once in any case. */
+  #seenIndex = 0;
+  #ledSinceMs: number | undefined;
+  /** When to plan next without another reason. */
+  #dueMs = Number.POSITIVE_INFINITY;
+
+  constructor(
+    context: Context,
+    decisions: Decisions,
+    loads: LoadBoard,
+    migrations: MigrationController,
+    stability: ClusterStability,
+    observations: Observations,
+  ) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#loads = loads;
+    this.#migrations = migrations;
+    this.#observations = observations;
+    this.#stability = stability;
+  }
+
+  /** Plans or continues a rebalance; runs on the leader, after all other control loops. */
+  tick(): void {
+    this.#ledSinceMs ??= this.#context.nowMs;
+    if (this.#decisions.isPlanProposed() || (this.#run === undefined && !this.#isDue())) return;
+    const reason = this.#isSuspended ? 'an operator suspended it' : this.#whyWaits();
+    if (reason !== undefined) this.#stop(reason);
+    else if (this.#run === undefined) this.#plan();
+    else this.#goOn(this.#run);
+  }
+
+  get #everyMs(): number {
+    return this.#context.settings.rebalanceEveryMs || Number.POSITIVE_INFINITY;
+  }
+
+  get #isSuspended(): boolean {
+    return this.#decisions.state.rebalance?.suspended === true;
+  }
+
+  /** Whether an operator's request is not handled yet, and too new for an earlier leader to have done so long ago. */
+  get #isAsked(): boolean {
+    const { askedAt = 0 } = this.#decisions.state.rebalance ?? {};
+    return askedAt > this.#seenIndex && this.#stability.ageMs(askedAt) < this.#context.settings.rebalanceCoolDownMs;
+  }
+
+  #isDue(): boolean {
+    if (this.#isAsked || this.#context.nowMs >= this.#dueMs) return true;
+    return this.#everyMs < Number.POSITIVE_INFINITY && this.#stability.openedAt > this.#seenIndex;
+  }
+
+  #whyWaits(): string | undefined {
+    const { nowMs, settings } = this.#context;
+    const ledMs = nowMs - (this.#ledSinceMs ?? nowMs);
+    if (ledMs < settings.rebalanceCalmMs) return `this node has led for only ${Math.floor(ledMs / 1_000)} s`;
+    return this.#stability.reason(this.#observations);
+  }
+
+  #stop(reason: string): void {
+    if (this.#run === undefined) return;
+    const { done, all } = this.#run;
+    this.#run = undefined;
+    this.#isUnfinished = true;
+    this.#dueMs = this.#context.nowMs + againShare * this.#context.settings.rebalanceCalmMs;
+    const text = `rebalancing stops after ${done} of ${movesText(all)}: ${reason}`;
+    reportLocally(this.#context, 'rebalanceStopped', text, { done, all, reason });
+  }
+
+  #plan(): void {
+    const { state } = this.#decisions;
+    const startAt = this.#isUnfinished || this.#isAsked ? rebalanceRules.stopAt : rebalanceRules.startAt;
+    this.#isUnfinished = false;
+    this.#stays = undefined;
+    this.#seenIndex = state.index;
+    const flapping = this.#stability.flapping();
+    // A node that is left out for now gets its share as soon as it may have agents, not only after the full interval.
+    this.#dueMs = this.#context.nowMs + Math.min(this.#everyMs, ...flapping.values());
+    const moves = [...this.#movesBetweenNodes(startAt, flapping), ...this.#movesBetweenRegistrants(startAt)];
+    if (moves.length === 0) return;
+    const fullness = this.#scales.evenness();
+    const text = `rebalancing begins with ${movesText(moves.length)}: ${this.#fullText(fullness)}`;
+    reportLocally(this.#context, 'rebalanceBegun', text, { moves: moves.length, fullness });
+    this.#run = { waiting: moves, underWay: [], all: moves.length, done: 0 };
+    this.#goOn(this.#run);
+  }
+
+  #movesBetweenRegistrants(startAt: number): Move[] {
+    const { state } = this.#decisions;
+    const { registrants } = this.#observations;
+    const costs = () => withBarred(state, this.#costs(), (agent) => registrants.avoidedBy(agent));
+    return planRegistrantMoves(state, (id) => registrants.isHealthy(id), costs, {
+      ...rebalanceRules,
+      startAt,
+      movesMax,
+    });
+  }
+
+  #movesBetweenNodes(startAt: number, flapping: ReadonlyMap<NodeId, number>): Move[] {
+    const { state } = this.#decisions;
+    // Looking at the nodes is cheap; looking at all agents is not.
+    if (this.#scales.isWithin(startAt)) return [];
+    const isClosed = (node: NodeId): boolean => flapping.has(node) || this.#observations.isAvoided(node);
+    const planner = plannerInputOf(state, this.#loads, isClosed);
+    // An agent that is being moved counts only at its target, or others would leave its host in its place.
+    for (const { id, placement, migration } of state.agents.unsettled())
+      if (migration !== undefined && migration.target !== placement?.host) planner.release(id);
+    const { moves, stays } = planRebalance(planner, this.moveCosts(), { ...rebalanceRules, startAt, movesMax });
+    if (moves.length === 0) {
+      const [node] = flapping.keys();
+      const others = node && `${nameOf(state, node)} was down recently, and gets no agents yet; among the others `;
+      this.#stays = `${others ?? ''}${stays}`;
+    }
+    return moves;
+  }
+
+  #fullText(nodes: Evenness): string {
+    const { state } = this.#decisions;
+    const containers =
+      state.registrants.size === 0 ? '' : `, containers ${rangeOf(registrantScales(state).evenness())}`;
+    return `nodes are ${rangeOf(nodes)} full${containers}`;
+  }
+
+  /** Returns a function that says what it costs to move an agent to another node now, or why it stays. */
+  moveCosts(): (agent: string) => MoveCost {
+    const { state } = this.#decisions;
+    return withBarred(state, betweenNodes(state, this.#costs()), this.#observations.barredFor);
+  }
+
+  #costs(): (agent: string) => MoveCost {
+    const { rebalanceCoolDownMs } = this.#context.settings;
+    return moveCostsOf(this.#decisions.state, this.#stability, this.#migrations, rebalanceCoolDownMs);
+  }
+
+  /**
+   * Begins as many of the planned moves as may be under way, and ends the rebalance after the last one. Moves that
+   * are held up go on without it, so that the next plan does not wait for them.
+   */
+  #goOn(run: RunningPlan): void {
+    const { agents } = this.#decisions.state;
+    const ended = run.underWay.filter(({ agent }) => !this.#isMoving(agent));
+    run.done += ended.filter(({ agent, to }) => placeOf(agents.get(agent)) === to).length;
+    run.underWay = run.underWay.filter((move) => !ended.includes(move));
+    const open = this.#openMoves(run);
+    run.waiting = run.waiting.filter((move) => {
+      if (!this.#hasSlot(move.to, open)) return true;
+      this.#begin(move);
+      run.underWay.push(move);
+      open.push({ to: move.to, isHeldUp: false });
+      return false;
+    });
+    if (run.waiting.length === 0 && open.every(({ isHeldUp }) => isHeldUp)) this.#end(run);
+  }
+
+  /** The open moves of this plan and of earlier ones. */
+  #openMoves({ underWay }: RunningPlan): OpenMove[] {
+    const { agents } = this.#decisions.state;
+    const targets = new Map(underWay.map(({ agent, to }) => [agent, to]));
+    for (const { id, migration } of agents.unsettled())
+      if (migration?.rebalances) targets.set(id, migration.registrant ?? migration.target);
+    return [...targets].map(([id, to]) => {
+      const agent = agents.get(id);
+      return { to, isHeldUp: agent !== undefined && this.#observations.isHeldUp(agent) };
+    });
+  }
+
+  /** Whether one more move to a node or a registrant may begin. */
+  #hasSlot(place: string, open: readonly OpenMove[]): boolean {
+    if (open.length >= openMax) return false;
+    const going = open.filter(({ isHeldUp }) => !isHeldUp);
+    if (going.length >= Math.min(atOnceMax, this.#context.settings.drainMovesMax)) return false;
+    if (this.#observations.isOnTrial(place)) return !open.some(({ to }) => to === place);
+    return going.filter(({ to }) => to === place).length < intoNodeMax;
+  }
+
+  #end({ done, all, underWay: { length: heldUp } }: RunningPlan): void {
+    this.#run = undefined;
+    // Another plan finds what is left, or other agents in place of those whose move failed. When no agent arrived,
+    // further moves would fail as well.
+    this.#isUnfinished = done > 0;
+    if (done > 0) this.#dueMs = this.#context.nowMs;
+    const fullness = this.#scales.evenness();
+    const rest = heldUp === 0 ? '' : `, ${heldUp} still waiting`;
+    const text = `rebalancing ended with ${done} of ${movesText(all)}${rest}: ${this.#fullText(fullness)}`;
+    reportLocally(this.#context, 'rebalanceEnded', text, { done, failed: all - done - heldUp, all, fullness });
+  }
+
+  #isMoving(agent: string): boolean {
+    return this.#decisions.state.agents.get(agent)?.migration !== undefined || this.#migrations.isProposed(agent);
+  }
+
+  /** Begins a move, unless other decisions since the plan have left it without use, or its target is unfit now. */
+  #begin({ agent: id, from, to }: Move): void {
+    const { state } = this.#decisions;
+    const agent = state.agents.get(id);
+    const scales = agent?.remote === undefined ? this.#scales : registrantScales(state);
+    const here = scales.full(from);
+    const there = scales.full(to);
+    if (agent === undefined || placeOf(agent) !== from || !(here > there) || !this.#migrations.mayBegin(id)) return;
+    if (!this.#mayTake(to, agent)) return;
+    const name = (place: string): string => scales.candidate(place)?.name ?? place;
+    const reason = `${name(from)} is ${percent(here)} full, ${name(to)} ${percent(there)}`;
+    if (agent.remote !== undefined)
+      return void this.#migrations.toRegistrant(agent, { only: to }, reason, { rebalances: true });
+    const wanted = { ...agent, strategy: 'least_loaded' };
+    const decision = { ...decide(wanted, candidatesFor(state, this.#loads, wanted), 0), node: to };
+    this.#migrations.begin(agent, to, reason, { decision, rebalances: true });
+  }
+
+  #mayTake(place: string, agent: AgentRecord): boolean {
+    const { registrants, isAvoided, barredFor } = this.#observations;
+    if (agent.remote !== undefined) return registrants.isHealthy(place) && !registrants.avoidedBy(agent).has(place);
+    return !isAvoided(place) && !barredFor(agent).has(place);
+  }
+
+  /** The nodes by their reservations in the log. */
+  get #scales(): Scales {
+    const { state } = this.#decisions;
+    return new Scales(state.alive().map((member) => candidateOf(member, state.reservations.on(member.node))));
+  }
+
+  /** State of the rebalance, as this leader sees it. */
+  view(): RebalanceView {
+    const fullness = this.#scales.evenness();
+    const { all = 0, done = 0, waiting = [], underWay = [] } = this.#run ?? {};
+    const failed = all - done - waiting.length - underWay.length;
+    const moves = this.#run && { done, failed, all };
+    const viewOf = (phase: RebalanceView['phase'], text: string): RebalanceView => ({
+      phase,
+      text,
+      fullness,
+      moves,
+      ...this.#containersView(),
+    });
+    if (this.#isSuspended) return viewOf('suspended', 'suspended by an operator');
+    const reason = this.#whyWaits();
+    if (reason !== undefined) return viewOf('waiting', `waits: ${reason}`);
+    if (moves !== undefined)
+      return viewOf('moving', `${done} of ${movesText(all)} done${failed > 0 ? `, ${failed} failed` : ''}`);
+    if (this.#isAsked) return viewOf('due', 'begins at once');
+    return viewOf('idle', `${this.#fullText(fullness)}: ${this.#whyIdle()}`);
+  }
+
+  #containersView(): Pick<RebalanceView, 'containers'> {
+    const { state } = this.#decisions;
+    if (state.registrants.size === 0) return {};
+    const moves = this.#movesBetweenRegistrants(rebalanceRules.stopAt).map(({ agent, from, to }) => ({
+      agent,
+      from,
+      to,
+    }));
+    return { containers: { fullness: registrantScales(state).evenness(), moves } };
+  }
+
+  #whyIdle(): string {
+    const { startAt } = rebalanceRules;
+    if (this.#scales.isWithin(startAt) && this.#movesBetweenRegistrants(startAt).length === 0) return 'nothing to do';
+    if (this.#stays !== undefined) return this.#stays;
+    const leftMs = Math.max(0, this.#dueMs - this.#context.nowMs);
+    return leftMs === Number.POSITIVE_INFINITY
+      ? 'starts only on request'
+      : `checks again in ${Math.ceil(leftMs / 1_000)} s`;
+  }
+}
+
+/** The place whose fullness a rebalance of the agent changes: its registrant, or else its host. */
+const placeOf = (agent: AgentRecord | undefined): string | undefined =>
+  agent?.placement?.registrant ?? agent?.placement?.host;
+
+function percent(share: number): string {
+  const hundredths = 100 * share;
+  return `${hundredths < 10 ? Math.round(10 * hundredths) / 10 : Math.round(hundredths)} %`;
+}
+
+const rangeOf = ({ least, most }: Evenness): string => `${percent(least / 100)} to ${percent(most / 100)}`;

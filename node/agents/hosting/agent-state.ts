@@ -1,0 +1,193 @@
+import { mailboxEndBytesMax, type Settings } from '../../kernel/model/settings.ts';
+import { joined } from '../../lib/bytes.ts';
+import { decodeMailbox, emptyMailbox, encodeMailbox, firstVersion, type Mailbox } from '../model/mailbox.ts';
+import {
+  changeBetween,
+  fits,
+  type OwnChange,
+  type StateChange,
+  type StateUpdate,
+  type StepChanges,
+} from '../model/state-change.ts';
+import { StateBytes, type StatePart } from '../replication/state-bytes.ts';
+import { ChangeLog } from './change-log.ts';
+import { lengthOfChunks } from './state-chunks.ts';
+
+type AgentStateSettings = Pick<
+  Settings,
+  'statePartBytes' | 'stateChangesMax' | 'stateChangesBytesMax' | 'stateChunkBytes'
+>;
+
+/**
+ * The replicated state of an agent that runs here, with its latest changes. The agent's own checkpoint comes first, its
+ * mailbox follows. Holders keep both as one byte string, so that neither is ever stored without the other.
+ */
+export class AgentState {
+  readonly #settings: AgentStateSettings;
+  #all: StateBytes;
+  /** The length of the agent's own checkpoint, in bytes. */
+  #ownLength = 0;
+  #mailbox = emptyMailbox;
+  #mailboxBytes = encodeMailbox(emptyMailbox);
+  #version = firstVersion;
+  /** The agent's own state, converted by another version of the code, until a step records it. */
+  #convertedState: { own: Uint8Array; version: number } | undefined;
+  #log: ChangeLog;
+
+  constructor(settings: AgentStateSettings) {
+    this.#settings = settings;
+    this.#all = StateBytes.of(this.#mailboxBytes, settings.statePartBytes);
+    this.#log = this.#logSince(0);
+  }
+
+  /** The bytes that holders keep. */
+  get all(): StateBytes {
+    return this.#all;
+  }
+
+  /**
+   * The agent's own checkpoint as of now, as views of its parts. Later steps do not change what the function returns.
+   */
+  own(): () => Uint8Array[] {
+    const all = this.#all;
+    const length = this.#ownLength;
+    return () => [...all.views(0, length)];
+  }
+
+  get ownLength(): number {
+    return this.#ownLength;
+  }
+
+  get mailbox(): Mailbox {
+    return this.#mailbox;
+  }
+
+  /** The version of the code that wrote the agent's own state. */
+  get version(): number {
+    return this.#version;
+  }
+
+  /** The version that converted the state of another one, while no step has recorded the conversion. */
+  get convertedTo(): number | undefined {
+    return this.#convertedState?.version;
+  }
+
+  /**
+   * A version of the code starts from this state. `own`, after `chunks`, is the converted state; undefined if the code
+   * uses it unchanged.
+   */
+  startedAs(own: Uint8Array | undefined, version: number, chunks: readonly StatePart[] = []): void {
+    const whole = own && withChunks(chunks, own);
+    this.#convertedState = whole === undefined || version === this.#version ? undefined : { own: whole, version };
+  }
+
+  /** The changes by which the next step records the converted state. */
+  conversion(): Pick<StepChanges, 'own' | 'version'> {
+    if (this.#convertedState === undefined) return { own: undefined };
+    return { own: changeBetween(this.#ownBytes(), this.#convertedState.own), version: this.#convertedState.version };
+  }
+
+  /** Begins with the first state of a new agent, `own` after `chunks`, and the version of the code that made it. */
+  begin(own: Uint8Array, version = firstVersion, chunks: readonly StatePart[] = []): void {
+    this.#version = version;
+    this.#mailboxBytes = encodeMailbox(this.#mailbox, version);
+    const rest = StateBytes.of(joined([own, this.#mailboxBytes]), this.#settings.statePartBytes);
+    this.#ownLength = lengthOfChunks(chunks) + own.byteLength;
+    this.#all = rest.insert(0, chunks);
+    this.#log = this.#logSince(0);
+  }
+
+  /** Begins with a state from the holders, as that of step `sequence`. Throws when the bytes are no such state. */
+  takeOver(all: Uint8Array | StateBytes, sequence: number): void {
+    const state = all instanceof StateBytes ? all : StateBytes.of(all, this.#settings.statePartBytes);
+    // Only the end of the state, where the mailbox is, is copied: the state itself may be large.
+    const end = state.slice(Math.max(0, state.length - mailboxEndBytesMax), state.length);
+    const { length, mailbox, version } = decodeMailbox(end);
+    this.#version = version;
+    this.#ownLength = state.length - end.byteLength + length;
+    this.#mailbox = mailbox;
+    this.#mailboxBytes = end.slice(length);
+    this.#all = state;
+    this.#log = this.#logSince(sequence);
+  }
+
+  #logSince(sequence: number): ChangeLog {
+    const { stateChangesMax, stateChangesBytesMax } = this.#settings;
+    return new ChangeLog(sequence, { changesMax: stateChangesMax, bytesMax: stateChangesBytesMax });
+  }
+
+  /**
+   * Turns a runner's report, and the chunks that came before it, into a change of the agent's own state. `wrong`: the
+   * report belongs to another state. A refused task changes nothing.
+   */
+  changeIn(update: StateUpdate, ok: boolean, chunks: readonly StatePart[] = []): OwnChange | undefined | 'wrong' {
+    if (update instanceof Uint8Array) return ok ? changeBetween(this.#ownBytes(), update) : undefined;
+    if (this.#convertedState !== undefined)
+      return this.#changeOfConverted(this.#convertedState.own, update, ok, chunks);
+    if (update === undefined) return undefined;
+    if (!ok || !fits(update, this.#ownLength, Number.POSITIVE_INFINITY)) return 'wrong';
+    return chunks.length === 0 ? update : { ...update, chunks };
+  }
+
+  #changeOfConverted(
+    turned: Uint8Array,
+    update: StateChange | undefined,
+    ok: boolean,
+    chunks: readonly StatePart[],
+  ): StateChange | undefined | 'wrong' {
+    if (!ok) return update === undefined ? undefined : 'wrong';
+    if (update === undefined) return changeBetween(this.#ownBytes(), turned);
+    if (!fits(update, turned.byteLength, Number.POSITIVE_INFINITY)) return 'wrong';
+    const { offset, removed, inserted } = update;
+    const after = [turned.subarray(0, offset), withChunks(chunks, inserted), turned.subarray(offset + removed)];
+    return changeBetween(this.#ownBytes(), joined(after));
+  }
+
+  #ownBytes(): Uint8Array {
+    return this.#all.slice(0, this.#ownLength);
+  }
+
+  /** The length of the agent's own state after a change, in bytes. */
+  lengthAfter(change: OwnChange | undefined): number {
+    if (change === undefined) return this.#ownLength;
+    return this.#ownLength + lengthOfChunks(change.chunks) + change.inserted.byteLength - change.removed;
+  }
+
+  /** Applies one step: a change of the agent's own state, of its mailbox, of both, or of neither. */
+  apply(sequence: number, { own, mailbox, version = this.#version }: StepChanges): void {
+    if (own !== undefined) {
+      this.#ownLength = this.lengthAfter(own);
+      this.#splice(sequence, own);
+      this.#insertChunks(sequence, own);
+    }
+    if (mailbox === this.#mailbox && version === this.#version) return;
+    if (version !== this.#version) this.#convertedState = undefined;
+    this.#version = version;
+    const bytes = encodeMailbox(mailbox, version);
+    const moved = changeBetween(this.#mailboxBytes, bytes);
+    this.#mailbox = mailbox;
+    this.#mailboxBytes = bytes;
+    if (moved !== undefined) this.#splice(sequence, { ...moved, offset: this.#ownLength + moved.offset });
+  }
+
+  #splice(sequence: number, { offset, removed, inserted }: StateChange): void {
+    const change = { previousLength: this.#all.length, offset, removed, inserted };
+    this.#all = this.#all.splice(change);
+    this.#log.add(sequence, change);
+  }
+
+  /** Inserts the chunks of a change. A change this large is not logged: holders fetch the parts that they lack. */
+  #insertChunks(sequence: number, { offset, chunks }: OwnChange): void {
+    if (chunks === undefined) return;
+    this.#all = this.#all.insert(offset, chunks);
+    this.#log = this.#logSince(sequence);
+  }
+
+  /** The changes after a sequence; undefined when some of them are no longer kept. */
+  changesAfter(sequence: number): StateChange[] | undefined {
+    return this.#log.after(sequence);
+  }
+}
+
+const withChunks = (chunks: readonly StatePart[], rest: Uint8Array): Uint8Array =>
+  joined([...chunks.map(({ bytes }) => bytes), rest]);

@@ -1,0 +1,136 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
+import type { RemoteTarget } from '../../core/model/registrants/remote-spec.ts';
+import type { Quorum } from '../../kernel/model/quorum.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import type { AgentLoss } from '../model/agent-loss.ts';
+import type { Partition } from '../model/agent-spec.ts';
+import { instanceName, type StepName } from '../model/branch.ts';
+import { isLocalCode } from '../model/type-capability.ts';
+import type { RunnableCode, TypeCode } from '../model/version-change.ts';
+import { codeIn, runnableCodeOf, versionOf } from '../registry/type-version.ts';
+import { isLater } from '../registry/version-order.ts';
+import { all } from '../replication/replication.ts';
+import type { RecoveredState } from '../replication/state-recovery.ts';
+import { senderOf } from '../tasks/mail.ts';
+
+/** What the log assigns to a host: an agent, its code, its epoch and its holders. */
+export interface Assignment extends RunnableCode {
+  agent: string;
+  agentType: string;
+  partition?: Partition | undefined;
+  /** Log index of the agent's creation. */
+  created: number;
+  /** Log index of an operator's last decision to continue the agent without most of its holders. */
+  restoredAtIndex?: number | undefined;
+  /** The move between home and a site that brought the agent to this cluster. */
+  arrivedBy?: number | undefined;
+  epoch: number;
+  holders: NodeId[];
+  /** Holders of the last active epoch, which have to be sealed; undefined for a new agent. */
+  previousHolders: NodeId[] | undefined;
+  /** Holders that an operator gave up. If the others are lost as well, people decide about the state on these. */
+  givenUpHolders?: readonly NodeId[] | undefined;
+  /** The loss that an operator accepted, with the step from which the agent continued. */
+  loss?: AgentLoss | undefined;
+  /** How many previous holders to seal; when omitted, as many as intersect every majority. */
+  sealing?: Quorum | undefined;
+  /** A planned move starts the agent here: the previous instance ended while it was idle. */
+  planned: boolean;
+  /** Set when the instance runs a branch of the agent: `epoch` is its number, `holders` are its keepers. */
+  branch?: BranchAssignment | undefined;
+  /** The state from which a new branch begins. All others continue from what the previous holders have. */
+  from?: RecoveredState | undefined;
+  /** The version of the agent type that `source` belongs to; the first when omitted. */
+  version?: number | undefined;
+  /** The agent was upgraded, and the leader still watches whether the new version works. */
+  isWatched?: boolean;
+  /** The code of another version, if it is still kept. */
+  codeOf?(version: number): TypeCode | undefined;
+  /** Whether version `a` follows version `b`; by their numbers when omitted. */
+  isLater?(a: number, b: number): boolean;
+  /** Where a remote agent runs. */
+  target?: RemoteTarget | undefined;
+}
+
+export interface BranchAssignment {
+  id: string;
+  base: StepName;
+}
+
+/** What runs an agent, for an assignment; undefined while the log has no code for it. */
+export function workOf(state: ClusterState, agent: AgentRecord) {
+  const { id, type: agentType, created } = agent;
+  const type = state.types.get(agentType);
+  const version = versionOf(agent);
+  const code = type && runnableCodeOf(type, version);
+  if (code === undefined) return undefined;
+  return {
+    ...code,
+    agent: id,
+    agentType,
+    created,
+    version,
+    codeOf: (other: number) => codeIn(state, agentType, other),
+    isLater: (a: number, b: number) => isLater(state.types.get(agentType), a, b),
+    ...(agent.remote && { target: targetOf(state, agent) }),
+  };
+}
+
+function targetOf(state: ClusterState, { placement, remote }: AgentRecord): RemoteTarget | undefined {
+  const registrant = state.registrants.get(placement?.registrant ?? '');
+  if (registrant === undefined) return undefined;
+  const { id, name, url, protocol, capabilities, secret } = registrant;
+  return { registrant: { id, name, url, protocol, capabilities, secret }, config: remote?.config };
+}
+
+/** The name of the instance that carries out an assignment. */
+export const nameOf = ({ agent, branch }: Pick<Assignment, 'agent' | 'branch'>): string =>
+  instanceName({ agent, branch: branch?.id });
+
+/** What depends on whose history an instance continues: that of an agent, or that of a branch. */
+export interface HistoryRules {
+  /** How many of the holders must have a step before the step is durable. */
+  readonly quorum: Quorum;
+  /** Whether messages leave for other agents. Those of a branch's tasks are sent only after its reconciliation. */
+  readonly sendsMessages: boolean;
+  /** The name of the history in ids of messages. */
+  readonly sender: string;
+  /** How long results are kept. */
+  readonly resultsAgeMsMax: number;
+  /** Whether the agent's state may be larger than one message of its runner. */
+  readonly mayBeLarge: boolean;
+}
+
+export function rulesOf(assignment: Assignment): HistoryRules {
+  const { agent, branch, epoch, partition } = assignment;
+  // However long a partition lasts, it has to be known afterwards what both sides did. States of branches are sent in
+  // one message, so agents that continue without a majority have the smaller limit.
+  const isAutonomous = branch !== undefined || partition === 'autonomous';
+  const common = {
+    resultsAgeMsMax: isAutonomous ? Number.POSITIVE_INFINITY : limits.resultsAgeMsMax,
+    mayBeLarge: !isAutonomous && isLocalCode(assignment),
+  };
+  if (branch === undefined) return { ...common, quorum: majorityOf, sendsMessages: true, sender: senderOf(assignment) };
+  // No log says which keepers count, so every one of them must have each step. When the side of the partition splits
+  // again, each part of the branch has a name of its own, by its number.
+  const sender = senderOf({ ...assignment, agent: `${agent}:${branch.id}`, restoredAtIndex: epoch });
+  return { ...common, quorum: all, sendsMessages: false, sender };
+}
+
+const whatRuns = [
+  'agentType',
+  'source',
+  'interpreter',
+  'isolation',
+  'version',
+  'created',
+  'partition',
+  'restoredAtIndex',
+] as const;
+
+/** Whether the running code can continue under another assignment: only the epoch and the holders may differ. */
+export const isSameWork = (a: Assignment, b: Assignment): boolean =>
+  whatRuns.every((key) => a[key] === b[key]) &&
+  JSON.stringify([a.container, a.target]) === JSON.stringify([b.container, b.target]);

@@ -1,0 +1,207 @@
+import { windDown } from '../../core/model/flows/node-code.ts';
+import { type Context, reportLocally } from '../../kernel/interface/context.ts';
+import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import { type Migration, targetIsFull } from '../model/migration.ts';
+import type { Replication } from '../replication/replication.ts';
+import type { AgentTasks } from '../tasks/agent-tasks.ts';
+import type { AgentHistory } from './agent-history.ts';
+import type { InstanceEvents } from './instance-events.ts';
+import type { WindDown } from './wind-down.ts';
+
+export interface HandoverInit {
+  context: Context;
+  agent: string;
+  replication: Pick<Replication, 'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'isRefusedBy' | 'durableSequence'>;
+  history: Pick<AgentHistory, 'newest'>;
+  tasks: Pick<AgentTasks, 'activity' | 'view' | 'pump'>;
+  windDown: Pick<WindDown, 'want' | 'isWaiting'>;
+  /** Hears that the target is prepared, or why it cannot be. */
+  leader: Pick<InstanceEvents, 'prepared'>;
+}
+
+/** The first pause may begin when the target is at most this many steps behind: one message carries them. */
+const behindMax = 64;
+/** How often `behindMax` may double. */
+const doublingsMax = 8;
+/**
+ * After a pause that was too short, the next one may last this many times as long, up to `restMsMax`, which limits how
+ * long a client waits, ms.
+ */
+const longer = 4;
+const restMsMax = 8_000;
+
+/**
+ * Prepares a planned move on the agent's current host. The target receives the state as an additional replica that does
+ * not count towards the majority, while the agent keeps running. Once the target has the state and a runner with the
+ * agent's code, and a flow agent has finished its model calls (`WindDown`), the agent pauses: it takes no new task.
+ * When its last step is durable and on the target, the leader is
+ * told that it can switch over. The first pause lasts at most `handoverHoldMs`, counted from when the agent is idle. If
+ * the leader does not answer, or the target does not get the last steps in time, the agent resumes and the handover is
+ * tried again later.
+ *
+ * If the state changes faster than it can be copied, the target never catches up. So each time the target has made
+ * progress and is still too far behind, the distance at which a pause may begin doubles. Only a pause in which the last
+ * steps did not arrive makes the next one longer: the first is as short as possible, in case the connection is lost
+ * just then.
+ */
+export class Handover {
+  readonly #init: HandoverInit;
+  #migration: Migration | undefined;
+  #isThere = false;
+  /** The target's report for a move that this host's log does not have yet. The target would repeat it only after 500 ms. */
+  #early: { from: NodeId; report: MessageOf<'prepared'> } | undefined;
+  #holds = false;
+  #restsSinceMs: number | undefined;
+  #behindMax = behindMax;
+  /** The step that the target had when it was last too far behind. */
+  #laggingStep = -1;
+  #restMs = 0;
+  #notBeforeMs = 0;
+  /** The target must have this step before the next pause. */
+  #notBefore = 0;
+  #reportedMs = Number.NEGATIVE_INFINITY;
+
+  constructor(init: HandoverInit) {
+    this.#init = init;
+  }
+
+  /** The agent is paused: it must take no new task. */
+  get holds(): boolean {
+    return this.#holds;
+  }
+
+  get #isIdle(): boolean {
+    return this.#init.tasks.activity === 'idle';
+  }
+
+  /** Follows the log: a move has begun, has ended, or was replaced by another. */
+  follow(migration: Migration | undefined): void {
+    if (this.#migration?.since === migration?.since) return;
+    this.#migration = migration;
+    this.#isThere = false;
+    this.#behindMax = behindMax;
+    this.#laggingStep = -1;
+    this.#restMs = this.#init.context.settings.handoverHoldMs;
+    this.#notBeforeMs = 0;
+    this.#notBefore = 0;
+    const { replication } = this.#init;
+    replication.prepare(migration?.target);
+    replication.pump();
+    this.#goOn();
+    const early = this.#early;
+    this.#early = undefined;
+    if (early !== undefined) this.onPrepared(early.from, early.report);
+  }
+
+  /** The task that has to end before the agent can be switched over; undefined when the handover waits for no task. */
+  get waitsForTask(): string | undefined {
+    if (this.#migration !== undefined && !this.#holds && this.#init.windDown.isWaiting) return windDown.task;
+    return this.#holds && !this.#isIdle ? this.#init.tasks.view().running?.task : undefined;
+  }
+
+  /** How many bytes of the state the target has, of `bytes` in total; undefined when no move is under way. */
+  progress(): { copied: number; bytes: number; task: string | undefined } | undefined {
+    if (this.#migration === undefined) return undefined;
+    const bytes = this.#init.history.newest().state.length;
+    const { replication } = this.#init;
+    const { target } = this.#migration;
+    const copied = replication.ackedBy(target) >= 0 ? bytes : replication.copiedBy(target);
+    return { copied: Math.min(copied, bytes), bytes, task: this.waitsForTask };
+  }
+
+  /** The target reports that its runner for the agent is ready, or why it is not. */
+  onPrepared(from: NodeId, report: MessageOf<'prepared'>): void {
+    const { since, reason } = report;
+    const { target, since: mine } = this.#migration ?? {};
+    if (since > (mine ?? 0)) this.#early = { from, report };
+    if (from !== target || since !== mine) return;
+    if (reason === '') this.#isThere = true;
+    else this.#report(since, 0, reason);
+    this.look();
+  }
+
+  /** Checks whether the handover can continue. Called after every event that may allow it. */
+  look(): void {
+    if (this.#migration === undefined) return;
+    const { target, since } = this.#migration;
+    const { context, replication } = this.#init;
+    const { nowMs } = context;
+    const { sequence, state } = this.#init.history.newest();
+    // An agent that stays on this node waits for room: the failure of an upgrade would be blamed on the new version.
+    if (target !== context.self && replication.isRefusedBy(target))
+      return this.#reportIfDue(since, state.length, targetIsFull);
+    if (!this.#isThere) return;
+    const acked = replication.ackedBy(target);
+    if (acked < 0) return;
+    this.#init.windDown.want();
+    if (!this.#holds) {
+      if (this.#init.windDown.isWaiting) return;
+      if (nowMs < this.#notBeforeMs || acked < this.#notBefore) return;
+      if (sequence - acked > this.#behindMax) return this.#isTooFar(acked);
+      this.#holds = true;
+    }
+    if (!this.#isIdle) return;
+    this.#restsSinceMs ??= nowMs;
+    if (acked < sequence || replication.durableSequence() < sequence || this.#init.windDown.isWaiting) return;
+    this.#reportIfDue(since, state.length, '');
+  }
+
+  /** Doubles the distance at which a pause may begin, once each time that the target has made progress. */
+  #isTooFar(acked: number): void {
+    if (acked === this.#laggingStep) return;
+    this.#laggingStep = acked;
+    this.#behindMax = Math.min(2 * this.#behindMax, behindMax * 2 ** doublingsMax);
+  }
+
+  /** A new leader has not heard that the target is prepared. */
+  repeatReport(): void {
+    this.#reportedMs = Number.NEGATIVE_INFINITY;
+    this.look();
+  }
+
+  #reportIfDue(since: number, bytes: number, reason: string): void {
+    const { nowMs, settings } = this.#init.context;
+    if (nowMs - this.#reportedMs >= settings.retryIntervalMs) this.#report(since, bytes, reason);
+  }
+
+  #report(since: number, bytes: number, reason: string): void {
+    const { context, agent, leader } = this.#init;
+    this.#reportedMs = context.nowMs;
+    leader.prepared({ agent, since, bytes, reason });
+  }
+
+  tick(): void {
+    const { nowMs } = this.#init.context;
+    if (this.#restsSinceMs !== undefined && nowMs - this.#restsSinceMs >= this.#restMs) this.#putOff();
+    this.look();
+  }
+
+  /** Ends a pause that lasted too long. */
+  #putOff(): void {
+    const { context, agent, replication } = this.#init;
+    const { target = '' } = this.#migration ?? {};
+    const { sequence } = this.#init.history.newest();
+    const lacks = Math.max(0, sequence - replication.ackedBy(target));
+    const why = whyPutOff(lacks, replication.durableSequence() >= sequence);
+    const text = `${agent} stays on its host, because ${why}; the move is tried again`;
+    reportLocally(context, 'handoverPutOff', text, { agent, target, lacks });
+    this.#notBeforeMs = context.nowMs + context.settings.handoverHoldMs;
+    this.#notBefore = sequence;
+    if (lacks > 0) this.#restMs = Math.min(longer * this.#restMs, restMsMax);
+    this.#goOn();
+  }
+
+  #goOn(): void {
+    const held = this.#holds;
+    this.#holds = false;
+    this.#restsSinceMs = undefined;
+    this.#reportedMs = Number.NEGATIVE_INFINITY;
+    if (held) this.#init.tasks.pump();
+  }
+}
+
+/** `lacks`: the number of steps that the target does not have. */
+function whyPutOff(lacks: number, isDurable: boolean): string {
+  if (lacks > 0) return 'its target did not receive its last changes';
+  return isDurable ? 'the leader did not confirm the switch' : 'too few of its holders received its last changes';
+}

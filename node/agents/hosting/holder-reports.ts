@@ -1,0 +1,142 @@
+import type { Context } from '../../kernel/interface/context.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { HoldersOfAgent, MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { Instance } from './instance.ts';
+import type { InstanceEvents } from './instance-events.ts';
+
+const lookEveryMs = 1_000;
+/** An unchanged report is repeated after this time. */
+const repeatEveryMs = 15_000;
+const agentsPerReportMax = 1_024;
+/** With more members, a host whose agents do not change falls silent, so that the leader's work follows the changes. */
+const eagerMembersMax = 64;
+/** In such a cluster the pause between repetitions doubles, up to this time for each member. */
+const repeatMsPerMember = 1_000;
+/** There, a new leader gets all reports within this time for each member: each host needs a handshake for them. */
+const newLeaderMsPerMember = 50;
+
+interface LastReport {
+  what: string;
+  /** Number of times that the report was sent to this leader. */
+  count: number;
+  /** When the report is to be repeated, ms. */
+  dueMs: number;
+}
+
+/** The state of an agent's holders, as its instance knows it. */
+export function holdersOf({ assignment, recovery, replication, handover, stateSize }: Instance): HoldersOfAgent {
+  const { agent, epoch } = assignment;
+  if (recovery?.isUnderWay) return { agent, epoch, sequence: 0, sealing: true, holders: recovery.holderSteps() };
+  const sequence = Math.max(0, replication.durableSequence());
+  const movesAfter = handover.waitsForTask;
+  const { stateBytes } = replication;
+  const size = { stateBytes, ownBytes: stateSize.bytes, ownBytesMax: stateSize.bytesMax };
+  const report = { agent, epoch, sequence, sealing: false, holders: replication.holderSteps(), ...size };
+  return movesAfter === undefined ? report : { ...report, movesAfter };
+}
+
+interface Leader extends Pick<InstanceEvents, 'patience'> {
+  report(report: MessageOf<'holdersReport'>): void;
+}
+
+/**
+ * Reports to the leader which steps the holders of the agents on this node have. A report is sent every second. It has
+ * the agents whose holders changed, and each of the others every 15 s. Reports are numbered, so that the leader notices
+ * a lost one. In a cluster of more than 64 members, repetitions become rare and empty reports are left out.
+ */
+export class HolderReports {
+  readonly #context: Context;
+  readonly #instances: () => Iterable<Instance>;
+  readonly #leader: Leader;
+  readonly #members: ReadonlyMap<NodeId, unknown>;
+  readonly #lastReports = new Map<string, LastReport>();
+  /** Shifts the repetitions of this host against those of others, ms. */
+  #offsetMs: number | undefined;
+  #nextMs = 0;
+  #number = 0;
+
+  constructor(
+    context: Context,
+    instances: () => Iterable<Instance>,
+    leader: Leader,
+    members: ReadonlyMap<NodeId, unknown>,
+  ) {
+    this.#members = members;
+    this.#context = context;
+    this.#instances = instances;
+    this.#leader = leader;
+  }
+
+  get #isEager(): boolean {
+    return this.#members.size <= eagerMembersMax;
+  }
+
+  /** Reports everything again, since a new leader has none of it. */
+  onLeadershipChanged(): void {
+    const { nowMs, random } = this.#context;
+    const dueMs = this.#isEager ? nowMs : nowMs + random() * this.#members.size * newLeaderMsPerMember;
+    for (const last of this.#lastReports.values())
+      Object.assign(last, { count: 0, dueMs: Math.min(last.dueMs, dueMs) });
+    this.#nextMs = 0;
+    this.#number = 0;
+  }
+
+  /**
+   * Sends the next report at once. An epoch became active, and the user who deployed the agent is probably looking at
+   * it. A leader that is late gets no extra reports.
+   */
+  hurry(): void {
+    if (this.#leader.patience() === 1) this.#nextMs = 0;
+  }
+
+  #sendReport(agents: HoldersOfAgent[]): void {
+    this.#number += 1;
+    this.#leader.report({ agents, number: this.#number });
+  }
+
+  /** Pauses of different length end at the same moments, so that one message repeats the reports of many agents. */
+  #repeatAtMs(count: number): number {
+    const { nowMs, random } = this.#context;
+    if (this.#isEager) return nowMs + repeatEveryMs;
+    const doublingsMax = Math.floor(Math.log2((this.#members.size * repeatMsPerMember) / repeatEveryMs));
+    const pauseMs = repeatEveryMs * 2 ** Math.min(count - 1, doublingsMax);
+    this.#offsetMs ??= random() * limits.membersMax * repeatMsPerMember;
+    return nowMs + pauseMs - ((nowMs + this.#offsetMs) % pauseMs);
+  }
+
+  tick(): void {
+    const { nowMs } = this.#context;
+    if (nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + lookEveryMs * this.#leader.patience();
+    const there = new Set<string>();
+    let agents: HoldersOfAgent[] = [];
+    for (const instance of this.#instances()) {
+      const holders = holdersOf(instance);
+      there.add(holders.agent);
+      const what = essenceOf(holders);
+      const last = this.#lastReports.get(holders.agent);
+      if (last?.what === what && nowMs < last.dueMs) continue;
+      const count = last?.what === what ? last.count + 1 : 1;
+      this.#lastReports.set(holders.agent, { what, count, dueMs: this.#repeatAtMs(count) });
+      agents.push(holders);
+      if (agents.length < agentsPerReportMax) continue;
+      this.#sendReport(agents);
+      agents = [];
+    }
+    // A report is sent even without changes: it confirms the earlier ones.
+    if (agents.length > 0 || (there.size > 0 && this.#isEager)) this.#sendReport(agents);
+    for (const agent of this.#lastReports.keys()) if (!there.has(agent)) this.#lastReports.delete(agent);
+  }
+}
+
+/**
+ * The parts of a report whose change is worth a new one: the acknowledged step, the size, and which holders have the
+ * step.
+ */
+function essenceOf({ epoch, sequence, sealing, holders, movesAfter = '', ownBytes = 0 }: HoldersOfAgent): string {
+  const each = holders.map(({ node, known, keepsPace, isFull = false, ...step }) => {
+    const has = sealing ? `${step.epoch} ${step.sequence}` : step.sequence >= sequence;
+    return `${node} ${known} ${keepsPace} ${isFull} ${has}`;
+  });
+  return [epoch, sequence, sealing, movesAfter, ownBytes, ...each].join();
+}

@@ -1,0 +1,69 @@
+import { whyUnkept } from '../../core/model/flows/blob-references.ts';
+import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
+import { type Context, reportLocally } from '../../kernel/interface/context.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { StateSize } from '../model/holder-views.ts';
+
+/** Operators are warned once when a state reaches this share of its limit. */
+const largeShare = 0.75;
+/**
+ * The warning can occur again after the state has shrunk below this share, so a size that varies around `largeShare`
+ * causes one warning only.
+ */
+const smallShare = 0.6;
+
+/**
+ * The largest state, in bytes. `inPieces`: the agent's runner sends large states in chunks; otherwise a state has to
+ * fit in one line.
+ */
+export const stateBytesMaxOf = (inPieces: boolean): number =>
+  inPieces ? limits.stateBytesMax : limits.lineStateBytesMax;
+
+export const resultTooLarge = (bytes: number, bytesMax: number): string =>
+  `its result is ${bytes} bytes, at most ${bytesMax} are kept`;
+
+/**
+ * Why the outcome of a task cannot be stored; undefined when it can. `inPieces`: the agent's runner sends large states
+ * in chunks.
+ */
+export function whatIsTooLarge(
+  value: Uint8Array,
+  stateBytes: number,
+  inPieces = true,
+  resultBytesMax: number = limits.resultBytesMax,
+): string | undefined {
+  const stateBytesMax = stateBytesMaxOf(inPieces);
+  if (stateBytes > stateBytesMax) {
+    return `its state would be ${stateBytes} bytes, at most ${stateBytesMax} are kept`;
+  }
+  if (value.byteLength > resultBytesMax) return resultTooLarge(value.byteLength, resultBytesMax);
+  return whyUnkept(value);
+}
+
+/**
+ * Warns of a state that comes near its limit. A task that would exceed the limit is refused only after its code has
+ * run, and so after its effects on other systems. The warning leaves time to fix the agent before that.
+ */
+export class StateSizeWarning {
+  readonly #context: Context;
+  readonly #agent: string;
+  #hasWarned = false;
+
+  constructor(context: Context, agent: string) {
+    this.#context = context;
+    this.#agent = agent;
+  }
+
+  look({ bytes, bytesMax }: StateSize): void {
+    const share = bytes / bytesMax;
+    if (share < smallShare) this.#hasWarned = false;
+    // A shard of blobs is meant to be filled.
+    if (this.#hasWarned || share < largeShare || isOfBlobs(this.#agent)) return;
+    this.#hasWarned = true;
+    const agent = this.#agent;
+    const text =
+      `the state of ${agent} has ${bytes} of at most ${bytesMax} bytes (${Math.floor(share * 100)} %): ` +
+      'a task that would exceed the limit is refused, even if it has already changed outside systems';
+    reportLocally(this.#context, 'stateNearLimit', text, { agent, bytes, bytesMax });
+  }
+}

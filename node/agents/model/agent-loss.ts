@@ -1,0 +1,89 @@
+import type { NodeId } from '../../kernel/wire/message.ts';
+
+/** An accepted loss: an operator recovered an agent without a majority of its holders. */
+export interface AgentLoss {
+  /** Log index of the decision: it fences every epoch below it. */
+  readonly index: number;
+  /** Node whose checkpoint the agent was recovered from; `epoch` and `sequence` name the checkpoint's step. */
+  readonly from: NodeId;
+  readonly epoch: number;
+  readonly sequence: number;
+  /** Holders that were missing. */
+  readonly missing: readonly NodeId[];
+  /** All nodes whose replicas were given up, including those of earlier decisions that had no effect. */
+  readonly givenUp?: readonly NodeId[] | undefined;
+  /** Lower bound of the acknowledged steps that are lost; undefined when unknown. */
+  readonly lost: number | undefined;
+  /** Age of the knowledge about acknowledged steps when the agent's host was missed, ms; undefined when unknown. */
+  readonly knownAgeMs?: number | undefined;
+  /** Wall clock of the leader at the decision, ms since 1970: for people only. */
+  readonly atMs?: number | undefined;
+  /** The agent is not placed until every host of an earlier epoch must have stopped. */
+  readonly fenced?: boolean | undefined;
+}
+
+/** Whether a replica's step belongs to the history that an operator gave up. */
+export function isLeftover(loss: AgentLoss | undefined, kept: { epoch: number; sequence: number }): boolean {
+  // Steps of later epochs continue from the checkpoint that was chosen.
+  if (loss === undefined || kept.epoch > loss.index) return false;
+  return kept.epoch > loss.epoch || (kept.epoch === loss.epoch && kept.sequence > loss.sequence);
+}
+
+/**
+ * Log index of the last decision after which the agent may have continued from an older step than its last; undefined
+ * if there was none.
+ */
+export function restoredAtIndexOf(agent: {
+  loss?: AgentLoss | undefined;
+  wentOnAt?: number | undefined;
+}): number | undefined {
+  const index = Math.max(agent.loss?.index ?? 0, agent.wentOnAt ?? 0);
+  return index > 0 ? index : undefined;
+}
+
+/** Log command of an operator who accepts the loss of the steps that only missing holders have. */
+export interface AgentRecoverCommand {
+  kind: 'agentRecover';
+  agent: string;
+  /** The active epoch whose holders are missing: the command is void if another epoch became active. */
+  active: number;
+  from: NodeId;
+  epoch: number;
+  sequence: number;
+  missing: NodeId[];
+  lost: number | undefined;
+  knownAgeMs?: number | undefined;
+  /** Time for which no later step had been acknowledged when the agent's host was missed, ms. */
+  idleMs?: number | undefined;
+  /** Log index of the previous accepted loss, if there was one: the command is void if another one came meanwhile. */
+  after?: number | undefined;
+}
+
+/** Describes the lost steps for people. Steps that were not heard of in time may be lost as well. */
+export function lostText({
+  lost,
+  knownAgeMs,
+  idleMs,
+}: Pick<AgentRecoverCommand, 'lost' | 'knownAgeMs' | 'idleMs'>): string {
+  if (lost === undefined) return 'all steps acknowledged after that one are lost; their number is unknown';
+  const known = knownAgeMs === undefined ? 'and later steps may be lost as well' : `as known ${agoText(knownAgeMs)}`;
+  if (lost > 0) return `at least ${lost} acknowledged ${lost === 1 ? 'step is' : 'steps are'} lost, ${known}`;
+  const idle =
+    idleMs === undefined || idleMs < idleMsMin ? '' : `; the agent had been idle for ${secondsOf(idleMs)} s then`;
+  return `no acknowledged step is known to be lost, ${known}${idle}`;
+}
+
+const idleMsMin = 1_000;
+const secondsOf = (ms: number): string => (ms / 1_000).toFixed(1);
+
+/** Describes how old the knowledge about an agent was when its host was missed. */
+export const agoText = (ms: number): string => `${secondsOf(ms)} s before its host was missed`;
+
+/** Whether an operator accepted a loss after the agent was placed: the agent has to be placed again then. */
+export const isOvertaken = ({
+  placement,
+  loss,
+}: {
+  placement?: { epoch: number } | undefined;
+  loss?: AgentLoss | undefined;
+}): boolean => loss !== undefined && placement !== undefined && placement.epoch < loss.index;

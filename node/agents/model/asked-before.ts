@@ -1,0 +1,32 @@
+import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+
+/** A request with an id from its user, so that it takes effect once however often it is sent. */
+export interface NamedRequest {
+  request?: string | undefined;
+  /** Hash of the content. The first release had none: its requests are compared by name alone. */
+  contentHash?: number | undefined;
+}
+
+/** The agents that a request with an id created, and the hash of its content, if it had one. */
+export interface RememberedRequest {
+  agents: string[];
+  contentHash?: number | undefined;
+}
+
+/** Whether two requests with the same id have different contents. A request without a hash matches any content. */
+export const isOtherContent = (one: number | undefined, other: number | undefined): boolean =>
+  one !== undefined && other !== undefined && one !== other;
+
+/**
+ * Returns the earlier request with the same id, with an error if its content was different; undefined if there was
+ * none.
+ */
+export function askedBefore(
+  requests: ReadonlyMap<string, RememberedRequest>,
+  { request, contentHash }: NamedRequest,
+): (RememberedRequest & { error?: ConclaveError }) | undefined {
+  const known = request === undefined ? undefined : requests.get(request);
+  if (request === undefined || known === undefined) return undefined;
+  if (!isOtherContent(known.contentHash, contentHash)) return known;
+  return { agents: [], error: errors.idReused({ id: request, what: 'another request' }) };
+}

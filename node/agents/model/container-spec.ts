@@ -1,0 +1,136 @@
+import { isObject, isWhole } from '../../lib/plain-json.ts';
+
+/** Validated, complete options of the container that runs a type's agents. A container can request nothing else. */
+export interface ContainerSpec {
+  /** Reference of an image that the nodes' operators allow. */
+  image: string;
+  /** Replaces the command of the image. */
+  command?: string[];
+  memoryMb: number;
+  cpus: number;
+  /** Maximum number of processes and threads. */
+  pids: number;
+  env?: Record<string, string>;
+}
+
+/**
+ * Image reference as `docker run` accepts it: a name with its registry, a tag, a digest; short enough for the name of a
+ * capability.
+ */
+export const imagePattern = /^(?=.{1,118}$)[a-z0-9]+(?:(?:[./:]|_{1,2}|-+)[A-Za-z0-9]+)*(?:@sha256:[0-9a-f]{64})?$/;
+const wordsMax = 64;
+const commandLengthMax = 64 * 1024;
+const variablesMax = 32;
+const variableLengthMax = 1_024;
+const variablePattern = /^(?:LANG|LC_ALL|TZ|AGENT_[A-Z0-9_]{1,56})$/;
+/** Specs are stored in the log and shown to every user with access, so they must not contain secrets. */
+const secretPattern = /SECRET|TOKEN|PASSW|KEY|CREDENTIAL|AUTH/;
+
+function isCommand(value: unknown): boolean {
+  if (!Array.isArray(value) || value.length < 1 || value.length > wordsMax) return false;
+  const fits = (value as unknown[]).every((word) => typeof word === 'string' && !word.includes('\0'));
+  return fits && value[0] !== '' && value.join(' ').length <= commandLengthMax;
+}
+
+function whatIsWrongWithEnv(value: unknown): string | undefined {
+  if (!isObject(value) || Object.keys(value).length > variablesMax) return `names and values, at most ${variablesMax}`;
+  for (const [name, text] of Object.entries(value)) {
+    const called = JSON.stringify(name.slice(0, 64));
+    if (!variablePattern.test(name)) return `${called} is none of LANG, LC_ALL, TZ and AGENT_…`;
+    if (secretPattern.test(name)) return `${called} looks like a secret, and every API client can read a spec`;
+    const fits = typeof text === 'string' && text.length <= variableLengthMax && !text.includes('\0');
+    if (!fits) return `${called} is no text of at most ${variableLengthMax} characters`;
+  }
+  return undefined;
+}
+
+interface Field {
+  name: keyof ContainerSpec;
+  /** Default when the manifest omits the field. Fields without a default are required, unless they are optional. */
+  otherwise?: number;
+  optional?: true;
+  problem(value: unknown): string | undefined;
+}
+
+const unless = (isRight: (value: unknown) => boolean, rule: string) => (value: unknown) =>
+  isRight(value) ? undefined : rule;
+
+/** Fields by their names in a manifest, in the order that they have in a spec. */
+const fields: ReadonlyMap<string, Field> = new Map<string, Field>([
+  [
+    'image',
+    {
+      name: 'image',
+      problem: unless(
+        (value) => typeof value === 'string' && imagePattern.test(value),
+        'the reference of an image, at most 118 characters',
+      ),
+    },
+  ],
+  ['command', { name: 'command', optional: true, problem: unless(isCommand, '1 to 64 texts, 64 KiB together') }],
+  [
+    'memory_mb',
+    {
+      name: 'memoryMb',
+      otherwise: 256,
+      problem: unless((value) => isWhole(value, 16, 4_096), 'a whole number from 16 to 4096'),
+    },
+  ],
+  [
+    'cpus',
+    {
+      name: 'cpus',
+      otherwise: 1,
+      problem: unless((value) => typeof value === 'number' && value >= 0.05 && value <= 16, 'a number from 0.05 to 16'),
+    },
+  ],
+  [
+    'pids',
+    {
+      name: 'pids',
+      otherwise: 64,
+      problem: unless((value) => isWhole(value, 4, 512), 'a whole number from 4 to 512'),
+    },
+  ],
+  ['env', { name: 'env', optional: true, problem: whatIsWrongWithEnv }],
+]);
+
+/** Explains why an unknown field is refused, for users who expect other options of Docker. */
+const notGiven = 'no such field: a container gets nothing of its host';
+
+/**
+ * Validates a spec from another node, field by field. Returns the problem, or undefined when the spec is complete and
+ * valid.
+ */
+export function whatIsWrongWithContainer(spec: unknown): string | undefined {
+  if (!isObject(spec)) return 'an object with an image';
+  const known = new Set<string>([...fields.values()].map(({ name }) => name));
+  const unknown = Object.keys(spec).find((name) => !known.has(name));
+  if (unknown !== undefined) return `${unknown.slice(0, 64)}: ${notGiven}`;
+  for (const [outside, { name, optional, problem }] of fields) {
+    const value = spec[name];
+    if (value === undefined && optional) continue;
+    const wrong = problem(value);
+    if (wrong !== undefined) return `${outside}: ${wrong}`;
+  }
+  return undefined;
+}
+
+/** Reads the spec from the `container` field of a manifest. Returns a text with the wrong field when it is invalid. */
+export function readContainerSpec(manifest: unknown): ContainerSpec | string {
+  if (!isObject(manifest)) return 'an object with an image';
+  const unknown = Object.keys(manifest).find((name) => !fields.has(name));
+  if (unknown !== undefined) return `${unknown.slice(0, 64)}: ${notGiven}`;
+  const spec: Record<string, unknown> = {};
+  for (const [outside, { name, otherwise }] of fields) {
+    const value = Object.hasOwn(manifest, outside) ? manifest[outside] : otherwise;
+    if (value !== undefined) spec[name] = value;
+  }
+  const { env } = spec;
+  if (isObject(env)) spec['env'] = Object.fromEntries(Object.entries(env).sort(([a], [b]) => (a < b ? -1 : 1)));
+  return whatIsWrongWithContainer(spec) ?? (spec as unknown as ContainerSpec);
+}
+
+/** Whether two specs are equal: the fields of a spec always have the same order. */
+export const isSameContainer = (a: ContainerSpec | undefined, b: ContainerSpec | undefined): boolean =>
+  JSON.stringify(a) === JSON.stringify(b);

@@ -1,0 +1,90 @@
+import type { TraceContext } from '../../kernel/wire/message.ts';
+import { noBytes } from '../../lib/bytes.ts';
+import type { Mailbox } from './mailbox.ts';
+
+/** Change of a state's bytes by one step: at `offset`, `removed` bytes were replaced by `inserted`. */
+export interface StateChange {
+  /** Length of the state before the change. */
+  previousLength: number;
+  offset: number;
+  removed: number;
+  inserted: Uint8Array;
+}
+
+/**
+ * State after a task, as a runner reports it: the whole state, a change of the previous one, or undefined when it is
+ * the same.
+ */
+export type StateUpdate = Uint8Array | StateChange | undefined;
+
+/**
+ * Computes the smallest single change from `before` to `after`: it replaces the bytes between their common prefix and
+ * their common suffix. Undefined when both are equal.
+ */
+export function changeBetween(before: Uint8Array, after: Uint8Array): StateChange | undefined {
+  const shorter = Math.min(before.length, after.length);
+  const offset = commonPrefix(before, after, shorter);
+  if (offset === before.length && offset === after.length) return undefined;
+  const kept = commonSuffix(before, after, shorter - offset);
+  const removed = before.length - offset - kept;
+  // A copy, not a view: a view would keep the whole state in memory.
+  const inserted = after.length - offset - kept === 0 ? noBytes : after.slice(offset, after.length - kept);
+  return { previousLength: before.length, offset, removed, inserted };
+}
+
+/** Whether a change applies to a state of the given length and leaves a state of at most `lengthMax` bytes. */
+export function fits({ previousLength, offset, removed, inserted }: StateChange, length: number, lengthMax: number) {
+  if (previousLength !== length || !isCount(offset) || !isCount(removed)) return false;
+  return offset + removed <= length && length - removed + inserted.byteLength <= lengthMax;
+}
+
+const isCount = (n: number): boolean => Number.isSafeInteger(n) && n >= 0;
+
+/** Compares four bytes at a time where both arrays are aligned, since most of a large state is unchanged. */
+function commonPrefix(a: Uint8Array, b: Uint8Array, lengthMax: number): number {
+  let at = 0;
+  if (a.byteOffset % 4 === 0 && b.byteOffset % 4 === 0) {
+    const words = Math.floor(lengthMax / 4);
+    const wordsA = new Uint32Array(a.buffer, a.byteOffset, words);
+    const wordsB = new Uint32Array(b.buffer, b.byteOffset, words);
+    let word = 0;
+    while (word < words && wordsA[word] === wordsB[word]) word += 1;
+    at = word * 4;
+  }
+  while (at < lengthMax && a[at] === b[at]) at += 1;
+  return at;
+}
+
+function commonSuffix(a: Uint8Array, b: Uint8Array, lengthMax: number): number {
+  let kept = 0;
+  while (kept < lengthMax && a[a.length - 1 - kept] === b[b.length - 1 - kept]) kept += 1;
+  return kept;
+}
+
+/** One part of a state. Its bytes never change. */
+export interface StatePart {
+  readonly bytes: Uint8Array;
+  /** Hash of this part's bytes alone. */
+  readonly hash: number;
+  /** A second hash, made in another way. Parts with the same hash, digest and length are taken for the same bytes. */
+  readonly digest: number;
+  /** The factor by which the checksum of the bytes before this part is multiplied. */
+  readonly power: number;
+}
+
+/** A change of the state that the agent's own code keeps. */
+export interface OwnChange extends StateChange {
+  /** The bytes that the change inserts before `inserted`, if the runner sent them ahead. */
+  chunks?: readonly StatePart[];
+}
+
+/** Changes that one step makes to an agent's state. */
+export interface StepChanges {
+  /** Change of the state that the agent's own code keeps; undefined when it is the same. */
+  own: OwnChange | undefined;
+  mailbox: Mailbox;
+  /** Version of the code that wrote the agent's own state, if it changes with this step. */
+  version?: number | undefined;
+  /** Context for a message that the node itself adds in this step, if the task is traced. */
+  trace?: TraceContext | undefined;
+}

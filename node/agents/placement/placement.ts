@@ -1,0 +1,269 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
+import type { Candidate } from '../../../strategies/candidate.ts';
+import { needsEngine } from '../../../strategies/capability.ts';
+import { whyInfeasible } from '../../../strategies/feasibility.ts';
+import { mixOf } from '../../../strategies/mix.ts';
+import type { Ask } from '../../../strategies/planner/planner.ts';
+import { choose } from '../../../strategies/planner/ranking.ts';
+import { strategies, strategyHere } from '../../../strategies/registry.ts';
+import type { Decision } from '../../../strategies/strategy.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import { neighboursOf, type Ring } from '../../kernel/membership/ring.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import { needOf } from '../model/constraints.ts';
+import { candidateOf, withUsage } from '../registry/reservations.ts';
+import { couldBeFurtherApart, type Place, Places, placeOf, type Spread } from './spread.ts';
+
+/** The fields of an agent that a placement decision needs. An agent that is only considered has no placement yet. */
+export type AgentToPlace = Pick<AgentRecord, 'id' | 'type' | 'strategy' | 'capabilities' | 'holdersWanted'> &
+  Partial<Pick<AgentRecord, 'constraints' | 'placement' | 'active' | 'migration' | 'remote'>>;
+
+/** The nodes that have an agent's state, or so much of it that a start there copies little. */
+export function statesOf({ active, migration }: AgentToPlace): NodeId[] {
+  const holders = [...(active?.holders ?? [])];
+  // If the host dies now, the prepared target already has most of the state.
+  if (migration?.preparedBytes !== undefined) holders.push(migration.target);
+  return holders;
+}
+
+/** Members as candidates for a strategy, with their reservations in the log and their last reported load. */
+export function candidatesFor(
+  state: ClusterState,
+  loads: LoadBoard,
+  agent: AgentToPlace,
+  members = state.alive(),
+): Candidate[] {
+  const holders = statesOf(agent);
+  return members.map((member) => ({
+    ...candidateOf(member, state.reservations.on(member.node)),
+    ...loadOf(loads, member.node),
+    holdsState: holders.includes(member.node),
+  }));
+}
+
+/** The part of a candidate that comes from load gossip. */
+export const loadOf = (loads: LoadBoard, node: NodeId): Pick<Candidate, 'cpu' | 'measured' | 'engineDown'> => ({
+  cpu: loads.of(node)?.cpu ?? 0,
+  engineDown: loads.of(node)?.engineDown,
+  measured: { agents: loads.of(node)?.agents ?? 0, ageMs: loads.ageMs(node) },
+});
+
+/** Whether the agent runs in a container, and the container engine of the node, by default its host, does not answer. */
+export const lacksEngine = (
+  loads: LoadBoard,
+  { capabilities, placement }: Pick<AgentRecord, 'capabilities' | 'placement'>,
+  node = placement?.host,
+): boolean => loads.of(node ?? '')?.engineDown === true && needsEngine(capabilities);
+
+/** The request to the planner for a node of the agent. */
+export const askOf = (agent: AgentToPlace, turn: number): Ask => ({
+  agent: agent.id,
+  need: needOf(agent),
+  strategy: strategyHere(agent.strategy),
+  turn,
+  holders: statesOf(agent),
+});
+
+/** Chooses a host among the candidates. */
+export function decide(agent: AgentToPlace, candidates: Candidate[], turn: number, need = needOf(agent)): Decision {
+  const mix = mixOf(strategyHere(agent.strategy), strategies);
+  if (mix === undefined) throw new Error('there is no strategy at all');
+  return choose(mix, { ...need, agent: agent.id, turn }, candidates);
+}
+
+export const undecided = ({ strategy, placement }: AgentToPlace): Decision => ({
+  strategy,
+  node: placement?.host,
+  ranked: [],
+  rejected: [],
+});
+
+/** Whether a living node could take the agent if other agents left that node. */
+export const mayHaveRoom = (state: ClusterState, agent: AgentToPlace): boolean =>
+  state.alive().some((member) => {
+    const usage = state.reservations.on(member.node);
+    const { byType, agentIds } = usage;
+    const left = withUsage(candidateOf(member, usage), { agents: 0, used: {}, portsUsed: new Set(), byType, agentIds });
+    return whyInfeasible(left, needOf(agent)) === undefined;
+  });
+
+/**
+ * Shortens a decision for the log. Every node receives, stores and reports it, so a list of all nodes would make the cost
+ * of a placement grow with the square of their number.
+ */
+export function brief(decision: Decision): Decision {
+  const { containers } = decision;
+  return containers === undefined ? shortened(decision) : { ...shortened(decision), containers: shortened(containers) };
+}
+
+function shortened(decision: Decision): Decision {
+  const { ranked, rejected } = decision;
+  const most = limits.explainedMax;
+  const omitted = { ranked: Math.max(0, ranked.length - most), rejected: Math.max(0, rejected.length - most) };
+  if (omitted.ranked + omitted.rejected === 0) return decision;
+  const kept = ranked.slice(0, most);
+  const chosen = ranked.find(({ node }) => node === decision.node);
+  if (chosen !== undefined && !kept.includes(chosen)) kept.splice(-1, 1, chosen);
+  return { ...decision, ranked: kept, rejected: rejected.slice(0, most), omitted };
+}
+
+/** The same decision with another node than the best, and the reason for that node. */
+export function instead(decision: Decision, node: NodeId, reason: string): Decision {
+  if (node === decision.node) return decision;
+  const withReason = (why: string): string => (why === '' ? reason : `${reason}; ${why}`);
+  const ranked = decision.ranked.map((one) => (one.node === node ? { ...one, why: withReason(one.why) } : one));
+  return { ...decision, node, ranked };
+}
+
+/** Whether the agent's host is gone and no node can take the agent, so that it waits for one. */
+export const isStranded = (state: ClusterState, { placement, decision }: AgentRecord): boolean =>
+  placement !== undefined && decision !== undefined && decision.node === undefined && !state.stands(placement);
+
+/**
+ * Chooses the nodes that hold the agent's state: the host, then nodes on other sites, then nodes on other machines,
+ * then nodes that already have the state, then nodes that hold the fewest states. There are fewer than wanted in a
+ * smaller cluster. A draining node stays only if it already has the state and no node can replace it. The nodes in
+ * `unfit` have no room or no link to the host, and are chosen only when there are no others. Those in `silent` do not
+ * answer and do not become holders. They stay when there are no others, since the host may reach them. If the last
+ * placement never became active and the next one would need them as well, they are dropped as if they were dead.
+ * With `ring`, the host's neighbours are preferred, unless other nodes would cover more sites or machines.
+ */
+export function chooseHolders(
+  state: ClusterState,
+  agent: AgentToPlace,
+  host: NodeId,
+  stateCounts: StateCounts,
+  troubled: TroubledNodes = {},
+  ring?: HolderRing,
+): NodeId[] {
+  const before = [...(agent.placement?.holders ?? []), ...(agent.active?.holders ?? [])];
+  const answers = (node: NodeId): boolean => node === host || troubled.silent?.has(node) !== true;
+  const keeping = (nodes: readonly NodeId[]): NodeId[] => {
+    const choice = { host, wanted: agent.holdersWanted, before: new Set(nodes), stateCounts, ...troubled };
+    const near = ring && holdersNearby(state, choice, ring);
+    return near ?? holdersAmong(state, choice, state.members.keys());
+  };
+  const holders = keeping(before);
+  const isActive = agent.active?.epoch === agent.placement?.epoch;
+  if (isActive || holders.filter(answers).length >= majorityOf(holders.length)) return holders;
+  return keeping(before.filter(answers));
+}
+
+/** The number of agents whose state each node holds. */
+export type StateCounts = Pick<ReadonlyMap<NodeId, number>, 'get'>;
+
+interface TroubledNodes {
+  unfit?: ReadonlySet<NodeId>;
+  silent?: ReadonlySet<NodeId>;
+}
+
+/** The members of a large cluster that take replicas, and the number of sites and machines that they are on. */
+export interface HolderRing {
+  nodes: Ring;
+  spread: Spread;
+}
+
+interface HolderChoice extends TroubledNodes {
+  host: NodeId;
+  wanted: number;
+  /** The holders so far that may stay. */
+  before: ReadonlySet<NodeId>;
+  stateCounts: StateCounts;
+}
+
+/** Number of neighbours that are tried first: those to which the host is connected anyway, since it watches them. */
+const nearestCount = 4;
+
+/**
+ * Looks for holders among more and more neighbours of the host, so that a host needs few connections for all its agents
+ * and the choice costs the same in any cluster. Undefined when only all members together may have the best ones.
+ */
+function holdersNearby(state: ClusterState, choice: HolderChoice, ring: HolderRing): NodeId[] | undefined {
+  const { host, wanted, before, unfit, silent } = choice;
+  const isWell = (node: NodeId): boolean => node === host || !(unfit?.has(node) || silent?.has(node));
+  for (let count = nearestCount; count < ring.nodes.length; count *= 4) {
+    const holders = holdersAmong(state, choice, new Set([...before, ...neighboursOf(ring.nodes, host, count)]));
+    const isEnough = holders.filter((node) => node === host || !state.isDraining(node)).length >= wanted;
+    if (!isEnough || !holders.every(isWell)) continue;
+    if (!couldBeFurtherApart(new Places(state, holders).spread, ring.spread, wanted)) return holders;
+  }
+  return undefined;
+}
+
+function holdersAmong(state: ClusterState, choice: HolderChoice, nodes: Iterable<NodeId>): NodeId[] {
+  const { host, wanted, before, stateCounts, unfit, silent } = choice;
+  const holders = [host];
+  const rest: HolderCandidate[] = [];
+  for (const node of nodes) {
+    const member = state.members.get(node);
+    if (member?.membership !== 'alive' || node === host || member.drain !== undefined) continue;
+    const isKept = before.has(node);
+    const isSilent = silent?.has(node) === true;
+    if (isSilent && !isKept) continue;
+    const isLast = isSilent || unfit?.has(node) === true;
+    rest.push({ node, place: placeOf(member), isKept, isLast, states: stateCounts.get(node) ?? 0 });
+  }
+  const places = new Places(state, holders);
+  while (holders.length < wanted && rest.length > 0) {
+    const { node } = takeBestHolder(rest, places);
+    holders.push(node);
+    places.add(node);
+  }
+  const there = [...before].filter((node) => node !== host && state.isAlive(node) && state.isDraining(node));
+  return [...holders, ...there.slice(0, drainingKept(holders.length, there.length, wanted))];
+}
+
+interface HolderCandidate {
+  node: NodeId;
+  place: Place;
+  /** The node has the state already. */
+  isKept: boolean;
+  /** The node is chosen only when there is no other. */
+  isLast: boolean;
+  /** Number of states that the node holds. */
+  states: number;
+}
+
+const isPreferred = (a: HolderCandidate, b: HolderCandidate): boolean =>
+  (Number(b.isKept) - Number(a.isKept) || a.states - b.states || (a.node < b.node ? -1 : 1)) < 0;
+
+/** Removes the best candidate from a list that is not empty. A few of thousands are needed, so the list is not sorted. */
+function takeBestHolder(candidates: HolderCandidate[], places: Places): HolderCandidate {
+  let best = candidates[0] as HolderCandidate;
+  let bestDistance = Number.NEGATIVE_INFINITY;
+  for (const candidate of candidates) {
+    const distance = candidate.isLast ? -1 : places.distanceOf(candidate.place);
+    if (distance < bestDistance || (distance === bestDistance && !isPreferred(candidate, best))) continue;
+    best = candidate;
+    bestDistance = distance;
+  }
+  candidates.splice(candidates.indexOf(best), 1);
+  return best;
+}
+
+/**
+ * Whether a draining node waits for the agent's next placement: it is the host, or a holder that another node can
+ * replace.
+ */
+export function holdsUpDrain(state: ClusterState, agent: AgentToPlace, stateCounts: StateCounts): boolean {
+  const { host, holders = [] } = agent.placement ?? {};
+  const draining = holders.filter((node) => state.isDraining(node));
+  if (host === undefined || draining.length === 0) return false;
+  if (draining.includes(host)) return true;
+  const next = chooseHolders(state, agent, host, stateCounts);
+  return draining.some((node) => !next.includes(node));
+}
+
+/**
+ * How many of `there` draining holders stay beside `rest` others. They stay only while the others are a majority
+ * without them, and only where one more does not enlarge the majority. A state that would be left on a single node
+ * stays on three.
+ */
+export function drainingKept(rest: number, there: number, wanted: number): number {
+  const room = Math.max(0, Math.min(there, wanted - rest));
+  if (rest <= 1) return room >= 2 ? 2 : 0;
+  const kept = Math.min(room, rest - 1);
+  return (rest + kept) % 2 === 1 ? kept : Math.max(0, kept - 1);
+}

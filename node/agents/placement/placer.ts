@@ -1,0 +1,312 @@
+import type { Need } from '../../../strategies/need.ts';
+import { type Ask, Planner } from '../../../strategies/planner/planner.ts';
+import type { Choice } from '../../../strategies/planner/ranking.ts';
+import type { Decision } from '../../../strategies/strategy.ts';
+import { registrantNeedOf } from '../../core/model/registrants/remote-spec.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import { defaultSettings } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState, Member } from '../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import type { Load, NodeId } from '../../kernel/wire/message.ts';
+import type { Changes } from '../../lib/change-feed.ts';
+import { needOf } from '../model/constraints.ts';
+import { placesOf } from '../registry/reservations.ts';
+import { type AgentToPlace, askOf, decide, instead, lacksEngine, statesOf, undecided } from './placement.ts';
+import { profileSeen, release, reserve } from './planner-input.ts';
+import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
+
+/** The age of a load report counts in steps of this length, ms. Each step makes the planner take in the node again. */
+const ageStepMs = 15_000;
+const ageStepsMax = 8;
+
+/** A node as the planner last received it. */
+interface Shown {
+  profile: Member['profile'];
+  drains: boolean;
+  silent: boolean;
+  degraded: boolean;
+  load: Load | undefined;
+  ageSteps: number;
+}
+
+const shownFields = ['profile', 'drains', 'silent', 'degraded', 'load', 'ageSteps'] as const;
+
+/** The leader's observations of nodes that are not in the log. */
+export interface NodeDoubts {
+  /** Whether this leader does not hear a node at present. */
+  isSilent(node: NodeId): boolean;
+  /** Whether a node is to get no new agents. */
+  isDegraded(node: NodeId): boolean;
+  /** All living nodes of which one of both is true. */
+  nodes(): Iterable<NodeId>;
+}
+
+const noDoubts: NodeDoubts = { isSilent: () => false, isDegraded: () => false, nodes: () => [] };
+
+interface Asked {
+  /** Includes the placements that this leader has proposed, so that turns do not repeat. */
+  turn?: number;
+  /** Whether the decision lists each node, however many there are. */
+  isWhole?: boolean;
+  /** The agent with other needs than those that it was placed with. */
+  wanted?: AgentRecord;
+  /** Limits the registrants of a remote agent. */
+  wish?: RegistrantWish;
+}
+
+/**
+ * Placer finds nodes for agents, on the leader. It counts the reservations in the log, and the decisions of this leader
+ * that are still on their way there. An index finds the node, however many there are.
+ */
+export class Placer {
+  readonly #state: ClusterState;
+  readonly #loads: LoadBoard;
+  readonly #doubts: NodeDoubts;
+  readonly #ratedMax: number;
+  readonly #memberChanges: Changes;
+  readonly #loadChanges: Changes;
+  /** Nodes that may change with time alone: they are silent or degraded, or their load report still ages. */
+  readonly #unsteadyNodes = new Set<NodeId>();
+  readonly registrants: RegistrantPlacer;
+  readonly #planner = new Planner();
+  readonly #plannedNodes = new Map<NodeId, Shown>();
+  readonly #plannedAgents = new Map<string, AgentRecord>();
+  /** Needs that no node has room for, since the last `look`; in the second map, not even a degraded node. */
+  readonly #needsWithoutRoom = new Map<Need, Decision>();
+  readonly #needsWithoutAnyNode = new Map<Need, Decision>();
+  /** Agents whose host or target was decided and is not applied yet. */
+  readonly #expectedAgents = new Set<string>();
+
+  constructor(
+    state: ClusterState,
+    loads: LoadBoard,
+    doubts = noDoubts,
+    registrants = new RegistrantPlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
+    ratedMax = defaultSettings.ratedMax,
+  ) {
+    this.registrants = registrants;
+    this.#state = state;
+    this.#loads = loads;
+    this.#doubts = doubts;
+    this.#ratedMax = ratedMax;
+    this.#memberChanges = state.members.watch();
+    this.#loadChanges = loads.watch();
+  }
+
+  /** Takes in what has changed in the log and in the loads since the last call. */
+  look(): void {
+    this.#needsWithoutRoom.clear();
+    this.#needsWithoutAnyNode.clear();
+    const nodes = [...this.#memberChanges.take(this.#plannedNodes), ...this.#loadChanges.take(this.#plannedNodes)];
+    for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#doubts.nodes()])) this.#showNode(node);
+    const { agents } = this.#state;
+    const changed = agents.takeChanges(this);
+    for (const agent of changed === undefined ? agents.values() : agents.named(changed)) {
+      const known = this.#plannedAgents.get(agent.id);
+      if (known === agent) continue;
+      if (known !== undefined) release(this.#planner, known);
+      reserve(this.#planner, agent);
+      this.#plannedAgents.set(agent.id, agent);
+    }
+    for (const id of changed ?? this.#plannedAgents.keys()) {
+      const agent = this.#plannedAgents.get(id);
+      if (agent === undefined || agents.has(id)) continue;
+      release(this.#planner, agent);
+      this.#plannedAgents.delete(id);
+    }
+  }
+
+  /** The index as of now. Callers have to undo whatever they try out on it. */
+  get planner(): Planner {
+    this.look();
+    return this.#planner;
+  }
+
+  #showNode(node: NodeId): void {
+    const member = this.#state.members.get(node);
+    const before = this.#plannedNodes.get(node);
+    this.#unsteadyNodes.delete(node);
+    if (member?.membership !== 'alive') return before && this.#removeNode(node);
+    const { profile, drain } = member;
+    const ageSteps = Math.min(ageStepsMax, Math.floor(this.#loads.ageMs(node) / ageStepMs));
+    const now = {
+      profile,
+      drains: drain !== undefined,
+      silent: this.#doubts.isSilent(node),
+      degraded: this.#doubts.isDegraded(node),
+      load: this.#loads.of(node),
+      ageSteps,
+    };
+    if (now.silent || now.degraded || ageSteps < ageStepsMax) this.#unsteadyNodes.add(node);
+    if (before !== undefined && shownFields.every((field) => before[field] === now[field])) return;
+    this.#planner.setNode(profileSeen(member, this.#loads, now.silent, now.degraded));
+    this.#plannedNodes.set(node, now);
+    if (before !== undefined) return;
+    // The planner dropped the reservations on this node when the node was removed. `look` renews those that changed.
+    for (const agent of this.#state.agents.named(this.#state.reservations.on(node).agentIds))
+      if (this.#plannedAgents.get(agent.id) === agent) reserve(this.#planner, agent);
+  }
+
+  #removeNode(node: NodeId): void {
+    this.#planner.removeNode(node);
+    this.#plannedNodes.delete(node);
+  }
+
+  /** Decides where an agent is to go now. */
+  decide(
+    agent: AgentRecord,
+    {
+      turn = this.#state.placementCount,
+      isWhole = this.#planner.nodes <= this.#ratedMax,
+      wanted = agent,
+      wish,
+    }: Asked = {},
+  ): Decision {
+    const ask = askOf(wanted, turn);
+    release(this.#planner, agent);
+    const decision =
+      this.registrants.decide(wanted, { nodes: () => this.#planner.candidates(), turn, wish }) ??
+      (isWhole ? this.#planner.explain(ask) : this.#brief(ask));
+    reserve(this.#planner, agent);
+    return decision ?? undecided(agent);
+  }
+
+  /**
+   * Where an agent could go, whether it exists yet or not. Nodes that do not answer, are degraded or have no working
+   * container engine count as well, since that may have passed when the agent is placed.
+   */
+  preview(agent: AgentToPlace, wish?: RegistrantWish): Decision {
+    this.look();
+    release(this.#planner, agent);
+    const holders = statesOf(agent);
+    const candidates = this.#planner.candidates().map((candidate) => ({
+      ...candidate,
+      silent: false,
+      degraded: false,
+      engineDown: false,
+      holdsState: holders.includes(candidate.node),
+    }));
+    const turn = this.#state.placementCount;
+    const decision =
+      this.registrants.decide(agent, { nodes: () => candidates, turn, wish }) ?? decide(agent, candidates, turn);
+    reserve(this.#planner, agent);
+    return decision;
+  }
+
+  /**
+   * As `decide`, but an agent without a node shares the decision of an earlier agent with the same needs that found
+   * none, until the next `look`.
+   */
+  decideInTurn(agent: AgentRecord, turn: number, wanted = agent): Decision {
+    return this.#once(this.#needsWithoutRoom, wanted, () => this.decide(agent, { turn, wanted }));
+  }
+
+  #once(stranded: Map<Need, Decision>, agent: AgentRecord, decide: () => Decision): Decision {
+    const { placement } = agent;
+    const need = needToPlace(agent);
+    const isNowhere = placement?.lost !== undefined || !placesOf(agent).some((node) => this.#plannedNodes.has(node));
+    const known = isNowhere ? stranded.get(need) : undefined;
+    if (known !== undefined) return { ...known, strategy: agent.strategy };
+    const decision = decide();
+    if (isNowhere && decision.node === undefined) stranded.set(need, decision);
+    return decision;
+  }
+
+  /**
+   * As `decideInTurn`, but the degraded nodes that `isLast` names count as healthy: such a node is better than none.
+   */
+  decideAtWorst(agent: AgentRecord, turn: number, isLast: (node: NodeId) => boolean, wanted = agent): Decision {
+    return this.#once(this.#needsWithoutAnyNode, wanted, () => this.#decideAtWorst(agent, { turn, wanted }, isLast));
+  }
+
+  #decideAtWorst(agent: AgentRecord, asked: Asked, isLast: (node: NodeId) => boolean): Decision {
+    const slow = this.#state
+      .alive()
+      .filter(({ node }) => this.#plannedNodes.get(node)?.degraded === true && isLast(node));
+    const show = (degraded: boolean): void => {
+      for (const member of slow) {
+        const silent = this.#plannedNodes.get(member.node)?.silent === true;
+        this.#planner.setNode(profileSeen(member, this.#loads, silent, degraded));
+      }
+    };
+    show(false);
+    const decision = this.decide(agent, asked);
+    show(true);
+    return decision;
+  }
+
+  /**
+   * The same decision, or one for another node if the chosen node is barred: a target there would never be prepared.
+   * Undefined when all nodes are barred.
+   */
+  unlessBarred(
+    agent: AgentRecord,
+    decision: Decision,
+    barred: ReadonlySet<NodeId>,
+    wanted = agent,
+  ): Decision | undefined {
+    if (decision.node === undefined || !barred.has(decision.node)) return decision;
+    const other = this.decide(agent, { isWhole: true, wanted }).ranked.find(({ node }) => !barred.has(node));
+    return (
+      other && instead(decision, other.node, 'the others have no room for its state, or no connection to its host')
+    );
+  }
+
+  #brief(ask: Ask): Decision | undefined {
+    const choice = this.#planner.choose(ask);
+    return choice && decisionOf(choice, ask.strategy, (node) => nameOf(this.#state, node));
+  }
+
+  /** Reserves room on a node, and in the registrant of a remote agent, for an agent whose decision is not in the log yet. */
+  expect(agent: AgentRecord, node: NodeId, registrant?: string): void {
+    this.arrived(agent.id);
+    if (registrant !== undefined) this.registrants.expect(agent, node, registrant);
+    this.#expectedAgents.add(agent.id);
+    if (!placesOf(agent).includes(node)) this.#planner.reserve(`${agent.id}${expectedMark}`, node, needOf(agent));
+  }
+
+  /** Whether a node takes agents, as this leader sees it. */
+  isOpen(node: NodeId): boolean {
+    const { drains, silent, degraded } = this.#plannedNodes.get(node) ?? { drains: true };
+    return !(drains || silent || degraded);
+  }
+
+  lacksEngine(agent: AgentRecord, node: NodeId): boolean {
+    return lacksEngine(this.#loads, agent, node);
+  }
+
+  isExpected(agent: string): boolean {
+    return this.#expectedAgents.has(agent);
+  }
+
+  /** Ends that reservation: the log has the decision, or has refused it. */
+  arrived(agent: string): void {
+    this.registrants.arrived(agent);
+    if (this.#expectedAgents.delete(agent)) this.#planner.release(`${agent}${expectedMark}`);
+  }
+}
+
+/** What an agent requires of its node, or a remote agent of its registrant. Equal requirements share one object. */
+export const needToPlace = (agent: AgentRecord): Need =>
+  agent.remote === undefined ? needOf(agent) : registrantNeedOf(agent.type, agent.remote);
+
+/** Suffix for reservations of `expect`; no agent's name contains it. */
+const expectedMark = '?';
+
+function decisionOf(
+  { node, score, spreading = '', next, feasible, rejected }: Choice,
+  strategy: string,
+  nameOf: (node: NodeId) => string,
+): Decision {
+  const best = node === undefined ? [] : [{ node, score }, ...next];
+  const ranked = best.map((each, at) => ({ ...each, name: nameOf(each.node), why: at === 0 ? spreading : '' }));
+  const count = Object.values(rejected).reduce((sum, each) => sum + each, 0);
+  return {
+    strategy,
+    node,
+    ranked,
+    rejected: [],
+    rejections: rejected,
+    omitted: { ranked: feasible - ranked.length, rejected: count },
+  };
+}

@@ -1,0 +1,41 @@
+import type { TypeRoom } from '../../core/model/backup/restore.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { typesMaxOf } from '../../kernel/state/cluster-limits.ts';
+import type { Draft } from '../../kernel/state/command.ts';
+import { spareTypes } from '../registry/type-version.ts';
+
+type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
+
+/** The code that a command brings for a type. */
+interface Brought {
+  type: string;
+  source: string | undefined;
+}
+
+/** The type that a command names, with its code; undefined for a command that can define no type. */
+export function codeIn(draft: Draft): Brought | undefined {
+  const command = draft.kind === 'homeIntent' ? draft.intent.order : draft;
+  if (command.kind === 'agentsCreate' || command.kind === 'groupSet' || command.kind === 'deploy')
+    return { type: command.agentType, source: command.source };
+  if (command.kind !== 'agentsRestore' && command.kind !== 'moveArrive') return undefined;
+  return { type: command.code.type, source: command.code.source };
+}
+
+/** Whether the `wanted` types may exceed the limit, if all proposed commands bring their types and none replaces one. */
+export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
+  const proposed = [...log.proposedDrafts()].flatMap((draft) => codeIn(draft)?.type ?? []);
+  return new Set([...log.state.types.keys(), ...proposed, ...wanted]).size > typesMaxOf(log.state);
+}
+
+/**
+ * Whether a command that makes room is worth its entry. Which types go is
+ * decided when it is applied: the proposed commands before it may be refused, or be repetitions.
+ */
+export function needsRoom(log: Log, room: TypeRoom): boolean {
+  const { state } = log;
+  if (!mayLackRoom(log, room.wanted) || spareTypes(state, room).length === 0) return false;
+  // A proposed deployment may replace a wanted type that is unused, or whose use another proposal ends before it.
+  if ([...log.proposedDrafts()].length > 1) return true;
+  const unused = spareTypes(state, { wanted: [] });
+  return room.wanted.some((type) => !state.types.has(type) || unused.includes(type));
+}

@@ -1,0 +1,46 @@
+import { errors } from '../../kernel/model/errors.ts';
+import { type Applied, accepted } from '../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import { nameOf } from '../../kernel/state/member-name.ts';
+import { type AgentLoss, type AgentRecoverCommand, isOvertaken, lostText } from '../model/agent-loss.ts';
+
+/**
+ * Applies an operator's decision to let an agent go on without a majority of its holders. Deterministic, like `apply`.
+ */
+export function applyAcceptLoss(
+  state: ClusterState,
+  command: AgentRecoverCommand & { readonly atMs: number },
+  index: number,
+): Applied {
+  const { agent: id, active: epochThen, from, epoch, sequence, missing, lost, knownAgeMs, atMs } = command;
+  const agent = state.agents.get(id);
+  if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+  const { active } = agent;
+  if (active?.epoch !== epochThen) return { ok: false, error: errors.agentNotStuck({ agent: id }) };
+  if (agent.loss?.index !== command.after) return { ok: false, error: errors.agentNotStuck({ agent: id }) };
+  if (!state.isAlive(from))
+    return {
+      ok: false,
+      error: errors.checkpointChanged({ agent: id, now: `none at ${nameOf(state, from)}, which is gone` }),
+    };
+  const known = knownAgeMs !== undefined && { knownAgeMs };
+  const before = agent.loss !== undefined && agent.loss.index > active.epoch ? (agent.loss.givenUp ?? []) : [];
+  const givenUp = [...new Set([...before, ...active.holders])].filter((node) => node !== from);
+  const loss: AgentLoss = { index, from, epoch, sequence, missing, givenUp, lost, ...known, atMs, fenced: true };
+  state.changeAgent(agent, { active: { ...active, holders: [from] }, loss });
+  const names = missing.map((node) => nameOf(state, node)).join(', ');
+  const text =
+    `an operator continued ${id} without its holders ${names}, from step ${sequence} of epoch ${epoch} at ${nameOf(state, from)}; ` +
+    lostText(command);
+  return accepted('agentRecovered', text, { agent: id, from, epoch, sequence, missing, lost, ...known }, [id]);
+}
+
+/**
+ * Why a command is refused that ignores an operator's later decision to let the agent go on without a majority of its
+ * holders; undefined when the command may take effect. `loss`: log index of the operator's decision that the command
+ * follows.
+ */
+export function whyOvertaken(agent: AgentRecord, loss?: number): string | undefined {
+  if (!isOvertaken(agent) || agent.loss?.index === loss) return undefined;
+  return 'an operator has decided about the agent in the meantime';
+}

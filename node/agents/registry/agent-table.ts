@@ -1,0 +1,265 @@
+import type { NodeId } from '../../kernel/wire/message.ts';
+import { isOvertaken } from '../model/agent-loss.ts';
+import type { AgentRecord, Placement } from './agent-record.ts';
+
+/** The order in which agents were created: one command creates `a-9` before `a-10`. */
+const byAge = (a: AgentRecord, b: AgentRecord): number =>
+  a.created - b.created || a.id.length - b.id.length || (a.id < b.id ? -1 : 1);
+
+/** Whether the record shows that the agent waits for a node, is not active in its latest epoch, or moves. */
+const isUnsettled = (agent: AgentRecord): boolean =>
+  agent.placement === undefined ||
+  agent.active?.epoch !== agent.placement.epoch ||
+  agent.migration !== undefined ||
+  isOvertaken(agent);
+
+const none: readonly never[] = [];
+const noIds: ReadonlySet<string> = new Set();
+const optional = <K>(key: K | undefined): readonly K[] => (key === undefined ? none : [key]);
+
+/** After the recovery of a cluster that lost its majority, a host may be missing among the holders. */
+const nodesOf = (placement: Placement | undefined): readonly NodeId[] =>
+  placement === undefined ? none : [placement.host, ...placement.holders];
+
+/** Data that follows the records of agents. */
+export interface Derived {
+  update(id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void;
+}
+
+/** The ids of agents by keys of their records. An agent keeps its place under a key for as long as it has that key. */
+class Index<K> implements Derived {
+  readonly #keysOf: (agent: AgentRecord) => readonly K[];
+  readonly #ids = new Map<K, Set<string>>();
+
+  constructor(keysOf: (agent: AgentRecord) => readonly K[]) {
+    this.#keysOf = keysOf;
+  }
+
+  of(key: K): ReadonlySet<string> {
+    return this.#ids.get(key) ?? noIds;
+  }
+
+  update(id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
+    const keys = after === undefined ? none : this.#keysOf(after);
+    for (const key of before === undefined ? none : this.#keysOf(before)) {
+      const ids = this.#ids.get(key);
+      if ((keys as readonly K[]).includes(key) || ids === undefined) continue;
+      ids.delete(id);
+      if (ids.size === 0) this.#ids.delete(key);
+    }
+    for (const key of keys) {
+      const ids = this.#ids.get(key);
+      if (ids === undefined) this.#ids.set(key, new Set([id]));
+      else ids.add(id);
+    }
+  }
+}
+
+/** The number of agents by keys of their records. */
+class Counts<K> implements Derived {
+  readonly #keysOf: (agent: AgentRecord) => readonly K[];
+  readonly byKey = new Map<K, number>();
+
+  constructor(keysOf: (agent: AgentRecord) => readonly K[]) {
+    this.#keysOf = keysOf;
+  }
+
+  update(_id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
+    if (before !== undefined) for (const key of this.#keysOf(before)) this.#add(key, -1);
+    if (after !== undefined) for (const key of this.#keysOf(after)) this.#add(key, 1);
+  }
+
+  #add(key: K, change: 1 | -1): void {
+    const count = (this.byKey.get(key) ?? 0) + change;
+    if (count === 0) this.byKey.delete(key);
+    else this.byKey.set(key, count);
+  }
+}
+
+/** Changed ids that are kept beyond the number of agents, since deleted agents count as well. */
+const changesSpare = 1_024;
+
+/**
+ * The agents of the cluster by id, oldest first, with indexes that follow every change. They let the leader find the
+ * agents that concern it without going through all. The indexes are derived from the records, and not in snapshots.
+ */
+export class AgentTable extends Map<string, AgentRecord> {
+  readonly #unsettled = new Index((agent) => (isUnsettled(agent) ? [true] : none));
+  readonly #autonomous = new Index(({ partition }) => (partition === 'autonomous' ? [true] : none));
+  readonly #byType = new Index(({ type }) => [type]);
+  readonly #byGroup = new Index(({ group }) => optional(group?.name));
+  readonly #byTopic = new Index(({ topics }) => topics ?? none);
+  readonly #byNode = new Index(({ placement, active }) => [...nodesOf(placement), ...nodesOf(active)]);
+  readonly #hosted = new Counts(({ placement, gaveWay }) => (gaveWay === undefined ? optional(placement?.host) : none));
+  readonly #running = new Counts(({ placement, active }) =>
+    active?.epoch === placement?.epoch ? optional(active?.host) : none,
+  );
+  readonly #held = new Counts(({ placement }) => placement?.holders ?? none);
+  readonly #declared = new Counts(({ group }) => optional(group?.since));
+  readonly #derived: Derived[] = [
+    this.#unsettled,
+    this.#autonomous,
+    this.#byType,
+    this.#byGroup,
+    this.#byTopic,
+    this.#byNode,
+    this.#hosted,
+    this.#running,
+    this.#held,
+    this.#declared,
+  ];
+  readonly #views = new Map<new () => Derived, Derived>();
+  /** For each reader of `takeChanges`, the ids that changed since its last call. */
+  readonly #changedIds = new Map<object, Set<string>>();
+  /** The result of `unsettled`, which several loops of a pass ask for; undefined after a change. */
+  #unsettledInOrder: readonly AgentRecord[] | undefined;
+
+  // biome-ignore lint/complexity/noUselessConstructor: Map's own would call `set` before the indexes exist.
+  constructor() {
+    super();
+  }
+
+  override set(id: string, agent: AgentRecord): this {
+    const before = this.get(id);
+    super.set(id, agent);
+    this.#update(id, before, agent);
+    return this;
+  }
+
+  override delete(id: string): boolean {
+    const before = this.get(id);
+    if (!super.delete(id)) return false;
+    this.#update(id, before, undefined);
+    return true;
+  }
+
+  override clear(): void {
+    for (const id of this.keys()) this.delete(id);
+  }
+
+  #update(id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void {
+    this.#unsettledInOrder = undefined;
+    for (const derived of this.#derived) derived.update(id, before, after);
+    for (const [reader, ids] of this.#changedIds) if (ids.add(id).size > this.size + changesSpare) this.forget(reader);
+  }
+
+  /**
+   * The ids of the agents that were created, changed or deleted since `reader` last asked. Undefined when any agent may
+   * have changed: at the first call, after `forget`, and in a table that came with a snapshot.
+   */
+  takeChanges(reader: object): ReadonlySet<string> | undefined {
+    const ids = this.#changedIds.get(reader);
+    if (ids?.size === 0) return noIds;
+    this.#changedIds.set(reader, new Set());
+    return ids;
+  }
+
+  /** Records no changes for a reader until its next `takeChanges`. */
+  forget(reader: object): void {
+    this.#changedIds.delete(reader);
+  }
+
+  /** Forgets all readers, so that the table keeps none alive that is no longer in use. */
+  forgetReaders(): void {
+    this.#changedIds.clear();
+  }
+
+  /** The table's instance of a class. The first call tells it of all present agents; then it follows every change. */
+  view<View extends Derived>(kind: new () => View): View {
+    const known = this.#views.get(kind);
+    if (known !== undefined) return known as View;
+    const view = new kind();
+    for (const [id, agent] of this) view.update(id, undefined, agent);
+    this.#views.set(kind, view);
+    this.#derived.push(view);
+    return view;
+  }
+
+  /** An empty table with the same kinds of views, which so are built while it is filled. */
+  emptyCopy(): AgentTable {
+    const table = new AgentTable();
+    for (const kind of this.#views.keys()) table.view(kind);
+    return table;
+  }
+
+  /** The existing agents among these ids, each once, oldest first. */
+  named(...ids: Iterable<string>[]): AgentRecord[] {
+    const found = new Set<AgentRecord>();
+    for (const some of ids) {
+      for (const id of some) {
+        const agent = this.get(id);
+        if (agent !== undefined) found.add(agent);
+      }
+    }
+    return [...found].sort(byAge);
+  }
+
+  /** An agent keeps its type, group and partition policy for life, so these indexes have the oldest agent first. */
+  #records(ids: ReadonlySet<string>): AgentRecord[] {
+    return [...ids].map((id) => this.get(id) as AgentRecord);
+  }
+
+  /** Agents that wait for a node, are not active in their latest epoch, or move; oldest first. */
+  unsettled(): readonly AgentRecord[] {
+    this.#unsettledInOrder ??= this.named(this.#unsettled.of(true));
+    return this.#unsettledInOrder;
+  }
+
+  /** Agents with the partition policy `autonomous`, oldest first. */
+  autonomous(): AgentRecord[] {
+    return this.#records(this.#autonomous.of(true));
+  }
+
+  hasType(type: string): boolean {
+    return this.#byType.of(type).size > 0;
+  }
+
+  /** The agents of a type, oldest first. */
+  ofType(type: string): AgentRecord[] {
+    return this.#records(this.#byType.of(type));
+  }
+
+  /** The agents of a group, oldest first. */
+  ofGroup(group: string): AgentRecord[] {
+    return this.#records(this.#byGroup.of(group));
+  }
+
+  /** The subscribers of a topic, oldest first. */
+  ofTopic(topic: string): AgentRecord[] {
+    return this.named(this.#byTopic.of(topic));
+  }
+
+  countOfGroup(group: string): number {
+    return this.#byGroup.of(group).size;
+  }
+
+  /** Number of agents that have the needs that their group declared at this log index. */
+  countDeclaredAt(since: number): number {
+    return this.#declared.byKey.get(since) ?? 0;
+  }
+
+  /** Ids of the agents of which a node is the host or a holder, in the latest or the last active epoch. */
+  idsOn(node: NodeId): ReadonlySet<string> {
+    return this.#byNode.of(node);
+  }
+
+  /** The agents of `idsOn` for several nodes, oldest first. */
+  on(nodes: readonly NodeId[]): AgentRecord[] {
+    return this.named(...nodes.map((node) => this.idsOn(node)));
+  }
+
+  /** Number of agents placed on each node. */
+  get countsByHost(): ReadonlyMap<NodeId, number> {
+    return this.#hosted.byKey;
+  }
+
+  /** Number of agents whose state each node holds. */
+  get countsByHolder(): ReadonlyMap<NodeId, number> {
+    return this.#held.byKey;
+  }
+
+  /** Whether an agent is active on this node in its latest epoch. */
+  runsAny(node: NodeId): boolean {
+    return this.#running.byKey.has(node);
+  }
+}

@@ -1,0 +1,22 @@
+import { errors } from '../../kernel/model/errors.ts';
+import { type Applied, accepted } from '../../kernel/state/applied.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+
+/** Replaces the topics to which an agent subscribes, from this log index on. */
+export interface TopicsCommand {
+  kind: 'agentTopics';
+  agent: string;
+  topics: string[];
+}
+
+/** Applies the command. Deterministic, like `apply`. */
+export const topicsAppliers = {
+  agentTopics(state: ClusterState, { agent: id, topics: wanted }: TopicsCommand): Applied {
+    const agent = state.agents.get(id);
+    if (agent === undefined) return { ok: false, error: errors.agentUnknown({ agent: id }) };
+    const topics = [...new Set(wanted)];
+    state.changeAgent(agent, { topics });
+    const text = topics.length === 0 ? `${id} no longer has topics` : `${id} has the topics ${topics.join(', ')}`;
+    return accepted('topicsChanged', text, { agent: id, topics }, [id]);
+  },
+};

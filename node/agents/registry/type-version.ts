@@ -1,0 +1,147 @@
+import type { TypeRoom } from '../../core/model/backup/restore.ts';
+import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
+import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
+import { firstVersion } from '../model/mailbox.ts';
+import { isSameCode, isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
+import type { RunnableCode, TypeCode, TypeVersion } from '../model/version-change.ts';
+import { withKeptOrder } from './version-order.ts';
+
+/** The version of a type or an agent; records leave out the first one. */
+export const versionOf = ({ version = firstVersion }: { version?: number | undefined }): number => version;
+
+/** The code of a version of a type; undefined when it is not kept any more. */
+export function codeOf(type: TypeRecord, version: number): TypeCode | undefined {
+  return version === versionOf(type) ? type : type.others?.find((other) => other.version === version);
+}
+
+/** The code of a version of a type, as a runner starts it; undefined when the version is not kept any more. */
+export function runnableCodeOf(type: TypeRecord, version: number): RunnableCode | undefined {
+  const code = codeOf(type, version);
+  return code && { source: code.source, ...runtimeOf(code), isolation: type.isolation };
+}
+
+/** The code of a version of the type with that name; undefined when the type or the version is not kept any more. */
+export function codeIn(state: ClusterState, name: string, version: number): TypeCode | undefined {
+  const type = state.types.get(name);
+  return type && codeOf(type, version);
+}
+
+/** Whether a type has dropped the code of a version that it had in the record `before`, or that it got since. */
+export function hasDroppedCode(type: TypeRecord, before: TypeRecord | undefined): boolean {
+  const lastOf = (record: TypeRecord): number => record.lastVersion ?? versionOf(record);
+  const had = before === undefined ? [] : [before, ...(before.others ?? [])].map(versionOf);
+  const from = before === undefined ? firstVersion : lastOf(before) + 1;
+  const kept = [type, ...(type.others ?? [])].map(versionOf);
+  const keptSince = kept.filter((version) => version >= from).length;
+  return had.some((version) => !kept.includes(version)) || keptSince <= lastOf(type) - from;
+}
+
+/** The version of a type that has the same code; undefined if there is none. */
+export function versionWith(type: TypeRecord, isSame: (code: TypeCode) => boolean): number | undefined {
+  if (isSame(type)) return versionOf(type);
+  return type.others?.find(isSame)?.version;
+}
+
+/** A type, and the number of one of its versions. */
+export interface TypeWithCode {
+  type: TypeRecord;
+  version: number;
+}
+
+/** The type with one more version, which has the next number and is not the present one. */
+function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
+  const type = pruned(state, known);
+  if (!hasRoom(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
+  const version = (type.lastVersion ?? versionOf(type)) + 1;
+  return { type: { ...type, lastVersion: version, others: [...(type.others ?? []), { version, ...code }] }, version };
+}
+
+/** The type with a version that has this code: the one that it keeps, or else an added one. */
+export function withCode(state: ClusterState, type: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
+  const version = versionWith(type, (other) => isSameCode(other, code));
+  return version === undefined ? withAdded(state, type, code) : { type, version };
+}
+
+/** The capabilities that an agent requires of its node once it runs a version of its type. */
+export function capabilitiesAt(
+  type: TypeRecord,
+  agent: Pick<AgentRecord, 'version' | 'capabilities'>,
+  version: number,
+): string[] {
+  const before = codeOf(type, versionOf(agent));
+  const after = codeOf(type, version);
+  if (before === undefined || after === undefined || isSameRuntime(before, after)) return agent.capabilities;
+  const own = neededCapabilities([], before);
+  return neededCapabilities(
+    agent.capabilities.filter((capability) => !own.includes(capability)),
+    after,
+  );
+}
+
+/** Makes another version the present one, and drops the versions that are no longer needed. */
+export function withPresent(state: ClusterState, type: TypeRecord, version: number, previous?: number): TypeRecord {
+  const code = codeOf(type, version);
+  if (code === undefined) return type;
+  const all: TypeVersion[] = [
+    ...(type.others ?? []),
+    { version: versionOf(type), source: type.source, ...runtimeOf(type) },
+  ];
+  const { interpreter: _interpreter, container: _container, ...rest } = type;
+  const next = {
+    ...rest,
+    source: code.source,
+    ...runtimeOf(code),
+    version,
+    ...(previous !== undefined && { previous }),
+  };
+  return pruned(state, { ...next, others: all.filter((other) => other.version !== version) });
+}
+
+/**
+ * The type without the versions that are no longer needed. Kept are those that an agent runs or may need for its state,
+ * the one before the present one, and those of a rollout.
+ */
+export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
+  const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to, ...state.sites.versionsAway(type.type)]);
+  for (const agent of state.agents.ofType(type.type)) {
+    needed.add(versionOf(agent));
+    needed.add(agent.writtenBy);
+    // Agents that failed in different rollouts must not use up the versions of their type once they answer again.
+    if (agent.active?.epoch !== agent.placement?.epoch) needed.add(agent.firstWrittenBy);
+    if (agent.upgrade !== undefined) needed.add(agent.upgrade.from);
+  }
+  const others = type.others?.filter(({ version }) => needed.has(version) && version !== versionOf(type));
+  const { others: _, ...rest } = type;
+  return withKeptOrder(others === undefined || others.length === 0 ? rest : { ...rest, others });
+}
+
+/**
+ * Why a type cannot have this source: a journal of flows and the state of an ordinary agent mean nothing to each other's
+ * code.
+ */
+export function whyNotKind(known: TypeRecord, source = ''): string | undefined {
+  const [has, gets] = [nodeCodeOf(known.source), nodeCodeOf(source)];
+  if (has === gets) return undefined;
+  return `the type ${known.type} has ${has ?? 'ordinary agents'}; use another type for ${gets ?? 'ordinary agents'}`;
+}
+
+/** Whether the type may have one more version. */
+export const hasRoom = (type: TypeRecord): boolean => (type.others?.length ?? 0) + 1 < limits.versionsOfTypeMax;
+
+/** The type that was defined first among those that no agent, group or rollout uses. */
+export const oldestUnused = (state: ClusterState): string | undefined => unusedTypes(state)[0];
+
+/** The types that no agent, group or rollout uses, in the order in which they were defined. */
+function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
+  const declared = new Set([...groups.values()].map(({ agentType }) => agentType));
+  const isUsed = (type: string): boolean =>
+    agents.hasType(type) || declared.has(type) || sites.versionsAway(type).length > 0;
+  const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
+  return unused.sort((a, b) => a.defined - b.defined).map(({ type }) => type);
+}
+
+/** The unused types that may be evicted for the wanted ones, oldest first. */
+export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom): string[] =>
+  unusedTypes(state).filter((type) => !wanted.includes(type) && (isOfHome !== true || state.home.types.has(type)));

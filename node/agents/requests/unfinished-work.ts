@@ -1,0 +1,72 @@
+import { isInbox } from '../../core/hub/inbox-name.ts';
+import type { InboxState } from '../../core/hub/inbox-state.ts';
+import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
+import type { Queries } from '../../core/requests/flows/queries.ts';
+import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../kernel/model/errors.ts';
+import { joined } from '../../lib/bytes.ts';
+import { noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
+import { fromBytes } from '../../lib/text.ts';
+import type { Hosting } from '../hosting/hosting.ts';
+import type { Instance } from '../hosting/instance.ts';
+import { type FlowWork, forksIn, unfinishedQuery } from '../model/deletion.ts';
+
+interface HostParts {
+  hosting: Pick<Hosting, 'get'>;
+  queries: Pick<Queries, 'ask'>;
+  decisions: Pick<Decisions, 'state' | 'mayLead'>;
+}
+
+type Asked = OperationOf<'unfinishedWork'>;
+
+/**
+ * Reports at an agent's host what a deletion would destroy. The answer is a linearizable read, so a host that was
+ * replaced gives none. With `closedBy`, only a closed instance answers, after its drain.
+ */
+export function reportWork(at: HostParts, request: string, asked: Asked, done: Done<'unfinishedWork'>): void {
+  const { agent, closedBy } = asked;
+  const { state } = at.decisions;
+  if (state.agents.get(agent)?.active === undefined && at.decisions.mayLead())
+    return done({ ok: true, result: noWork });
+  const instance = at.hosting.get(agent);
+  const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+  const mayReport = (): boolean =>
+    instance?.isCurrent === true && (closedBy === undefined || instance.closure.isInForce(closedBy));
+  if (instance?.isCurrent !== true) return refuse();
+  const report = (): void => {
+    if (!mayReport()) return refuse();
+    // Counted first: a task that ends during the read may turn into a message or a run that the read does not see.
+    const tasks = instance.closure.tasksLeft + instance.closure.deadLetters;
+    const letters = instance.mailbox.letters.length;
+    readOwnWork(at, request, asked, instance, (own) => {
+      if (own === undefined) return refuse();
+      const messages = Math.max(letters, instance.mailbox.letters.length) + (own.messages ?? 0);
+      const forks = forksIn(state.agents.get(agent)?.branches);
+      done({ ok: true, result: { ...noWork, ...own, tasks, messages, forks } });
+    });
+  };
+  if (closedBy === undefined) report();
+  else instance.closure.whenDrained(closedBy, asked.ttlMs, report);
+}
+
+/** The work in the state of a flow agent or an inbox. Only the code of another agent knows what its state means. */
+function readOwnWork(
+  { queries }: HostParts,
+  request: string,
+  { agent, ttlMs }: Asked,
+  instance: Instance,
+  done: (own: Partial<UnfinishedWork> | undefined) => void,
+): void {
+  if (nodeCodeOf(instance.assignment.source) === 'flows') {
+    const query = { type: 'query', agent, question: JSON.stringify(unfinishedQuery), ttlMs } as const;
+    return queries.ask(request, query, (answer) =>
+      done(answer.ok ? (JSON.parse(fromBytes(answer.result)) as FlowWork) : undefined),
+    );
+  }
+  const began = instance.read((read) => {
+    if (read === undefined || !isInbox(agent)) return done(read && {});
+    done({ messages: (JSON.parse(fromBytes(joined(read.state()))) as InboxState).waiting.length });
+  });
+  if (!began) done(undefined);
+}

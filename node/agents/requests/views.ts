@@ -1,0 +1,391 @@
+import { isOrphan } from '../../core/hub/inbox-name.ts';
+import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
+import { isJoined } from '../../core/model/sites/site.ts';
+import { homeLine, moveFields } from '../../core/requests/sites/site-agent-views.ts';
+import { registrantName } from '../../core/state-machine/remote-placement.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type {
+  AgentsAsked,
+  AgentView,
+  CountsView,
+  ExplanationView,
+  LeaderView,
+  LoadView,
+  NodeView,
+  Outcome,
+  Page,
+  StatusView,
+} from '../../kernel/interface/operation.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
+import { programOf } from '../../kernel/membership/cluster-version.ts';
+import type { Detector } from '../../kernel/membership/detector.ts';
+import type { ExitReasons } from '../../kernel/membership/exit-reasons.ts';
+import type { LoadBoard } from '../../kernel/membership/load-board.ts';
+import type { VoterChanges } from '../../kernel/membership/voter-changes.ts';
+import type { DrainView } from '../../kernel/model/drain.ts';
+import { refusal } from '../../kernel/model/errors.ts';
+import { nodeKey, nodesInOrder, pageOf } from '../../kernel/rpc/page.ts';
+import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
+import { offerOf } from '../../kernel/state/offer.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import type { Autonomy } from '../branches/autonomy.ts';
+import type { Manager } from '../controllers/manager.ts';
+import { whyUnsettled } from '../controllers/settling.ts';
+import type { Hosting } from '../hosting/hosting.ts';
+import type { Migration, MigrationView } from '../model/migration.ts';
+import type { PlanAsked } from '../model/plan.ts';
+import type { RebalanceView } from '../model/rebalance.ts';
+import type { TypeView } from '../model/rollout.ts';
+import { engineDownText, explanationOf, whyOnHost } from '../placement/explanation.ts';
+import { lacksEngine } from '../placement/placement.ts';
+import { countWaitingForRoom } from '../placement/room-wait.ts';
+import { isActive, isPending } from '../registry/agent-silence.ts';
+import { whyClusterPaused, whyPaused } from '../registry/pauses.ts';
+import { priorityOf } from '../registry/priority.ts';
+import { versionOf } from '../registry/type-version.ts';
+import { AgentCensus } from './agent-census.ts';
+import { AgentOrder } from './agent-order.ts';
+import { typeView, typeViews } from './type-views.ts';
+
+/** How much of an agent's state its host has copied to the target of a move. */
+export type Handed = ReturnType<Hosting['handedOver']>;
+
+/** The parts of the node that the views read. */
+interface ViewSources {
+  context: Pick<Context, 'self'>;
+  decisions: Decisions;
+  detector: Detector;
+  loads: LoadBoard;
+  manager: Manager;
+  hosting: Pick<Hosting, 'handedOver' | 'holdersOf'>;
+  autonomy: Pick<Autonomy, 'view'>;
+  exits: Pick<ExitReasons, 'of'>;
+}
+
+/** The views for users, made from the cluster state and from what this node observes. */
+export class Views {
+  readonly #self: NodeId;
+  readonly #decisions: Decisions;
+  readonly #detector: Detector;
+  readonly #loads: LoadBoard;
+  readonly #manager: Manager;
+  /** The agents that run on this node. */
+  readonly #hosting: ViewSources['hosting'];
+  /** The view of this node's side of a partition, while the node hears no majority. */
+  readonly #autonomy: ViewSources['autonomy'];
+  /** Why a node's process ended, as far as this node knows. */
+  readonly #exits: ViewSources['exits'];
+  /** Begins with the first scrape, so a node that nobody scrapes does not pay for it. */
+  #census: AgentCensus | undefined;
+
+  constructor({ context, decisions, detector, loads, manager, hosting, autonomy, exits }: ViewSources) {
+    this.#self = context.self;
+    this.#hosting = hosting;
+    this.#autonomy = autonomy;
+    this.#exits = exits;
+    this.#manager = manager;
+    this.#decisions = decisions;
+    this.#detector = detector;
+    this.#loads = loads;
+    // The order follows the agents from now on: sorting a million for the first page would stall the node for seconds.
+    decisions.state.agents.view(AgentOrder);
+  }
+
+  status(cluster: string): StatusView {
+    return { ...this.#summary(cluster), agents: this.agents(), autonomy: this.#autonomy.view() };
+  }
+
+  counts(cluster: string, wallMs: number): CountsView {
+    const { state, raft, counter } = this.#decisions;
+    this.#census ??= new AgentCensus(state);
+    return {
+      ...this.#summary(cluster),
+      agents: this.#census.byStatus((agent) => {
+        const status = statusOfAgent(state, agent);
+        return status === 'active' ? (this.#withoutEngine(agent)?.status ?? status) : status;
+      }),
+      replicasMissing: this.#census.missingReplicas(),
+      waitingForRoom: countWaitingForRoom(state),
+      registrants: state.registrants.countByState(),
+      log: counter.counts(raft),
+      sites: [...state.sites.values()].filter(isJoined).map(({ name, link, pending, status }) => ({
+        name,
+        isConnected: link !== undefined,
+        pending: pending.length,
+        agents: status?.agents.length ?? 0,
+      })),
+      backup: state.backups && {
+        ageMs: Math.max(0, wallMs - state.backups.wholeMs),
+        hasFailed: state.backups.failure !== undefined,
+      },
+    };
+  }
+
+  #summary(cluster: string): Omit<StatusView, 'agents' | 'autonomy'> {
+    const home = homeLine(this.#decisions);
+    const paused = whyClusterPaused(this.#decisions.state);
+    return {
+      cluster,
+      mode: this.#decisions.hearsQuorum() ? 'quorum' : 'autonomous',
+      self: this.#self,
+      leader: this.leader(),
+      nodes: this.nodes(),
+      index: this.#decisions.state.index,
+      ...(home !== undefined && { home }),
+      ...(paused !== undefined && { paused }),
+      logVersion: this.#decisions.state.logVersion,
+    };
+  }
+
+  /** Makes a what-if plan from the leader's view of the cluster. */
+  plan(asked: PlanAsked): Outcome<'plan'> {
+    try {
+      return { ok: true, result: this.#manager.term.plans.make(asked) };
+    } catch (error) {
+      return refusal(error);
+    }
+  }
+
+  leader(): LeaderView | undefined {
+    const id = this.#decisions.leader;
+    if (id === '') return undefined;
+    const profile = this.#decisions.state.members.get(id)?.profile;
+    return { id, name: profile?.name ?? '', admin: profile?.admin ?? '', term: this.#decisions.raft.term };
+  }
+
+  whyUnsettled(node: NodeId): string | undefined {
+    return whyUnsettled(this.#decisions.state, this.#manager.term.holders, node);
+  }
+
+  rebalance(): RebalanceView {
+    return this.#manager.term.rebalancer.view();
+  }
+
+  nodes(page: Page = {}): NodeView[] {
+    const placed = this.#decisions.state.agents.countsByHost;
+    const { voters } = this.#decisions.raft.configuration();
+    const whyNot = this.#manager.term.voters.whyNot();
+    const members = pageOf(
+      this.#decisions.state.members.values(),
+      ({ node, profile }) => nodeKey({ id: node, name: profile.name }),
+      page,
+      nodesInOrder,
+    );
+    const drains = this.#manager.term.drains.progress(
+      members.filter(({ drain }) => drain !== undefined).map(({ node }) => node),
+    );
+    return members.map((member) =>
+      this.#node(member, placed.get(member.node) ?? 0, voters, whyNot, drains.get(member.node)),
+    );
+  }
+
+  #node(
+    member: Member,
+    agents: number,
+    voters: readonly NodeId[],
+    whyNot: ReturnType<VoterChanges['whyNot']>,
+    drain: DrainView | undefined,
+  ): NodeView {
+    const { node, profile, membership } = member;
+    const reachable = node === this.#self || (membership === 'alive' && !this.#detector.isSuspect(node));
+    return {
+      id: node,
+      name: profile.name,
+      admin: profile.admin,
+      plainApi: profile.plainApi,
+      confinement: profile.confinement,
+      apiFingerprint: this.#decisions.state.admissions.removals.has(node) ? undefined : profile.apiFingerprint,
+      program: programOf(member),
+      addresses: profile.addresses,
+      site: profile.site,
+      machine: profile.machine ?? '',
+      capabilities: profile.capabilities,
+      membership,
+      reachable,
+      status: statusOf(membership, reachable, drain !== undefined),
+      voter: voters.includes(node),
+      voterReason: voters.includes(node) ? this.#whyVoter(node) : whyNot?.(node),
+      leader: node === this.#decisions.leader,
+      agents,
+      agentsMax: profile.agentsMax,
+      ...offerOf(profile),
+      reserved: this.#decisions.state.reservations.on(node).used,
+      drain,
+      load: this.#load(node),
+      health: this.#manager.term.health.view(node),
+      exit: this.#exits.of(node),
+      removed: this.#decisions.state.admissions.removals.has(node),
+    };
+  }
+
+  #whyVoter(node: NodeId): string | undefined {
+    const voter = this.#decisions.state.voters.get(node);
+    if (voter === undefined || voter.reason === '') return undefined;
+    return voter.reason === 'founder' ? 'founder' : `made a voter at index ${voter.since} because ${voter.reason}`;
+  }
+
+  #load(node: NodeId): LoadView | undefined {
+    const load = this.#loads.of(node);
+    if (load === undefined) return undefined;
+    const { cpu, memoryBytes, loopDelayMs, tasksPerS, queueDepth } = load;
+    return { cpu, memoryBytes, loopDelayMs, tasksPerS, queueDepth };
+  }
+
+  agents(asked: AgentsAsked = {}): AgentView[] {
+    const pendingOf = this.#manager.term.scheduler.pendingNow();
+    return this.#agentsOf(asked).map((agent) => this.#agent(agent, pendingOf));
+  }
+
+  #agentsOf({ topic, ...page }: AgentsAsked): AgentRecord[] {
+    const { agents } = this.#decisions.state;
+    const { limit } = page;
+    if (topic !== undefined) {
+      const subscribers = agents.ofTopic(topic).filter(({ id }) => !isOrphan(this.#decisions.state, id));
+      return pageOf(subscribers, ({ id }) => id, page);
+    }
+    if (limit === undefined) return pageOf(agents.values(), ({ id }) => id, page);
+    const ids = agents.view(AgentOrder).page({ ...page, limit });
+    return ids.map((id) => agents.get(id) as AgentRecord);
+  }
+
+  agent(id: string): AgentView | undefined {
+    const agent = this.#decisions.state.agents.get(id);
+    return agent && this.#agent(agent);
+  }
+
+  types(): TypeView[] {
+    return typeViews(this.#decisions.state, this.#waitsFor);
+  }
+
+  type(type: TypeRecord): TypeView {
+    return typeView(this.#decisions.state, type, this.#waitsFor);
+  }
+
+  /** The task for which a rollout waits; only the leader knows it. */
+  readonly #waitsFor = (agent: AgentRecord): string | undefined =>
+    this.#decisions.isReady() ? this.#manager.term.rollouts.waitsFor(agent) : undefined;
+
+  /** Explains the placement of an agent. To be asked of the leader: other nodes cannot know what it is about to do. */
+  explain(id: string): ExplanationView | undefined {
+    const agent = this.#decisions.state.agents.get(id);
+    if (agent === undefined) return undefined;
+    const balance = this.#manager.term.rebalancer.moveCosts()(id).stays?.why;
+    return explanationOf(
+      this.#decisions.state,
+      agent,
+      this.#agent(agent),
+      this.#manager.term.scheduler.explain(agent),
+      balance,
+    );
+  }
+
+  /** Why an agent has no node: the present reason if this node knows it, otherwise the one in the log. */
+  reasonOf(): (agent: AgentRecord) => string {
+    const pendingOf = this.#manager.term.scheduler.pendingNow();
+    return (agent) => pendingOf(agent)?.reason ?? agent.reason;
+  }
+
+  /** Status and reason of an agent in a container whose host has no container engine that answers. */
+  #withoutEngine(agent: AgentRecord): Pick<AgentView, 'status' | 'reason'> | undefined {
+    if (!lacksEngine(this.#loads, agent)) return undefined;
+    return { status: 'recovering', reason: engineDownText(this.#decisions.state, agent.placement?.host ?? '') };
+  }
+
+  #agent(agent: AgentRecord, pendingOf = this.#manager.term.scheduler.pendingNow()): AgentView {
+    const handed = agent.migration && this.#hosting.handedOver(agent.id);
+    const own = this.#hosting.holdersOf(agent.id);
+    const ownNow = own?.epoch === agent.placement?.epoch ? own : undefined;
+    const { holders, lossDelay } = this.#manager.term;
+    const failures = holders.failures(agent, ownNow);
+    const waits = this.#decisions.isReady() ? lossDelay.of(agent) : undefined;
+    const task = handed?.task ?? holders.movesAfter(agent);
+    const view = agentView(this.#decisions.state, agent, handed, task);
+    return {
+      ...view,
+      ...(view.status !== 'paused' && pendingOf(agent)),
+      ...(view.status === 'active' && this.#withoutEngine(agent)),
+      failures,
+      size: holders.sizeOf(agent, ownNow),
+      stuck: holders.stuck(agent),
+      waits,
+      ...moveFields(this.#decisions.state, agent),
+    };
+  }
+}
+
+function statusOf(membership: Member['membership'], reachable: boolean, isDraining: boolean): NodeView['status'] {
+  if (membership === 'left') return 'left';
+  if (membership !== 'alive' || !reachable) return 'inactive';
+  return isDraining ? 'draining' : 'active';
+}
+
+function migrationView(state: ClusterState, migration: Migration, progress: Handed, task?: string): MigrationView {
+  const { target, reason, since, sinceMs, preparedBytes, epoch } = migration;
+  return {
+    phase: epoch === undefined ? 'preparing' : 'switching',
+    target,
+    targetName: state.members.get(target)?.profile.name,
+    ...(migration.registrant !== undefined && { containerName: registrantName(state, migration.registrant) }),
+    reason,
+    since,
+    sinceMs,
+    bytesCopied: preparedBytes ?? progress?.copied,
+    bytes: preparedBytes ?? progress?.bytes,
+    waitsForTask: epoch === undefined ? task : undefined,
+  };
+}
+
+/** `AgentCensus` has to know each field of the record that is read here. */
+function statusOfAgent(state: ClusterState, agent: AgentRecord): AgentView['status'] {
+  const isReadyToRun = isActive(state, agent) || (agent.active ?? agent.arrival) === undefined;
+  if (isReadyToRun && agent.gaveWay === undefined && whyPaused(state, agent) !== undefined) return 'paused';
+  if (isPending(state, agent)) return 'pending';
+  if (agent.crashLoop !== undefined) return 'crash_looping';
+  return isActive(state, agent) ? 'active' : 'recovering';
+}
+
+function agentView(
+  state: ClusterState,
+  agent: AgentRecord,
+  progress: Handed,
+  task: string | undefined,
+): Omit<AgentView, 'failures' | 'size' | 'stuck'> {
+  const { placement } = agent;
+  const host = agent.gaveWay === undefined ? placement?.host : undefined;
+  const runtime = nodeCodeOf(state.types.get(agent.type)?.source ?? '');
+  const status = statusOfAgent(state, agent);
+  return {
+    id: agent.id,
+    type: agent.type,
+    strategy: agent.strategy,
+    status,
+    host,
+    hostName: host && state.members.get(host)?.profile.name,
+    epoch: placement?.epoch ?? 0,
+    holders: placement?.holders ?? [],
+    holdersWanted: agent.holdersWanted,
+    topics: agent.topics ?? [],
+    capabilities: (agent.remote ?? agent).capabilities,
+    constraints: (agent.remote ?? agent).constraints,
+    decision: agent.decision,
+    reason:
+      (status === 'active' && whyOnHost(agent)) || (status === 'paused' && whyPaused(state, agent)) || agent.reason,
+    migration: agent.migration && migrationView(state, agent.migration, progress, task),
+    migrationEnd: agent.migrationEnd,
+    partition: agent.partition ?? 'fenced',
+    branches: agent.branches ?? [],
+    crashLoop: agent.crashLoop,
+    version: versionOf(agent),
+    loss: agent.loss,
+    priority: priorityOf(agent),
+    preempts: agent.preempts === true,
+    ...(runtime && { runtime }),
+    ...(agent.remote && { remote: remoteView(state, agent) }),
+  };
+}
+
+function remoteView(state: ClusterState, { remote, placement, gaveWay }: AgentRecord) {
+  const container = placement?.lost === undefined && gaveWay === undefined ? placement?.registrant : undefined;
+  const containerName = container && registrantName(state, container);
+  return { container, containerName, preferred: remote?.preferredContainer, protocol: remote?.protocol };
+}

@@ -1,0 +1,151 @@
+import { idPattern } from '../../kernel/interface/operation-check.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { parseExactly, plainNumber } from '../../lib/exact-json.ts';
+import { type Fields, isObject, whyNotJson } from '../../lib/plain-json.ts';
+import { fromBytes } from '../../lib/text.ts';
+
+/**
+ * The receiver of a message: an agent by its name, one agent of a type, all agents and containers with a topic, one
+ * container, or all containers. The sender's host resolves it when the message is sent, and may miss receivers that
+ * were added a moment ago.
+ */
+export type Address =
+  | string
+  /**
+   * With a `key`, always the same agent while the type's agents stay the same; few keys move when they change. Without
+   * it, the agent with the fewest queued tasks.
+   */
+  | { type: string; key?: string }
+  | { topic: string }
+  /** A registered container, by its id or its name. */
+  | { container: string }
+  /** Every active container. */
+  | { broadcast: true };
+
+/** A message to another agent, as an agent's code gives it. */
+export interface Sending {
+  to: Address;
+  /** The task that the receiver gets, as JSON. */
+  task: unknown;
+  /** 0 to 9; tasks with a higher priority run first. Default: 5. */
+  priority?: number;
+  /** Tasks with the same key from one sender run in order. Default: the sender's name. */
+  key?: string;
+  /**
+   * Deadline in ms after this step, 1 to 600,000. After it the task is not begun, and the answer is `deadlineExceeded`.
+   * By default the receiver has what is left of the sending task's time, and at least 30 s.
+   */
+  ttlMs?: number;
+  /**
+   * Any JSON requests the answer, which comes as a task `{ reply, ok: true, result }` or `{ reply, ok: false, error }`
+   * with `code` and `message` in `error`. If the code is `taskSetAside` and an operator retries the task, a second
+   * answer brings the outcome. Without `reply`, the event `letterDropped` reports a message that was not delivered, or
+   * whose task was refused.
+   */
+  reply?: unknown;
+}
+
+/**
+ * A task for the agent itself at a later time, which replaces a timer of the same name; or, with `cancel`, only the end
+ * of that timer.
+ */
+export type TimerSetting =
+  | { name: string; cancel: true }
+  | {
+      name: string;
+      /** Time from now, ms. Either this or `atMs` is required. */
+      afterMs?: number;
+      /** Time since 1970, ms, by the wall clock of the agent's host. */
+      atMs?: number;
+      /** Interval at which the task is repeated from then on, at least 100 ms. */
+      everyMs?: number;
+      /** The task that the agent gets, as JSON. */
+      task: unknown;
+    };
+
+/** The messages and timers that a task produces beside the agent's new state. */
+export interface AgentOutputs {
+  send: Sending[];
+  timers: TimerSetting[];
+}
+
+export const noOutputs: AgentOutputs = { send: [], timers: [] };
+
+const isId = (value: unknown): boolean => typeof value === 'string' && idPattern.test(value);
+const isMs = (value: unknown, min: number): boolean => Number.isSafeInteger(value) && Number(value) >= min;
+const maybe = (value: unknown, check: (value: unknown) => boolean): boolean => value === undefined || check(value);
+
+/** Reads the outputs of an agent's code, which are untrusted input. A string says what is wrong with them. */
+export function readOutputs(bytes: Uint8Array): AgentOutputs | string {
+  let given: unknown;
+  try {
+    given = parseExactly(fromBytes(bytes));
+  } catch {
+    return 'send and timers are not JSON';
+  }
+  if (!isObject(given)) return 'send and timers are not in an object';
+  const { send = [], timers = [] } = given;
+  if (!Array.isArray(send)) return 'send is not a list';
+  if (!Array.isArray(timers)) return 'timers is not a list';
+  for (const one of [...send, ...timers]) if (isObject(one)) readOwnNumbers(one);
+  const notPlain = whyNotPlain(given);
+  if (notPlain !== undefined) return `send and timers are not plain JSON: ${notPlain}`;
+  const wrong = firstOf(send, 'send', whatIsWrongWithSending) ?? firstOf(timers, 'timers', whatIsWrongWithTimer);
+  return wrong ?? { send: send as Sending[], timers: timers as TimerSetting[] };
+}
+
+/**
+ * Other languages may write 30000.0 for 30000. Only these fields are converted; the payload for agents stays as it is.
+ */
+function readOwnNumbers(one: Fields): void {
+  for (const name of ['priority', 'ttlMs', 'afterMs', 'atMs', 'everyMs'])
+    if (name in one) one[name] = plainNumber(one[name]);
+}
+
+function whyNotPlain(given: object): string | undefined {
+  try {
+    return whyNotJson(given, Object.prototype);
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+function firstOf(list: unknown[], name: string, check: (value: unknown) => string | undefined): string | undefined {
+  for (const [i, value] of list.entries()) {
+    const wrong = check(value);
+    if (wrong !== undefined) return `${name}[${i}]: ${wrong}`;
+  }
+  return undefined;
+}
+
+function whatIsWrongWithSending(value: unknown): string | undefined {
+  if (!isObject(value)) return 'it is not an object';
+  const { to, task, priority, key, ttlMs } = value;
+  const isType = isObject(to) && isId(to['type']) && maybe(to['key'], (k) => typeof k === 'string');
+  const isTopic = isObject(to) && isId(to['topic']) && to['type'] === undefined;
+  const isContainers =
+    isObject(to) && Object.keys(to).length === 1 && (isId(to['container']) || to['broadcast'] === true);
+  if (!isId(to) && !isType && !isTopic && !isContainers) {
+    return '"to" is neither a name, nor { type, key }, nor { topic }, nor { container }, nor { broadcast: true }';
+  }
+  if (task === undefined) return 'it has no "task"';
+  if (!maybe(priority, (p) => isMs(p, 0) && Number(p) <= limits.taskPriorityMax)) {
+    return `"priority" is not 0 to ${limits.taskPriorityMax}`;
+  }
+  if (!maybe(ttlMs, (ms) => isMs(ms, 1) && Number(ms) <= limits.taskTtlMsMax)) {
+    return `"ttlMs" is not 1 to ${limits.taskTtlMsMax} ms`;
+  }
+  return maybe(key, isId) ? undefined : '"key" is not a name';
+}
+
+function whatIsWrongWithTimer(value: unknown): string | undefined {
+  if (!isObject(value)) return 'it is not an object';
+  const { name, cancel, afterMs, atMs, everyMs, task } = value;
+  if (!isId(name)) return '"name" is not a name';
+  if (cancel === true) return undefined;
+  if (task === undefined) return 'it has no "task"';
+  if ((afterMs === undefined) === (atMs === undefined)) return 'it needs either "afterMs" or "atMs"';
+  if (!maybe(afterMs, (ms) => isMs(ms, 0)) || !maybe(atMs, (ms) => isMs(ms, 0))) return 'its time is not whole ms';
+  const isOften = (ms: unknown): boolean => isMs(ms, limits.timerEveryMsMin);
+  return maybe(everyMs, isOften) ? undefined : `"everyMs" is not ${limits.timerEveryMsMin} ms or more`;
+}

@@ -1,0 +1,588 @@
+import { type Context, reportLocally } from '../../kernel/interface/context.ts';
+import type { ReturnCause } from '../../kernel/interface/event.ts';
+import type { AgentTasksView } from '../../kernel/interface/operation.ts';
+import { errors } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { TaskAside, TaskResult } from '../../kernel/wire/message.ts';
+import { noBytes } from '../../lib/bytes.ts';
+import { reasonBytes, whyIn } from '../../lib/text.ts';
+import type { StepChanges } from '../model/state-change.ts';
+import type { NoRoom } from './mailbox-room.ts';
+import { RecentSteps } from './recent-steps.ts';
+import type { ResultAges } from './result-ages.ts';
+import { isAnswered, isOver, ResultTable } from './result-table.ts';
+import { RunningTasks } from './running-tasks.ts';
+import { SharedConfirmation } from './shared-confirmation.ts';
+import { TaskAnswers } from './task-answers.ts';
+import type { CancelDone, Cancelled, RunningTask, StepDraft, TaskClients, TaskHost, TaskRunner } from './task-host.ts';
+import { type QueuedTask, TaskQueue } from './task-queue.ts';
+
+/**
+ * Number of tasks that start with a durable record after a takeover: the task that ended the last instance may come
+ * again.
+ */
+const carefulTasks = 16;
+/** Most pending requests to cancel one task. */
+const cancelsMax = 64;
+const retryMsMin = 100;
+const retryMsMax = 60_000;
+
+export interface AgentTasksInit {
+  context: Context;
+  agent: string;
+  ages: ResultAges;
+  instance: TaskHost;
+  runner: TaskRunner;
+  clients: TaskClients;
+}
+
+/**
+ * The tasks of one agent at its host, from arrival to answer. Each task takes effect once, identified by its id. After
+ * an instance has ended in the middle of a task, the start of each of the next tasks is made durable before the code
+ * gets it. This finds a task that ends instance after instance, or host after host, so that it can be dead-lettered.
+ */
+export class AgentTasks {
+  readonly #context: Context;
+  readonly #agent: string;
+  readonly #instance: TaskHost;
+  readonly #runner: TaskRunner;
+  #queue = new TaskQueue();
+  readonly #answers: TaskAnswers;
+  readonly #confirmation: SharedConfirmation;
+  #results: ResultTable;
+  readonly #ages: ResultAges;
+  #recent: RecentSteps;
+  readonly #runningTasks = new RunningTasks();
+  /** The task whose start is recorded but not durable yet. */
+  #heldTask: { task: QueuedTask; sequence: number; tries: number } | undefined;
+  /** Number of tasks that are still to start with a durable record, see `carefulTasks`. */
+  #carefulCount = 0;
+
+  constructor({ context, agent, ages, instance, runner, clients }: AgentTasksInit) {
+    this.#context = context;
+    this.#agent = agent;
+    this.#instance = instance;
+    this.#runner = runner;
+    this.#answers = new TaskAnswers(context, agent, clients);
+    this.#confirmation = new SharedConfirmation(instance);
+    this.#ages = ages;
+    this.#results = new ResultTable([], context.settings);
+    this.#recent = new RecentSteps(context);
+  }
+
+  get results(): ResultTable {
+    return this.#results;
+  }
+
+  /** Results of steps below this one are too old to be kept. */
+  get resultsFrom(): number {
+    return this.#ages.keptFrom;
+  }
+
+  get length(): number {
+    return this.#queue.length + this.#runningTasks.count + (this.#heldTask === undefined ? 0 : 1);
+  }
+
+  /** Whether the agent is idle, about to start a task, or running one. */
+  get activity(): 'idle' | 'starting' | 'running' {
+    if (this.#runningTasks.count > 0) return 'running';
+    return this.#heldTask === undefined ? 'idle' : 'starting';
+  }
+
+  /**
+   * Continues from the results that the holders kept. `rested`: the previous instance ended between tasks; otherwise
+   * nobody knows how it ended.
+   */
+  restore(results: readonly TaskResult[], rested: boolean): void {
+    this.#results = new ResultTable(results, this.#context.settings);
+    this.#ages.restart();
+    this.#recent = new RecentSteps(this.#context, this.#results.span.newest);
+    this.#carefulCount = rested ? 0 : carefulTasks;
+  }
+
+  // ---- from arrival to begin ----
+
+  /** Whether the same node asked for the task before and has no answer yet. */
+  readonly isAsked = (task: QueuedTask): boolean => this.#answers.isAsked(task);
+
+  submit(task: QueuedTask): void {
+    if (this.isAsked(task)) return;
+    const known = this.#results.known(task);
+    const isDone = known !== undefined && isAnswered(task, known) && !this.#isRetrying(task);
+    const full = !isDone && this.#results.isFullFor(task.task) ? {} : this.#answers.whatIsFull(task, isDone);
+    if (full !== undefined) {
+      const afterMs = retryAfterMs(this.length, this.#runningTasks.meanTaskMs);
+      return this.#answers.turnAway(task, { ...full, retryAfterMs: afterMs });
+    }
+    if (known === undefined && this.#mayBeForgotten(task)) return this.#answers.refuse(task, 'outcomeUnknown');
+    const payload = task.retry === '' ? task.payload : known?.aside?.payload;
+    if (payload === undefined && !isDone) {
+      // A host that was replaced may not know the task, so a majority of the holders first confirms that this is the
+      // host.
+      this.#instance.confirm(
+        () => this.#answers.refuse(task, 'taskUnknown'),
+        () => this.refuse(task),
+      );
+      return;
+    }
+    const queued = { ...task, payload: payload ?? noBytes };
+    this.#answers.ask(queued);
+    if (isDone) this.#answerAgain(queued, known);
+    else this.#queue.push(queued);
+    this.#recall(false);
+    this.pump();
+  }
+
+  /**
+   * Answers a task with its remembered result. This agent may have been deleted or replaced by now, and a client may use
+   * the id again for the next agent of that name. So the holders confirm the host first, unless they still have to
+   * confirm the step. No client can choose an id with `~`.
+   */
+  #answerAgain(task: QueuedTask, known: TaskResult): void {
+    const sequence = this.#results.stepToAwait(known);
+    if (task.kind.type !== 'client' || sequence > this.#instance.durableSequence())
+      return this.#answers.await(task, known, sequence);
+    this.#confirmation.await((isConfirmed) =>
+      isConfirmed ? this.#answers.answer(task, known) : this.#answers.giveBack(task),
+    );
+  }
+
+  /** Whether this retry is under way for another node. Its record looks like that of a retry that has failed. */
+  #isRetrying({ task, retry }: QueuedTask): boolean {
+    if (retry === '') return false;
+    const open = [this.#heldTask?.task, this.running(task), ...this.#queue.all()];
+    return open.some((other) => other?.task === task && other.retry === retry);
+  }
+
+  /** Refuses a task that this instance does not run; it can be sent again. */
+  refuse(task: QueuedTask): void {
+    this.#answers.refuse(task, 'agentNotReady');
+  }
+
+  /** Ends a task without running the code, in a step like any other. */
+  endUnrun(task: QueuedTask, ok: boolean, value: Uint8Array): void {
+    if (this.isAsked(task)) return;
+    this.#answers.ask(task);
+    this.#record({ task: task.task, ok, value }, [task]);
+  }
+
+  /**
+   * Whether the task may have been done and its result forgotten since: its answer may have been lost on the way.
+   * Results of messages are known for longer.
+   */
+  #mayBeForgotten({ firstSentMs, settledBelow }: QueuedTask): boolean {
+    if (firstSentMs === undefined || settledBelow !== undefined) return false;
+    this.#recent.note(this.#context.nowMs, this.#results.span);
+    return !this.#recent.reachBackTo(firstSentMs);
+  }
+
+  /** Starts all tasks that can start now. */
+  pump(): void {
+    while (this.#runningTasks.hasRoom(this.#context.nowMs) && this.#instance.mayBegin()) {
+      if (this.#heldTask !== undefined && !this.#beginHeld(this.#heldTask)) return;
+      const task = this.#queue.take();
+      if (task === undefined) return;
+      const became = this.#begin(task);
+      if (became === 'over') this.#queue.done(task);
+      else if (became === 'waits') return this.#queue.putBack(task);
+      else if (became === 'held') return;
+    }
+  }
+
+  /**
+   * Starts a task. `over`: it has its answer, or needs none any more; `held`: its start is being made durable; `waits`:
+   * the tasks before it have to end first.
+   */
+  #begin(task: QueuedTask): 'over' | 'begun' | 'held' | 'waits' {
+    const known = this.#results.known(task);
+    if (known !== undefined && isAnswered(task, known)) {
+      this.#answers.await(task, known, this.#results.stepToAwait(known));
+      return 'over';
+    }
+    if (task.deadlineMs <= this.#context.nowMs || (task.retry === '' && !this.#instance.isWanted(task))) {
+      this.#answers.drop(task);
+      return 'over';
+    }
+    // Two nodes may have asked for the same task.
+    if (this.running(task.task) !== undefined) return 'waits';
+    const isAlone = this.#carefulCount > 0 || known !== undefined || !this.#runner.joins(task);
+    if (isAlone && this.#runningTasks.count > 0) return 'waits';
+    if (this.#carefulCount === 0 && known === undefined) {
+      this.#run(task, 0, isAlone);
+      return 'begun';
+    }
+    const recorded = known?.tries ?? 0;
+    const tries = recorded > 0 && recorded === task.wasCutShort?.tries ? recorded - 1 : recorded;
+    if (task.retry !== '' && known?.aside !== undefined) {
+      // The record names the retry request: even if this host fails, no other one repeats the try for the same request.
+      this.#hold(task, 0, { ...known.aside, retriedBy: task.retry });
+    } else if (tries < limits.taskTriesMax) this.#hold(task, tries + 1);
+    else {
+      this.#setAside(task, tries, 'the process or thread of the agent ended each time before the task was done');
+      return 'over';
+    }
+    return 'held';
+  }
+
+  /** Records that the task is about to start. It starts once that record is durable. */
+  #hold(task: QueuedTask, tries: number, aside?: TaskAside): void {
+    task.wasCutShort = undefined;
+    const begun = aside === undefined ? { tries } : { aside, ...this.#contentOf(task) };
+    const { sequence } = this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, ...begun });
+    this.#heldTask = { task, sequence, tries };
+  }
+
+  /**
+   * Starts the held task once its record is durable. Returns true if the task has expired instead, so that the next one
+   * can start.
+   */
+  #beginHeld({ task, sequence, tries }: { task: QueuedTask; sequence: number; tries: number }): boolean {
+    if (sequence > this.#instance.durableSequence()) return false;
+    this.#heldTask = undefined;
+    if (task.deadlineMs > this.#context.nowMs) {
+      this.#run(task, tries, true);
+      return false;
+    }
+    // The task never started, so the recorded try is taken back.
+    if (task.retry === '') this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, tries: tries - 1 });
+    this.#answers.drop(task);
+    this.#queue.done(task);
+    return true;
+  }
+
+  #run(task: QueuedTask, tries: number, isAlone: boolean): void {
+    this.#runningTasks.add(task, tries, isAlone, this.#context.nowMs);
+    this.#runner.run(task);
+  }
+
+  // ---- from begin to end ----
+
+  /** A task that the code was given, by its id. */
+  running(id: string): QueuedTask | undefined {
+    return this.#runningTasks.get(id)?.task;
+  }
+
+  /** Ends a task that the code has done or refused. Its changes and its result become part of the state in one step. */
+  onRan(id: string, ok: boolean, value: Uint8Array, changes?: StepChanges): void {
+    const { first } = this.#runningTasks;
+    const ran = this.#runningTasks.end(id, this.#context.nowMs);
+    if (ran === undefined) return;
+    this.#carefulCount = Math.max(0, this.#carefulCount - 1);
+    const cancelled = !ok && ran.cancels.length > 0;
+    this.#end(ran, { task: id, ok, value, ...(cancelled && { cancelled }) }, changes);
+    this.#cancelFirst(first);
+    this.#recall(false);
+  }
+
+  /** Whether a refusal is no answer to the task: the code gave up because the default time of a task was over. */
+  isGivenUp(id: string, value: Uint8Array): boolean {
+    const running = this.#runningTasks.get(id);
+    return running !== undefined && !running.hasOwnTime && whyIn(value).late;
+  }
+
+  /**
+   * Ends a task whose outcome cannot be stored; the code that ran it has ended. A string is the task's final error.
+   * `NoRoom` refuses the task for now, but an operator's retry is dead-lettered again.
+   */
+  onUnkept(id: string, why: string | NoRoom): void {
+    if (typeof why === 'string') {
+      this.onRan(id, false, reasonBytes(why));
+      this.#takeBackAll();
+    } else if (this.running(id)?.retry) this.onFailed(why.why);
+    else {
+      this.#takeBackAll();
+      this.#turnAway(id, why);
+      // A message stays in the mailbox until its reply has run, so clients' tasks ahead of the reply would be refused too.
+      this.#queue.expedite(({ kind }) => kind.type === 'reply');
+    }
+    this.pump();
+  }
+
+  /** Refuses the task without a record, so that it runs when it is sent again. */
+  #turnAway(id: string, { why, full, cause }: NoRoom): void {
+    const waiting = this.#takeWaiting(id);
+    // A node that sent the task more than once does not trust a refusal without a record, since an earlier copy may
+    // still run. It would send the task until its deadline, and each try would run and restart the code. So the refusal
+    // is recorded as the task's result.
+    const isOnRecord = waiting.some(({ firstSentMs }) => firstSentMs !== undefined);
+    if (isOnRecord) this.#record({ task: id, ok: false, value: reasonBytes(why, { cause }) }, waiting);
+    else for (const task of waiting) this.#answers.turnAway(task, full);
+  }
+
+  /**
+   * The code has crashed during a task. The task is tried again, unless that has happened too often. `innocent`: the
+   * task did not cause the crash, so the try does not count. The tasks behind it had not started.
+   */
+  onFailed(reason: string, innocent = false): void {
+    const [failed, ...behind] = this.#runningTasks.takeAll();
+    if (failed === undefined) return;
+    const isTried = !innocent || failed.cancels.length > 0;
+    const returned = isTried ? behind : [failed, ...behind];
+    this.#putBack(returned);
+    if (isTried) this.#endTry(failed, reason);
+    this.#cancelReturned(returned);
+  }
+
+  #endTry(failed: RunningTask, reason: string): void {
+    const { task } = failed;
+    const id = task.task;
+    task.failures = (task.failures ?? 0) + 1;
+    // The record that was made before the start counts this try already.
+    const tries = failed.tries === 0 ? (this.#results.get(id)?.tries ?? 0) + 1 : failed.tries;
+    if (failed.cancels.length > 0) {
+      this.#end(failed, { task: id, ok: false, value: reasonBytes(reason), cancelled: true });
+    } else if (task.retry !== '' || task.failures >= limits.taskFailuresMax) {
+      this.#setAside(task, (this.#results.get(id)?.aside?.tries ?? tries - 1) + 1, reason);
+      this.#queue.done(task);
+    } else {
+      this.#queue.putBack(task);
+      if (failed.tries === 0) this.#instance.recordTask({ task: id, ok: false, value: noBytes, tries });
+    }
+  }
+
+  /** The code returned these tasks without starting them. */
+  onReturned(ids: readonly string[], cause: ReturnCause): void {
+    const { first } = this.#runningTasks;
+    const returned = this.#runningTasks.giveBack(ids, cause, this.#context.nowMs);
+    this.#putBack(returned);
+    this.#cancelReturned(returned);
+    this.#cancelFirst(first);
+    this.pump();
+  }
+
+  /** The code gets no more requests: all tasks that it was given go back to the queue. */
+  onStopped(): void {
+    this.#takeBackAll();
+    this.pump();
+  }
+
+  #takeBackAll(): void {
+    const returned = this.#runningTasks.takeAll();
+    this.#putBack(returned);
+    this.#cancelReturned(returned);
+  }
+
+  #putBack(given: readonly RunningTask[]): void {
+    for (const { task, tries } of given) {
+      this.#queue.putBack(task);
+      if (tries > 0) this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, tries: tries - 1 });
+    }
+  }
+
+  #end(ended: RunningTask, step: StepDraft, changes?: StepChanges): void {
+    const result = this.#record({ ...step, ...this.#contentOf(ended.task) }, [ended.task], changes);
+    this.#queue.done(ended.task);
+    this.#answerCancels(ended, result);
+  }
+
+  /** The hash that is stored with the task's result. An operator's retry has no hash, so the known one is kept. */
+  #contentOf({ task, contentHash = this.#results.get(task)?.contentHash }: QueuedTask): Pick<StepDraft, 'contentHash'> {
+    return contentHash === undefined ? {} : { contentHash };
+  }
+
+  #setAside(task: QueuedTask, tries: number, reason: string): void {
+    const { key, priority, payload } = task;
+    const shortReason = reason.slice(0, limits.reasonLengthMax);
+    const before = this.#results.aside();
+    // An operator's retry does not name the agent that waits for the answer.
+    const answerTo = task.answerTo ?? this.#results.get(task.task)?.aside?.answerTo;
+    const waits = answerTo !== undefined && { answerTo };
+    const aside = { payload, key, priority, tries, reason: shortReason, retriedBy: task.retry, ...waits };
+    // The record names only the last retry, so a request for this one must not wait behind another.
+    const isSame = (other: QueuedTask): boolean => other.task === task.task && other.retry === task.retry;
+    const answered = task.retry === '' ? [task] : [task, ...this.#queue.remove(isSame)];
+    const step = { task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) };
+    this.#record(step, answered);
+    this.reportSetAside(task.task, tries, shortReason, before);
+  }
+
+  /** Reports that a task was dead-lettered, and which of those `before` were cancelled to make room for it. */
+  reportSetAside(task: string, tries: number, reason: string, before: readonly TaskResult[]): void {
+    const agent = this.#agent;
+    const text = `task ${task} of ${agent} was dead-lettered after ${tries} tries: ${reason}`;
+    reportLocally(this.#context, 'taskSetAside', text, { agent, task, tries, reason });
+    const left = new Set(this.#results.aside().map((each) => each.task));
+    for (const displaced of before.filter((each) => !left.has(each.task))) {
+      const why = displaced.aside?.reason ?? '';
+      const what = `the dead-lettered task ${displaced.task} of ${agent} was cancelled to make room for task ${task}; it had failed: ${why}`;
+      reportLocally(this.#context, 'setAsideDisplaced', what, { agent, task: displaced.task, by: task, reason: why });
+    }
+  }
+
+  /** Passes a running task's progress value on to the nodes that asked for progress. */
+  onProgress(id: string, value: Uint8Array): void {
+    const running = this.#runningTasks.get(id);
+    if (running === undefined) return;
+    running.progressCount += 1;
+    this.#answers.progress(running.task, running.progressCount, value);
+  }
+
+  // ---- answers ----
+
+  /** Records a step that answers these tasks. */
+  #record(step: StepDraft, tasks: readonly QueuedTask[], changes?: StepChanges): TaskResult {
+    const result = this.#instance.recordTask(step, changes);
+    for (const task of tasks) this.#answers.awaitNew(task, result);
+    return result;
+  }
+
+  /** Calls `done` once a majority of the holders has the step and this host may acknowledge it. */
+  afterStep(sequence: number, done: () => void): void {
+    this.#answers.afterStep(sequence, done);
+  }
+
+  /** Answers all tasks whose steps are durable on a majority of the holders. */
+  acknowledge(durableSequence: number): void {
+    this.#answers.acknowledge(durableSequence);
+  }
+
+  // ---- operators ----
+
+  /** Cancels a task that waits here or elsewhere, is dead-lettered, or runs, if its code lets it. */
+  cancel(id: string, done: CancelDone, waitsElsewhere = false): void {
+    this.#cancel(id, done, waitsElsewhere);
+    this.pump();
+  }
+
+  #cancel(id: string, done: CancelDone, waitsElsewhere: boolean): void {
+    const known = this.#results.get(id);
+    if (known !== undefined && isOver(known)) {
+      const over: Cancelled = { ok: false, error: errors.taskOver({ agent: this.#agent, task: id }) };
+      return this.#answerCancel(known, done, known.cancelled === true ? { ok: true, was: 'cancelled' } : over);
+    }
+    // The code that merges a branch was not told to leave this task out, so its effect may be about to count.
+    if (this.#runningTasks.first?.task.merge?.hasDone(id)) return this.#refuseCancels([done]);
+    const running = this.#runningTasks.get(id);
+    if (running === undefined) this.#cancelWaiting(id, known?.aside !== undefined, done, waitsElsewhere);
+    else this.#cancelRunning(running, done);
+  }
+
+  /** A task that is behind another one is recalled first. */
+  #cancelRunning(running: RunningTask, done: CancelDone): void {
+    if (running.cancels.length >= cancelsMax) {
+      const what = `requests to cancel task "${running.task.task}"`;
+      return done({ ok: false, error: errors.backlogFull({ what, max: cancelsMax }) });
+    }
+    running.cancels.push(done);
+    if (running === this.#runningTasks.first) this.#runner.cancel(running.task);
+    else this.#recall(true);
+  }
+
+  #cancelWaiting(id: string, isAside: boolean, done: CancelDone, waitsElsewhere: boolean): void {
+    const waiting = this.#takeWaiting(id);
+    if (waiting.length === 0 && !isAside && !waitsElsewhere) {
+      const error = errors.taskUnknown({ agent: this.#agent, task: id });
+      return this.#instance.confirm(
+        () => done({ ok: false, error }),
+        () => this.#refuseCancels([done]),
+      );
+    }
+    const step = { task: id, ok: false, value: reasonBytes('it was cancelled'), cancelled: true };
+    const result = this.#record(step, waiting);
+    this.#answerCancel(result, done, { ok: true, was: isAside ? 'setAside' : 'waiting' });
+  }
+
+  /** Tells the code to cancel the task that is first now: it could not be told before the task had started. */
+  #cancelFirst(before: RunningTask | undefined): void {
+    const { first } = this.#runningTasks;
+    if (first !== undefined && first !== before && first.cancels.length > 0) this.#runner.cancel(first.task);
+  }
+
+  /** Cancels the tasks that have come back and have cancel requests. */
+  #cancelReturned(returned: readonly RunningTask[]): void {
+    for (const { task, cancels } of returned) for (const done of cancels) this.#cancel(task.task, done, false);
+  }
+
+  /** Answers the cancel requests of a task that has ended. `result`: its last step. */
+  #answerCancels({ task, cancels }: RunningTask, result: TaskResult): void {
+    if (cancels.length === 0) return;
+    const error = errors.taskOver({ agent: this.#agent, task: task.task });
+    const cancelled: Cancelled = result.cancelled === true ? { ok: true, was: 'running' } : { ok: false, error };
+    for (const done of cancels) this.#answerCancel(result, done, cancelled);
+  }
+
+  /** Answers once the step is durable. If this host ends first, a refusal makes the entry node ask again. */
+  #answerCancel(result: TaskResult, done: CancelDone, answer: Cancelled): void {
+    const refuse = (): void => this.#refuseCancels([done]);
+    this.#answers.afterStep(this.#results.stepToAwait(result), () => done(answer), refuse);
+  }
+
+  #refuseCancels(wishes: readonly CancelDone[]): void {
+    if (wishes.length === 0) return;
+    const error = errors.agentNotReady({ agent: this.#agent });
+    for (const done of wishes) done({ ok: false, error });
+  }
+
+  #recall(isWanted: boolean): void {
+    const { nowMs } = this.#context;
+    if (this.#runningTasks.takeRecall(isWanted, this.#queue.priority, nowMs)) this.#runner.recall();
+  }
+
+  #takeWaiting(id: string): QueuedTask[] {
+    const waiting = this.#queue.remove(({ task }) => task === id);
+    if (this.#heldTask?.task.task !== id) return waiting;
+    const { task } = this.#heldTask;
+    this.#queue.done(task);
+    this.#heldTask = undefined;
+    return [...waiting, task];
+  }
+
+  view(): AgentTasksView {
+    const waiting = [...(this.#heldTask === undefined ? [] : [this.#heldTask.task]), ...this.#queue.all()];
+    const { nowMs } = this.#context;
+    const [running, ...behind] = this.#runningTasks.all;
+    const all = [...behind.map(({ task }) => task), ...waiting];
+    return {
+      running: running && { task: running.task.task, forMs: Math.round(nowMs - running.sinceMs) },
+      waiting: all.length,
+      first: all.slice(0, limits.tasksListedMax).map(({ task, priority, key }) => ({ task, priority, key })),
+      setAside: this.#results.aside().map(({ task, aside }) => ({
+        task,
+        tries: aside?.tries ?? 0,
+        reason: aside?.reason ?? '',
+        bytes: aside?.payload.byteLength ?? 0,
+      })),
+      meanTaskMs: Math.round(this.#runningTasks.meanTaskMs * 100) / 100,
+    };
+  }
+
+  // ---- time and end ----
+
+  /**
+   * Called often: notes which steps are known, and recalls the tasks behind one that takes long or before a more urgent
+   * one.
+   */
+  look(): void {
+    this.#recent.note(this.#context.nowMs, this.#results.span);
+    this.#recall(false);
+  }
+
+  tick(newestSequence: number): void {
+    this.#ages.note(this.#context.nowMs, newestSequence);
+    this.#results.forgetBelow(this.#ages.keptFrom);
+    for (const task of this.#queue.removeExpired(this.#context.nowMs)) this.#answers.drop(task);
+  }
+
+  /** Gives up all unanswered tasks and returns them for the agent's next instance or host. */
+  end(): QueuedTask[] {
+    const running = this.#runningTasks.takeAll();
+    const begun = [...running, ...(this.#heldTask === undefined ? [] : [this.#heldTask])];
+    for (const { task, tries } of begun) task.wasCutShort = { tries };
+    const tasks = [...this.#answers.end(), ...begun.map(({ task }) => task), ...this.#queue.all()];
+    for (const task of tasks) task.wasTaken = true;
+    this.#heldTask = undefined;
+    // The instance may continue later. In a new queue no key is blocked by a task that nobody runs.
+    this.#queue = new TaskQueue();
+    this.#refuseCancels(running.flatMap(({ cancels }) => cancels));
+    return tasks;
+  }
+}
+
+/**
+ * Time after which a client may send another task when `count` tasks wait that take `meanTaskMs` each: half of them
+ * should be done by then. Between 100 ms and 60 s.
+ */
+function retryAfterMs(count: number, meanTaskMs: number): number {
+  const ms = Math.round((count / 2) * meanTaskMs);
+  return Math.min(retryMsMax, Math.max(retryMsMin, ms));
+}

@@ -1,0 +1,115 @@
+import { hkdfSync } from 'node:crypto';
+import {
+  type KeyRing,
+  newestOf,
+  ringOfFile,
+  signingKeysMax,
+  verifyingKeys,
+  withKeyFile,
+} from '../../core/model/access/keys.ts';
+import type { KeysInit } from '../../kernel/membership/key-rotation.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import {
+  type KeyFiles,
+  networkKeyFile,
+  newNetworkKey,
+  originOf,
+  publicKeysFile,
+  readNetworkKey,
+  readPublicKeys,
+} from '../network/key-files.ts';
+import { KeyGuard } from '../network/key-guard.ts';
+import { readRing, writeRing } from './ring-file.ts';
+
+/** A ticket for events is valid for this time, so its key is accepted that long after a routine change, ms. */
+const ticketMs = 60_000;
+
+const ticketKeyOf = (secret: Uint8Array): Uint8Array =>
+  new Uint8Array(hkdfSync('sha256', secret, '', 'tickets for events', 32));
+
+/** The keys of this node: its ring on disk, and what the network and the HTTP API derive from it. */
+export class KeyStore {
+  readonly guard: KeyGuard;
+  readonly #directory: string;
+  readonly #files: KeyFiles;
+  readonly #fileKeys: readonly string[];
+  /** Stands in for a missing network key. Other nodes do not accept this node's tickets then. */
+  readonly #ownSecret = networkKeyFile(newNetworkKey());
+  #ring: KeyRing;
+  #tokenKeysPem: string | undefined;
+  /** The ring before the last change of the network keys. */
+  #former: { ring: KeyRing; untilMs: number } | undefined;
+  #written: Promise<unknown> = Promise.resolve();
+
+  private constructor(directory: string, files: KeyFiles, stored: KeyRing | undefined) {
+    this.#directory = directory;
+    this.#files = files;
+    this.#fileKeys = readPublicKeys(files.tokenPublicKeysPem);
+    this.#ring = withKeyFile(stored, ringOfFile(files.networkKey && readNetworkKey(files.networkKey)));
+    this.guard = new KeyGuard(this.#ring);
+  }
+
+  /** Throws `KeyRingDamaged`, and if a file has no valid key. */
+  static async open(directory: string, files: KeyFiles): Promise<KeyStore> {
+    return new KeyStore(directory, files, await readRing(directory));
+  }
+
+  /** 0 without a network key. */
+  get networkGeneration(): number {
+    return newestOf(this.#ring.network);
+  }
+
+  get origin(): string {
+    return this.#ring.origin || originOf(undefined);
+  }
+
+  get forNode(): KeysInit {
+    return { ring: this.#ring, fileKeys: this.#fileKeys, newKey: newNetworkKey };
+  }
+
+  /** Uses a ring at once, and resolves with the newest ring once that is on disk. A rejection is final. */
+  keep(ring: KeyRing, members: readonly NodeId[]): Promise<KeyRing> {
+    if (ring.network[0]?.key !== this.#ring.network[0]?.key)
+      this.#former = { ring: this.#ring, untilMs: performance.now() + ticketMs };
+    this.#ring = ring;
+    this.#tokenKeysPem = undefined;
+    this.guard.use(ring, members);
+    const write = async (): Promise<KeyRing> => {
+      const newest = this.#ring;
+      await writeRing(this.#directory, newest);
+      return newest;
+    };
+    const written = this.#written.then(write);
+    this.#written = written;
+    return written;
+  }
+
+  /** The files with which a new node can join now. */
+  currentKeys(): KeyFiles {
+    const { network, origin } = this.#ring;
+    const newest = network.at(-1);
+    const isLater = newest !== undefined && newest.generation > 1;
+    return {
+      networkKey: isLater
+        ? networkKeyFile(newest.key, { generation: newest.generation, origin })
+        : this.#files.networkKey,
+      tokenPublicKeysPem: publicKeysFile(verifyingKeys(this.#ring, this.#fileKeys).slice(-signingKeysMax)),
+    };
+  }
+
+  /** The public keys that verify tokens now. */
+  tokenKeysPem(): string {
+    this.#tokenKeysPem ??= publicKeysFile(verifyingKeys(this.#ring, this.#fileKeys));
+    return this.#tokenKeysPem;
+  }
+
+  /** The keys that verify tickets for events. The first one signs: it is the oldest, which every member has. */
+  ticketKeys(): Uint8Array[] {
+    const { network, trustedFrom } = this.#ring;
+    if (network.length === 0) return [ticketKeyOf(this.#ownSecret)];
+    const former = performance.now() < (this.#former?.untilMs ?? 0) ? (this.#former?.ring.network ?? []) : [];
+    return [...network, ...former]
+      .filter(({ generation }) => generation >= trustedFrom)
+      .map(({ key }) => ticketKeyOf(networkKeyFile(key)));
+  }
+}

@@ -1,0 +1,293 @@
+import { truncate } from 'node:fs/promises';
+import { setTimeout as later } from 'node:timers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Level } from 'level';
+import type { Write } from '../../kernel/interface/effect.ts';
+import { migratedStoreVersions } from '../../migrations/store.ts';
+import { headKey, Ledger, type Operation, reservedPrefix } from '../../store/ledger.ts';
+import type { Mark } from '../../store/mark.ts';
+import { recordVersion } from '../../store/record.ts';
+import type { Store } from '../runner/ports.ts';
+import { checkLevelFiles } from './level-files.ts';
+import {
+  isCorruption,
+  isLockHeld,
+  StoreBusy,
+  StoreDamaged,
+  StoreFull,
+  StoreOutdated,
+  StoreUnavailable,
+  StoreWriteFailed,
+} from './store-errors.ts';
+import { withStoreLocked } from './store-lock.ts';
+import { MarkFile } from './store-mark.ts';
+
+export { storeExitCode } from './store-errors.ts';
+
+/** The methods of LevelDB that the store uses. */
+export type Database = Pick<Level<string, Buffer>, 'open' | 'close' | 'batch' | 'iterator'>;
+
+interface Opened {
+  ledger: Ledger;
+  records: Map<string, Uint8Array>;
+  marks: MarkFile;
+}
+
+/** Delay until a durable batch is recorded in the mark. */
+const markDelayMs = 1_000;
+const readAtOnce = 1_000;
+/** A longer batch, such as the removal of a whole log, is put together in several turns of the event loop. */
+const writesAtOnce = 4_096;
+/**
+ * Bytes written until the database is reopened. By then LevelDB's list of tables has grown by some 13 MB, and its own
+ * log by twice that.
+ */
+const reopenAfterBytesDefault = 128 * 1024 ** 3;
+
+/**
+ * Durable records on LevelDB. Each batch is atomic and synced, ends with a head (`Ledger`) and is recorded in a mark
+ * (`MarkFile`) within a second.
+ *
+ * A store that opens holds exactly the state after one of its batches:
+ * - After a killed process or a power failure, that is the last acknowledged batch or the one that was being written.
+ * - After its end was truncated or an older copy of LevelDB's files was restored, it is no batch before the mark.
+ *   Batches of the last second before a crash can be missing, because LevelDB's log cannot tell such a loss from a torn
+ *   last write. A store that was closed has its mark at its last batch.
+ *
+ * Any other state does not open. A disk alone cannot show that an older copy of the whole directory was restored, with
+ * its mark. Other nodes detect that, because they remember the number of the disk's last batch (`KnownDisks`).
+ */
+class LevelStore implements Store {
+  readonly #directory: string;
+  readonly #database: Database;
+  readonly #ledger: Ledger;
+  readonly #marks: MarkFile;
+  #records: Map<string, Uint8Array> | undefined;
+  #failure: Error | undefined;
+  #last: Promise<void> = Promise.resolve();
+  #markTimer: NodeJS.Timeout | undefined;
+  #lastMark: Promise<void> = Promise.resolve();
+  #durable: Mark;
+  readonly #reopenAfterBytes: number;
+  /** Bytes written since LevelDB was opened. */
+  #bytes = 0;
+
+  constructor(directory: string, database: Database, opened: Opened, reopenAfterBytes = reopenAfterBytesDefault) {
+    const { ledger, records, marks } = opened;
+    this.#directory = directory;
+    this.#reopenAfterBytes = reopenAfterBytes;
+    this.#database = database;
+    this.#ledger = ledger;
+    this.#records = records;
+    this.#marks = marks;
+    this.#durable = ledger.mark();
+    this.#markSoon();
+  }
+
+  /**
+   * Returns the records that were stored when the store was opened. Works only once, because the store keeps no copy.
+   */
+  async load(): Promise<Map<string, Uint8Array>> {
+    const records = this.#records;
+    if (records === undefined) throw new Error('The records were handed over before. Nothing was read. Open it again.');
+    this.#records = undefined;
+    return records;
+  }
+
+  get batch(): number {
+    return this.#durable.sequence;
+  }
+
+  write(batch: readonly Write[]): Promise<void> {
+    const reserved = batch.find(({ key }) => key.startsWith(reservedPrefix));
+    if (reserved !== undefined) {
+      const text = `The key "${reserved.key}" belongs to the store itself. Nothing was written. Use another key.`;
+      return Promise.reject(new RangeError(text));
+    }
+    this.#last = this.#last.then(() => this.#write(batch));
+    return this.#last;
+  }
+
+  async #write(batch: readonly Write[]): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (batch.length === 0) return;
+    try {
+      if (this.#bytes > this.#reopenAfterBytes) await this.#reopen();
+      if (batch.length > writesAtOnce) await this.#writeLong(batch);
+      else await this.#database.batch(this.#counted(this.#ledger.add(batch)), { sync: true });
+    } catch (error) {
+      // After a failed sync it is unknown what is on the disk, so the store fails for the rest of this process.
+      this.#failure ??= diskError(this.#directory, error, StoreWriteFailed);
+      throw this.#failure;
+    }
+    this.#durable = this.#ledger.mark();
+    this.#markSoon();
+  }
+
+  /** Writes one atomic batch as well: LevelDB sees none of it before the last part. */
+  async #writeLong(batch: readonly Write[]): Promise<void> {
+    const chained = this.#database.batch();
+    for (let from = 0; from < batch.length; from += writesAtOnce) {
+      await nextTurn();
+      const part = batch.slice(from, from + writesAtOnce);
+      const isLast = from + writesAtOnce >= batch.length;
+      for (const operation of this.#counted(isLast ? this.#ledger.add(part) : this.#ledger.addPart(part))) {
+        if (operation.type === 'put') chained.put(operation.key, operation.value);
+        else chained.del(operation.key);
+      }
+    }
+    await chained.write({ sync: true });
+  }
+
+  #counted(operations: Operation[]): Operation[] {
+    for (const operation of operations) if (operation.type === 'put') this.#bytes += operation.value.byteLength;
+    return operations;
+  }
+
+  /**
+   * Reopens the database. Only then does LevelDB start its list of tables, which each start reads, and its own log
+   * afresh.
+   */
+  async #reopen(): Promise<void> {
+    await this.#database.close();
+    await this.#database.open();
+    this.#bytes = 0;
+  }
+
+  #markSoon(): void {
+    this.#markTimer ??= later(() => this.#mark(), markDelayMs).unref();
+  }
+
+  /** Records the last durable batch in the mark. If that fails, the next write fails. */
+  #mark(): void {
+    this.#markTimer = undefined;
+    this.#lastMark = this.#lastMark
+      .then(() => this.#marks.write(this.#durable))
+      .catch((error: unknown) => {
+        this.#failure ??= diskError(this.#directory, error, StoreWriteFailed);
+      });
+  }
+
+  async close(): Promise<void> {
+    await this.#last.catch(() => {});
+    clearTimeout(this.#markTimer);
+    if (this.#failure === undefined) this.#mark();
+    await this.#lastMark;
+    await this.#marks.close();
+    await this.#database.close();
+  }
+}
+
+function causeOf(error: unknown): string {
+  const { message, cause } = error as Error;
+  return cause instanceof Error ? `${message}: ${cause.message}` : String(message);
+}
+
+function diskError(directory: string, error: unknown, Otherwise = StoreUnavailable): Error {
+  const cause = causeOf(error);
+  return /No space left|ENOSPC|EDQUOT|quota/i.test(cause) ? new StoreFull(directory) : new Otherwise(directory, cause);
+}
+
+export interface StoreOptions {
+  /** Size at which LevelDB moves its log into a table, bytes. */
+  writeBufferBytes?: number;
+  /** Bytes written until the database is closed and reopened. Writes wait meanwhile. */
+  reopenAfterBytes?: number;
+  /** Creates a replacement for LevelDB, so that tests can cause failures. */
+  createDatabase?(directory: string): Database;
+}
+
+/**
+ * Opens the store of a directory, or creates it, and checks everything in it. Throws `StoreDamaged`, `StoreBusy`,
+ * `StoreOutdated`, `StoreFull` or `StoreUnavailable`; stored records are not changed then.
+ */
+export async function openStore(directory: string, options: StoreOptions = {}): Promise<Store> {
+  // The check comes first, because a new `Level` starts to open itself and to change files.
+  await checkFiles(directory);
+  const database = options.createDatabase?.(directory) ?? createLevel(directory, options);
+  try {
+    await database.open();
+  } catch (error) {
+    const cause = causeOf(error);
+    if (isLockHeld(cause)) throw new StoreBusy(directory);
+    if (isCorruption(cause)) throw new StoreDamaged(directory, cause);
+    throw diskError(directory, error);
+  }
+  try {
+    return new LevelStore(directory, database, await readAll(directory, database), options.reopenAfterBytes);
+  } catch (error) {
+    await database.close();
+    throw error;
+  }
+}
+
+/**
+ * Checks the database files. Files that another process is writing can look damaged, so damage is only reported after a
+ * second check under the lock.
+ *
+ * A torn tail of the manifest is cut off, because LevelDB accepts an edit that is too short, but not one with unwritten
+ * parts. LevelDB deletes the files that an edit replaces only when the edit is durable. So either those files are still
+ * there with all their records, or the check misses them.
+ */
+async function checkFiles(directory: string): Promise<void> {
+  try {
+    if ((await checkLevelFiles(directory)) === undefined) return;
+  } catch (error) {
+    if (!(error instanceof StoreDamaged)) throw error;
+  }
+  const judged = await withStoreLocked(directory, async () => {
+    const cut = await checkLevelFiles(directory);
+    if (cut !== undefined)
+      await truncate(cut.path, cut.bytes).catch((error) => Promise.reject(diskError(directory, error)));
+    return true;
+  });
+  if (judged === undefined) throw new StoreBusy(directory);
+}
+
+function createLevel(directory: string, { writeBufferBytes }: StoreOptions): Database {
+  return new Level<string, Buffer>(directory, {
+    keyEncoding: 'utf8',
+    valueEncoding: 'buffer',
+    // The check before opening (`checkLevelFiles`) reads uncompressed tables only.
+    compression: false,
+    ...(writeBufferBytes !== undefined && { writeBufferSize: writeBufferBytes }),
+  } as ConstructorParameters<typeof Level<string, Buffer>>[1]);
+}
+
+async function readAll(directory: string, database: Database): Promise<Opened> {
+  let marks: MarkFile | undefined;
+  try {
+    marks = await MarkFile.open(directory);
+    const found = await readEntries(database);
+    const version = versionOf(found);
+    if (version !== recordVersion && !migratedStoreVersions.includes(version))
+      throw new StoreOutdated(directory, version, recordVersion);
+    const ledger = new Ledger();
+    const records = ledger.restore(found, marks.latest);
+    if (typeof records === 'string') throw new StoreDamaged(directory, records);
+    // Written now, so that a full disk is noticed at the start. Later marks need no further space.
+    if (marks.latest === undefined) await marks.write(ledger.mark());
+    return { ledger, records, marks };
+  } catch (error) {
+    await marks?.close();
+    if (error instanceof StoreDamaged || error instanceof StoreOutdated) throw error;
+    const cause = causeOf(error);
+    throw isCorruption(cause) ? new StoreDamaged(directory, cause) : diskError(directory, error);
+  }
+}
+
+async function readEntries(database: Database): Promise<[string, Buffer][]> {
+  const found: [string, Buffer][] = [];
+  await using iterator = database.iterator();
+  for (;;) {
+    const entries = await iterator.nextv(readAtOnce);
+    if (entries.length === 0) return found;
+    for (const entry of entries) found.push(entry);
+  }
+}
+
+/** Returns the version of the record format, from the head; the present one for a store without a head. */
+function versionOf(found: readonly [string, Buffer][]): number {
+  const [, head] = found.find(([key]) => key === headKey) ?? [];
+  return head?.[0] ?? recordVersion;
+}

@@ -1,0 +1,230 @@
+import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
+import type { BackupService } from '../../backup/service.ts';
+import type { RequesterLine } from '../../core/model/access/requester.ts';
+import { tokenNameLengthMax } from '../../core/model/access/roles.ts';
+import type { SealedSecret, SecretName } from '../../features/gateway/schemas.ts';
+import type { Hub } from '../../features/hub/http/state.ts';
+import type * as Schedules from '../../flows/model/schedule.ts';
+import type { BlobStore } from '../../flows/model/value.ts';
+import type { FlowService } from '../../flows/service/flow-service.ts';
+import type { DiscoverySource } from '../../kernel/interface/discovery.ts';
+import type { Metric } from '../../kernel/interface/metric.ts';
+import type { Operation, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import type { SiteTransport } from '../../kernel/interface/site-transport.ts';
+import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';
+import type { Operations } from '../../kernel/rpc/operation-table.ts';
+import type { TraceContext } from '../../kernel/wire/message.ts';
+import { type AgentParams, type ForceQuery, idPattern, type ReadQuery } from '../json/schemas.ts';
+import type { EventStream } from '../streams/event-stream.ts';
+import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
+import type { ReportSource } from '../streams/report-log.ts';
+import type { RunStreams } from '../streams/run-stream.ts';
+import type { TaskStreams } from '../streams/task-stream.ts';
+import type { AccessRules, Caller } from './access.ts';
+import type { Settling } from './orchestration/settling.ts';
+import type { Protocols } from './protocols/exchange.ts';
+import type { SharedReads } from './shared-reads.ts';
+
+/** The keys of a node, which change while it runs. */
+export interface ApiKeys {
+  /** Public keys (SPKI, PEM) that bearer tokens are checked against. */
+  tokenKeysPem(): string;
+  /** Keys of at least 32 bytes that verify tickets for events. The first one signs them. */
+  ticketKeys(): readonly Uint8Array[];
+  /** The files with which a new node can join. */
+  currentKeys(): { networkKey: Uint8Array | undefined; tokenPublicKeysPem: string };
+  readonly networkGeneration: number;
+  /** Fingerprint of the first network key. */
+  readonly origin: string;
+}
+
+/** The services that the routes use. */
+export interface Api {
+  /** Performs an operation. `progress` receives the values that a task reports before its result. */
+  ask(
+    operation: Operation,
+    progress?: (number: number, value: Uint8Array) => void,
+    trace?: TraceContext,
+    requester?: RequesterLine,
+  ): Promise<Outcome>;
+  /** The node validates what it is asked. A route does so only if it has to refuse before that, as before a stream. */
+  operations: Pick<Operations, 'validate' | 'isAudited'>;
+  /** Name of this node. */
+  nodeName: string;
+  reports: ReportSource;
+  discovery: DiscoverySource;
+  siteTransport: SiteTransport;
+  events: EventStream;
+  taskStreams: TaskStreams;
+  runStreams: RunStreams;
+  /** In a route: as the token of the request may see them. */
+  flows: FlowService;
+  tickets: EventTickets;
+  hub: Hub;
+  /** By agent. A copy of a large state for each client would overflow the connection to the agent's host. */
+  stateReads: SharedReads<Outcome<'state'>>;
+  blobs: BlobStore;
+  backups(): Promise<BackupService>;
+  /** Loads the library for cron expressions, which a node needs only for flows. */
+  schedules(): Promise<Pick<typeof Schedules, 'whatIsWrongWithSchedule'>>;
+  protocols: Protocols;
+  /** Those of this server. */
+  routes: readonly Route[];
+  /** Encrypts the value for the members of the cluster. */
+  sealSecret(name: SecretName, value: string): Promise<SealedSecret>;
+  settling: Settling;
+  keys: ApiKeys;
+  /** Why a token that was accepted is revoked or its key retired, as far as this node knows; undefined if neither. */
+  whyWithdrawn(token: TokenIds): Error | undefined;
+  ready(): { ready: boolean; reason: string };
+  /** The metrics of this process. */
+  metrics(): readonly Metric[];
+  builtinTypes: ReadonlyMap<string, string>;
+  /** Headers of every response. */
+  headers(): Record<string, string>;
+}
+
+declare module 'fastify' {
+  interface FastifyRequest {
+    /** Null for a route that is `open`, and for a request with a ticket. */
+    caller: Caller | null;
+    /** The ids of the request's token, or of the token that asked for its ticket. */
+    tokenIds: TokenIds | undefined;
+  }
+}
+
+export interface Route extends AccessRules {
+  method: HTTPMethods & ('GET' | 'POST' | 'PUT' | 'DELETE');
+  url: string;
+  /** What the route does, in one sentence without a full stop: for docs/api.md, `conclave api` and the OpenAPI document. */
+  summary: string;
+  /** Special cases, in whole sentences: for the OpenAPI document. */
+  description?: string;
+  /** The heading in OpenAPI and docs/api.md; chosen by the path when omitted. */
+  tag?: string;
+  /** Needs no token. */
+  open?: boolean;
+  /** Accepts a ticket in the query in place of a token. */
+  takesTicket?: boolean;
+  /** A request with an `Idempotency-Key` takes effect once in the cluster, however often it is sent. */
+  takesKey?: boolean;
+  /** The `Idempotency-Key` is the id of the task or of its retry. */
+  keyNamesTask?: boolean;
+  params?: object;
+  body?: object;
+  querystring?: object;
+  /** The body is stored as it comes, whatever its content type. */
+  takesBytes?: boolean;
+  /** The route accepts any content type, and reads no body. */
+  ignoresBody?: boolean;
+  /** Media type of such a body, if the handler expects one. */
+  bodyType?: string;
+  /** The size of the largest body, if it is not that of other requests. */
+  bodyBytesMax?: number;
+  /** The handler reads users' values from `request.bodyText`, as they were written. */
+  keepsText?: boolean;
+  /** Schema of the answer; without one, the answer is bytes. */
+  answer?: object;
+  /** Media type of an answer without a schema. */
+  answerType?: string;
+  /** Status of the answer to a request that succeeds; 200 when omitted. */
+  status?: number;
+  /** Status of the answer if an earlier request has created the same. */
+  statusIfExists?: number;
+  /** Schema of the `data` of server-sent events, for an answer of that type. */
+  eventData?: object;
+  /** The answer may also be a stream of server-sent events. */
+  streams?: boolean;
+  /** The errors that make sense for this route only. Each route also has those about tokens, bodies and leaders. */
+  errors?: readonly ErrorCode[];
+  /** The value to send as JSON; text is JSON already. May throw a `ConclaveError`. */
+  handle(api: Api, request: FastifyRequest, reply: FastifyReply): unknown;
+}
+
+/** Errors of a request that is passed on to the remote site of an agent. */
+export const siteErrors: readonly ErrorCode[] = ['siteUnreachable', 'siteRefuses', 'siteAnswerInvalid'];
+
+export const base = '/api/v1/cluster';
+
+/** Performs an operation on this node. Throws the node's error if it is refused. */
+export async function perform<T extends OperationType>(api: Api, operation: Extract<Operation, { type: T }>) {
+  const outcome = (await api.ask(operation)) as Outcome<T>;
+  if (outcome.ok) return outcome.result as Results[T];
+  throw thrown(outcome.error);
+}
+
+/** A refusal of the node as an error that a route can throw. */
+export function thrown({ code, message, details }: ErrorBody): ConclaveError {
+  return new ConclaveError(code, 0, message, details);
+}
+
+/** Performs a read like `perform`. The response headers state the log index of the result and its maximum age. */
+export async function read<T extends OperationType>(
+  api: Api,
+  operation: Extract<Operation, { type: T }>,
+  reply: FastifyReply,
+) {
+  const outcome = (await api.ask(operation)) as Outcome<T>;
+  if (!outcome.ok) throw thrown(outcome.error);
+  const { index, ageMs } = outcome.asOf ?? {};
+  if (index !== undefined) reply.header('conclave-log-index', index);
+  if (ageMs !== undefined) reply.header('conclave-age-ms', ageMs);
+  return outcome.result as Results[T];
+}
+
+/** Reads the query parameter `consistency`, if it is given. */
+export function consistencyIn(request: FastifyRequest): ReadQuery {
+  const { consistency } = request.query as ReadQuery;
+  return consistency === undefined ? {} : { consistency };
+}
+
+/** Headers for a response that a handler writes itself. */
+export const rawHeaders = (api: Api, reply: FastifyReply): Record<string, string> => ({
+  ...(reply.getHeaders() as Record<string, string>),
+  ...api.headers(),
+});
+
+/** Why the token of an answer that goes on is no longer valid; undefined while it is. */
+export function endOfToken(api: Api, { tokenIds }: FastifyRequest): Error | undefined {
+  if (tokenIds === undefined) return undefined;
+  const isOver = Date.now() >= tokenIds.expiresMs;
+  return api.whyWithdrawn(tokenIds) ?? (isOver ? errors.tokenInvalid({ reason: 'it has expired' }) : undefined);
+}
+
+/** The name of the request's token, as the log records it. */
+export const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
+
+export const agentOf = (request: FastifyRequest): string => (request.params as AgentParams).agent;
+
+const keyPattern = new RegExp(idPattern);
+/** A string as in RFC 9651, section 3.3.3. Parameters are ignored. Keys contain no characters that would be escaped. */
+const quotedKey = /^"([^"\\]*)" *(?:;.*)?$/;
+
+/**
+ * The header `Idempotency-Key`, by which a request that is sent twice takes effect once. The key may be quoted, as in
+ * draft-ietf-httpapi-idempotency-key-header, or not.
+ */
+export function idempotencyKey(request: FastifyRequest): string | undefined {
+  const header = request.headers['idempotency-key'];
+  if (header === undefined) return undefined;
+  const key = quotedKey.exec(String(header))?.[1] ?? String(header);
+  if (keyPattern.test(key)) return key;
+  throw errors.bodyMalformed({
+    reason: 'the header "idempotency-key" is not 1 to 128 letters, digits and "._:-", beginning with a letter or digit',
+  });
+}
+
+/** The `Idempotency-Key` of a request to a route that `takesKey`, and the hash of its content. */
+export function namedBy(request: FastifyRequest): { request?: string; contentHash?: number } {
+  const key = idempotencyKey(request);
+  return key === undefined ? {} : { request: key, contentHash: request.contentHash };
+}
+
+/** Throws `bodyTooLarge` if a part of the request exceeds its limit. */
+export function refuseAbove(bytesMax: number, bytes: number, what: string): void {
+  if (bytes > bytesMax) throw errors.bodyTooLarge({ what, bytesMax });
+}
+
+/** Reads whether the caller has agreed to lose the unfinished work of the agents that the request deletes. */
+export const consentIn = (request: FastifyRequest): { force?: true } =>
+  (request.query as ForceQuery).force === 'true' ? { force: true } : {};

@@ -1,0 +1,236 @@
+import { randomUUID } from 'node:crypto';
+import type { FastifyRequest } from 'fastify';
+import { Type } from 'typebox';
+import { isInbox } from '../../core/hub/inbox-name.ts';
+import type { Post } from '../../core/hub/message.ts';
+import type { AgentView, TaskOperation } from '../../kernel/interface/operation.ts';
+import { type ErrorCode, errors } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { provisional, TaskAnswer, TasksAnswer } from '../json/answers.ts';
+import { canonicalNumbers } from '../json/canonical-numbers.ts';
+import { contentHash } from '../json/content-hash.ts';
+import { flag, list, number, text } from '../json/fields.ts';
+import { problemOf } from '../json/problem.ts';
+import { AgentParams, RetryBody, TaskBody, TaskParams, TopicParams } from '../json/schemas.ts';
+import { agentTasksJson, taskText, toSafeJson } from '../json/views.ts';
+import type { Caller } from './access.ts';
+import {
+  type Api,
+  agentOf,
+  base,
+  endOfToken,
+  idempotencyKey,
+  perform,
+  type Route,
+  rawHeaders,
+  refuseAbove,
+  siteErrors,
+} from './route.ts';
+
+const url = `${base}/agents/:agent/tasks`;
+/** Time limit for requests about tasks. A reachable host responds to them at once. */
+const shortTtlMs = 10_000;
+
+const taskOf = (request: FastifyRequest): string => (request.params as TaskParams).task;
+
+function toTask(request: FastifyRequest, agent: string): TaskOperation {
+  const { id, payload, ttl_ms: ttlMs, priority, key } = request.body as TaskBody;
+  const named = id ?? idempotencyKey(request);
+  const json = JSON.stringify(payload);
+  const bytes = new TextEncoder().encode(json);
+  refuseAbove(limits.payloadBytesMax, bytes.byteLength, '"payload"');
+  const operation = { type: 'task' as const, agent, task: named ?? randomUUID(), payload: bytes, ttlMs, priority };
+  return {
+    ...operation,
+    ...(key !== undefined && { key }),
+    ...(named !== undefined && { contentHash: contentHash(canonicalNumbers(json)) }),
+  };
+}
+
+/** Media types are case-insensitive, and quality 0 means "not acceptable": RFC 9110, sections 8.3.1 and 12.4.2. */
+const streamType = /(?:^|,)\s*text\/event-stream\s*(?:;(?!\s*q=0(?:\.0*)?\s*(?:,|$))[^,]*)?(?:,|$)/i;
+const wantsStream = ({ headers }: FastifyRequest): boolean => streamType.test(headers.accept ?? '');
+
+/** Runs a task on one of several agents. Returns its result or error as JSON. */
+async function answerOf(api: Api, operation: TaskOperation): Promise<string> {
+  try {
+    return `{"ok":true,${taskText(await perform(api, operation)).slice(1)}`;
+  } catch (error) {
+    return toSafeJson({ ok: false, agent: operation.agent, task: operation.task, ...problemOf(error).body });
+  }
+}
+
+/** The task for a subscriber of a topic. A container's inbox gets it with its sender and its end. */
+function toSubscriber(request: FastifyRequest, operation: TaskOperation, agent: string): TaskOperation {
+  if (!isInbox(agent)) return { ...operation, agent };
+  const { payload: task, priority, ttl_ms: ttlMs } = request.body as TaskBody;
+  const { topic } = request.params as TopicParams;
+  const from = { token: (request.caller as Caller).name };
+  const post: Post = { from, task, priority, expiresMs: Date.now() + ttlMs, topic };
+  return { ...operation, agent, payload: new TextEncoder().encode(JSON.stringify(post)) };
+}
+
+/** Errors after which this node's own list of agents is used in place of the leader's. */
+const fromHere: ReadonlySet<string> = new Set(['leaderUnknown', 'answerTooLarge']);
+
+/**
+ * Lists the subscribers of a topic as the leader knows them, because this node may not know the newest yet. If there is no
+ * leader or its list is too large, this returns those that this node knows.
+ */
+async function subscribersOf(api: Api, topic: string): Promise<AgentView[]> {
+  try {
+    return await perform(api, { type: 'agents', topic, consistency: 'leader' });
+  } catch (error) {
+    if (!fromHere.has(problemOf(error).body.error.code)) throw error;
+    return perform(api, { type: 'agents', topic });
+  }
+}
+
+const PublishAnswer = Type.Object({
+  topic: text(),
+  task: text(),
+  count: number(),
+  agents: list(
+    Type.Object({
+      ok: flag(),
+      agent: text(),
+      task: text(),
+      result: Type.Optional(Type.Unknown()),
+      error: Type.Optional(Type.Unknown({ description: 'as in an answer with an error' })),
+    }),
+    'each with its `result` or `error`',
+  ),
+});
+
+const CancelAnswer = Type.Object({
+  agent: text(),
+  task: text(),
+  was: Type.Enum(['waiting', 'running', 'setAside', 'cancelled'], {
+    description: '`running`: its code gave it up; `cancelled`: before this request',
+  }),
+  ...provisional,
+});
+
+/** Errors of a task that was sent to an agent. */
+const taskErrors: readonly ErrorCode[] = [
+  'agentUnknown',
+  'taskCancelled',
+  'resultDropped',
+  'taskFailed',
+  'taskSetAside',
+  'idReused',
+  'backlogFull',
+  'agentPending',
+  'agentPaused',
+  'agentNotReady',
+  'deadlineExceeded',
+  'outcomeUnknown',
+  ...siteErrors,
+];
+
+/** The routes for the tasks of agents. */
+export const taskRoutes: readonly Route[] = [
+  {
+    method: 'POST',
+    url,
+    role: 'task',
+    summary: 'Gives an agent a task and returns its result',
+    description:
+      "Answers once the resulting state is on a majority of the agent's holders. From then on the task is not lost, and the " +
+      'same id with the same `payload` returns the same result. After `deadlineExceeded` and `outcomeUnknown`, send the task ' +
+      'again with the same id. `backlogFull` also means that the agent has too many unanswered messages to other agents.\n\n' +
+      'With `Accept: text/event-stream`, the answer is a stream: `progress` for each value that the task reports, with its ' +
+      'number as `id`, from 1 again if the task is started again; `dropped` with the `count` of values that did not arrive or ' +
+      'had no room (1 MiB waits for a slow reader); then `result` with the answer, or `error` with `status` and `error`. ' +
+      'Closing the connection does not cancel the task.',
+    answer: TaskAnswer,
+    streams: true,
+    errors: taskErrors,
+    keyNamesTask: true,
+    params: AgentParams,
+    body: TaskBody,
+    async handle(api, request, reply) {
+      const operation = toTask(request, agentOf(request));
+      if (!wantsStream(request)) return taskText(await perform(api, operation));
+      const wrong = api.operations.validate(operation);
+      if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
+      api.taskStreams.admit();
+      const headers = rawHeaders(api, reply);
+      reply.hijack();
+      await api.taskStreams.run(
+        reply.raw,
+        headers,
+        (progress) => api.ask({ ...operation, progress: true }, progress),
+        () => endOfToken(api, request) !== undefined,
+      );
+      return undefined;
+    },
+  },
+  {
+    method: 'GET',
+    url,
+    summary: "Lists an agent's running, waiting and dead-lettered tasks",
+    answer: TasksAnswer,
+    errors: ['agentUnknown', 'agentNotReady', ...siteErrors],
+    params: AgentParams,
+    handle: async (api, request) =>
+      agentTasksJson(await perform(api, { type: 'tasks', agent: agentOf(request), ttlMs: shortTtlMs })),
+  },
+  {
+    method: 'POST',
+    url: `${url}/:task/retry`,
+    role: 'task',
+    summary: 'Retries a dead-lettered task once',
+    description: 'If the task fails again, it stays dead-lettered.',
+    answer: TaskAnswer,
+    errors: ['taskUnknown', ...taskErrors],
+    keyNamesTask: true,
+    params: TaskParams,
+    body: RetryBody,
+    async handle(api, request) {
+      const { ttl_ms: ttlMs } = request.body as RetryBody;
+      // A repeated request with the same key counts as the same retry.
+      const retry = idempotencyKey(request) ?? randomUUID();
+      const operation = { type: 'task' as const, agent: agentOf(request), task: taskOf(request), ttlMs, retry };
+      return taskText(await perform(api, { ...operation, payload: new Uint8Array(0) }));
+    },
+  },
+  {
+    method: 'POST',
+    url: `${base}/topics/:topic`,
+    role: 'task',
+    summary: 'Gives a task to every agent with a topic',
+    description:
+      'Answers when each agent has answered, or its time was up. The entry node sends the task to each agent by itself. If ' +
+      'that node dies, some agents may have got the task and others not: send it again to any node with the same id until all ' +
+      '`agents` are `ok`, or let an agent publish it, which continues on its next host. Agents that were deployed in between ' +
+      'are among the receivers of the second time.',
+    answer: PublishAnswer,
+    keyNamesTask: true,
+    params: TopicParams,
+    body: TaskBody,
+    async handle(api, request) {
+      const { topic } = request.params as TopicParams;
+      const operation = toTask(request, '');
+      const agents = await subscribersOf(api, topic);
+      const answers = await Promise.all(agents.map(({ id }) => answerOf(api, toSubscriber(request, operation, id))));
+      const head = `"topic":${JSON.stringify(topic)},"task":${JSON.stringify(operation.task)},"count":${answers.length}`;
+      return `{${head},"agents":[${answers.join(',')}]}`;
+    },
+  },
+  {
+    method: 'DELETE',
+    url: `${url}/:task`,
+    role: 'task',
+    summary: 'Cancels a task without an effect',
+    description:
+      'The cancellation is durable: clients that wait for the task, or send it again, get `taskCancelled`. `taskOver`: the ' +
+      'task was done before it could be stopped. While a node that may have the task does not answer, that node is asked ' +
+      'again until the time of the request is up.',
+    answer: CancelAnswer,
+    errors: ['agentUnknown', 'taskUnknown', 'taskOver', ...siteErrors],
+    params: TaskParams,
+    handle: async (api, request) =>
+      perform(api, { type: 'taskCancel', agent: agentOf(request), task: taskOf(request), ttlMs: shortTtlMs }),
+  },
+];

@@ -1,0 +1,86 @@
+import type { Entry } from '../../../consensus/raft.ts';
+import { toJson } from '../../lib/text.ts';
+import type { Write } from '../interface/effect.ts';
+import { briefText } from '../wire/brief-bytes.ts';
+import type { TaskResult } from '../wire/message.ts';
+import {
+  type KnownDisk as DiskOfStart,
+  Entry as EntryCodec,
+  HolderRecord,
+  TaskResult as TaskResultCodec,
+} from '../wire/messages.ts';
+
+/** Pads a number with zeros, so that keys sort in numeric order. */
+const pad = (n: number): string => String(n).padStart(16, '0');
+
+/** The keys under which a node stores its data. */
+export const keys = {
+  boot: 'meta/boot',
+  cluster: 'meta/cluster',
+  pledge: 'meta/pledge',
+  /** What this node knows of another node's disk. */
+  disk: (node: string) => `meta/disk/${node}`,
+  /** Present from a start until enough voters have compared the disk with what they know of it. */
+  unconfirmed: 'meta/unconfirmed',
+  /** Written each time after the process stood still. */
+  woke: 'meta/woke',
+  /** Written by disaster recovery: the cluster that this one was recovered from. */
+  recovered: 'meta/recovered',
+  /** Common prefix of all records of the Raft log. */
+  raftPrefix: 'raft/',
+  hardState: 'raft/hard',
+  committed: 'raft/committed',
+  entries: 'raft/entry/',
+  entry: (index: number) => `raft/entry/${pad(index)}`,
+  snapshot: 'raft/snapshot',
+  snapshotPart: (part: number) => `raft/snapshot/${pad(part)}`,
+  /** A part of a large snapshot, which is written beside the previous one. */
+  snapshotPartAhead: (index: number, part: number) => `raft/snapshot/${pad(index)}/${pad(part)}`,
+  snapshotParts: 'raft/snapshot/',
+  holder: (agent: string) => `holder/${agent}`,
+  /** A large agent state is stored as a list of its parts, the parts, and the changes since then. */
+  state: (agent: string) => `state/${agent}`,
+  statePart: (agent: string, part: number) => `state-part/${agent}/${pad(part)}`,
+  stateStep: (agent: string, sequence: number) => `state-step/${agent}/${pad(sequence)}`,
+  /** What a keeper stores of a branch. */
+  branch: (key: string) => `branch/${key}`,
+  /** A task result. The holder's record names the table that is valid; keys of table 0 have no suffix. */
+  result: (agent: string, sequence: number, table = 0) =>
+    `result/${agent}/${pad(sequence)}${table === 0 ? '' : `.${table}`}`,
+};
+
+/** Progress that a node reported of its own disk. */
+export interface KnownDisk extends DiskOfStart {
+  /** Cluster that the node belonged to at that time: a disaster recovery makes a new cluster, also from older disks. */
+  cluster: string;
+}
+
+/** The latest starts on a disk, if none of them was confirmed. */
+export interface UnconfirmedStarts {
+  /** Number of the last of them. */
+  boot: number;
+  /** Last batch that the first of them found. */
+  found: number;
+}
+
+export const writeJson = (key: string, value: unknown): Write => ({ key, value: briefText(toJson(value)) });
+export const writeEntry = (entry: Entry): Write => ({ key: keys.entry(entry.index), value: EntryCodec.encode(entry) });
+export const writeHolder = (agent: string, record: HolderRecord): Write => ({
+  key: keys.holder(agent),
+  value: HolderRecord.encode(record),
+});
+/** The number of the table that a result belongs to, taken from its key. */
+export function tableOf(key: string): number {
+  const dot = key.indexOf('.', key.lastIndexOf('/'));
+  return dot === -1 ? 0 : Number(key.slice(dot + 1));
+}
+
+/** The sequence number in the key of a result, or of a step of a state. */
+export const sequenceOf = (key: string): number => Number.parseInt(key.slice(key.lastIndexOf('/') + 1), 10);
+
+export const writeResult = (agent: string, result: TaskResult, table = 0): Write => ({
+  key: keys.result(agent, result.sequence, table),
+  value: TaskResultCodec.encode(result),
+});
+
+export type { HolderRecord };

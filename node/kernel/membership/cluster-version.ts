@@ -1,0 +1,41 @@
+import type { Context } from '../interface/context.ts';
+import type { ProgramView } from '../interface/operation.ts';
+import type { Decisions } from '../log/decisions.ts';
+import { logVersionOf } from '../model/settings.ts';
+import type { Member } from '../state/cluster-state.ts';
+
+const textLengthMax = 64;
+
+/**
+ * Raises the cluster version (`ClusterState.logVersion`) to the highest one that the programs of all members know, as
+ * etcd does. Until the last node of a rolling upgrade has its new program, every node can go back to its previous one.
+ */
+export class ClusterVersion {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+
+  constructor(context: Context, decisions: Decisions) {
+    this.#context = context;
+    this.#decisions = decisions;
+  }
+
+  /** For the leader. */
+  tick(): void {
+    const decisions = this.#decisions;
+    const { members, admissions, logVersion } = decisions.state;
+    let version = logVersionOf(this.#context.settings);
+    // A proposed admission may bring a member with the previous program.
+    if (version <= logVersion || members.size === 0 || decisions.countProposed('memberJoin') > 0) return;
+    // A member that has died or left counts until it is removed or forgotten, since it may return with its program.
+    for (const { node, profile } of members.values())
+      if (!admissions.removals.has(node)) version = Math.min(version, profile.logVersion ?? logVersion);
+    if (version > logVersion) decisions.proposeOnce('logVersion', '', { kind: 'logVersionRaise', version });
+  }
+}
+
+/** The program with which a member last started; undefined if its profile names none. */
+export function programOf({ profile: { program, logVersion: log } }: Member): ProgramView | undefined {
+  if (program === undefined || log === undefined) return undefined;
+  const { version, build, wire, disk } = program;
+  return { version: version.slice(0, textLengthMax), build: build.slice(0, textLengthMax), wire, disk, log };
+}

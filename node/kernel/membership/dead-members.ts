@@ -1,0 +1,153 @@
+import { defaultOptions } from '../../../consensus/options.ts';
+import type { Changes } from '../../lib/change-feed.ts';
+import type { Context } from '../interface/context.ts';
+import type { Decisions } from '../log/decisions.ts';
+import { silenceFactor } from '../log/timeouts.ts';
+import type { NodeId } from '../wire/message.ts';
+import type { Detector } from './detector.ts';
+
+/** Three heartbeats, ms: a relay reports the answers to the one before. */
+const answeredWithinMs = 600;
+
+/**
+ * Decides on the leader which members are dead or silent. A member that enough observers suspect is dead; a member that
+ * does not answer the leader is silent.
+ */
+export class DeadMembers {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #detector: Detector;
+  readonly #onDecided: () => void;
+  readonly #deadSinceMs = new Map<NodeId, number>();
+  readonly #changes: Changes;
+  #ledSinceMs: number | undefined;
+
+  /** `onDecided`: called when a proposal to declare a member dead was applied or refused. */
+  constructor(context: Context, decisions: Decisions, detector: Detector, onDecided: () => void) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#detector = detector;
+    this.#onDecided = onDecided;
+    this.#changes = decisions.state.members.watch();
+  }
+
+  tick(): void {
+    this.#ledSinceMs ??= this.#context.nowMs;
+    this.#detector.standIn(new Set(this.silent()));
+    this.#declareDead();
+    const { members } = this.#decisions.state;
+    for (const node of this.#changes.take(this.#deadSinceMs)) {
+      if ((members.get(node)?.membership ?? 'alive') === 'alive') this.#deadSinceMs.delete(node);
+      else if (!this.#deadSinceMs.has(node)) this.#deadSinceMs.set(node, this.#context.nowMs);
+    }
+  }
+
+  /**
+   * Proposes to declare those members dead that enough living members suspect. A member that has answered this leader since
+   * then is alive: on a machine that is too busy, nodes suspect each other wrongly, and each death makes more work.
+   */
+  #declareDead(): void {
+    const { self, settings } = this.#context;
+    const { state, raft } = this.#decisions;
+    const suspected = new Set(this.#detector.suspected().filter((node) => this.#detector.accusers(node).length > 0));
+    for (const node of suspected) {
+      const { boot = 0, membership } = state.members.get(node) ?? {};
+      if (node === self || membership !== 'alive') continue;
+      if (this.#detector.watches(node) && !this.#detector.isSuspect(node)) continue;
+      if (this.#answersLeader(node)) continue;
+      const answeredMs = raft.progress().get(node)?.lastAckMs;
+      const accusers = this.#detector.accusers(node, answeredMs).filter((accuser) => state.isAlive(accuser));
+      const observers = this.#observersOf(node, suspected).filter((observer) => !this.isSilent(observer)).length;
+      const needed = Math.min(settings.accusersMin, settings.watchersMax, observers);
+      if (accusers.length < Math.max(1, needed)) continue;
+      this.#decisions.proposeOnce('memberDead', node, { kind: 'memberDead', node, boot, accusers }, this.#onDecided);
+    }
+  }
+
+  /**
+   * Whether a member of a large cluster has answered one of the last heartbeats. Its watchers alert each other, so their
+   * suspicions come together. If its connection to this leader has closed, the leader does not wait for a heartbeat.
+   */
+  #answersLeader(node: NodeId): boolean {
+    const { sharedPatience, learnerReplyDelayMs } = this.#decisions.raft;
+    if (this.#detector.watchersOf(node).length === 0) return false;
+    // A timeout factor above its usual limit means that processes pause for seconds, and then connections fail, too.
+    const stallsMs = answeredWithinMs * Math.max(0, sharedPatience - defaultOptions.patienceMax);
+    if (this.#detector.hasClosed(node)) return this.silentForMs(node) < stallsMs;
+    return this.silentForMs(node) < answeredWithinMs + 2 * learnerReplyDelayMs + stallsMs;
+  }
+
+  /**
+   * The members that can tell whether a node is dead: in a large cluster those that watch it, in a small one all others that
+   * this leader does not suspect. The ends of a broken link suspect each other for good, and can still tell.
+   */
+  #observersOf(node: NodeId, suspected: ReadonlySet<NodeId>): NodeId[] {
+    const watchers = this.#detector.watchersOf(node);
+    const { self } = this.#context;
+    if (watchers.length > 0) return this.#detector.watches(node) ? [...new Set([...watchers, self])] : watchers;
+    const alive = this.#decisions.state.alive().map((member) => member.node);
+    return alive.filter((other) => other !== node && !(suspected.has(other) && this.#detector.isSuspect(other)));
+  }
+
+  /** How long this leader has known that a node is not alive, ms. */
+  deadForMs(node: NodeId): number {
+    const { nowMs } = this.#context;
+    return nowMs - (this.#deadSinceMs.get(node) ?? nowMs);
+  }
+
+  /**
+   * Whether a member does not answer this leader, even if others reach it: its link may be cut. Such a host knows of no
+   * majority and acknowledges nothing, so its agents go on elsewhere.
+   */
+  isSilent(node: NodeId): boolean {
+    return this.silentForMs(node) >= this.silentAfterMs;
+  }
+
+  /** Whether a member is silent, or has not answered this leader at all: it may have been silent under the last one. */
+  mayBeSilent(node: NodeId): boolean {
+    const ledMs = this.#context.nowMs - (this.#ledSinceMs ?? this.#context.nowMs);
+    return node !== this.#context.self && this.silentForMs(node) >= Math.min(ledMs, this.silentAfterMs);
+  }
+
+  /** Whether a node is another living member that has answered this leader lately. */
+  isAnswering(node: NodeId): boolean {
+    const { self, settings } = this.#context;
+    if (node === self || !this.#decisions.state.isAlive(node)) return false;
+    return !this.#detector.isSuspect(node) && this.silentForMs(node) < settings.rumorRepeatMs;
+  }
+
+  /** The recent suspicions between two other members that both answer this leader, each as accuser and subject. */
+  *wrongSuspicions(): Generator<[NodeId, NodeId]> {
+    const { nowMs, settings } = this.#context;
+    for (const node of this.#detector.suspected().filter((each) => this.isAnswering(each)))
+      for (const accuser of this.#detector.accusers(node, nowMs - settings.rumorRepeatMs))
+        if (this.isAnswering(accuser)) yield [accuser, node];
+  }
+
+  get silentAfterMs(): number {
+    return this.#context.settings.hostSilentMs * silenceFactor(this.#decisions.raft);
+  }
+
+  /** The living members that have not answered this leader for a time, ms; by default, those that are silent. */
+  silent(forMs = this.silentAfterMs): NodeId[] {
+    const { state, raft } = this.#decisions;
+    const inDoubt = raft.followersInDoubt(forMs, this.#context.nowMs);
+    return inDoubt.filter((node) => state.isAlive(node) && this.silentForMs(node) >= forMs);
+  }
+
+  /** For how long a member has not answered this leader, ms. */
+  silentForMs(node: NodeId): number {
+    const { raft } = this.#decisions;
+    const { self, nowMs } = this.#context;
+    if (node === self) return 0;
+    return nowMs - Math.max(raft.progress().get(node)?.lastAckMs ?? nowMs, this.#ledSinceMs ?? nowMs);
+  }
+
+  /** Whether a member has been dead or silent for longer than a host acknowledges tasks without contact to a leader. */
+  hasStopped(node: NodeId): boolean {
+    const { nowMs, settings } = this.#context;
+    if (this.#decisions.state.isAlive(node)) return this.isSilent(node);
+    const deadSinceMs = this.#deadSinceMs.get(node);
+    return deadSinceMs !== undefined && nowMs - deadSinceMs >= settings.hostSilentMs;
+  }
+}

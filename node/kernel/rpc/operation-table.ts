@@ -1,0 +1,623 @@
+import type { Serial } from '../../../consensus/sessions.ts';
+import type { Autonomy } from '../../agents/branches/autonomy.ts';
+import { askFork, keeperOf } from '../../agents/branches/forks.ts';
+import type { Hosting } from '../../agents/hosting/hosting.ts';
+import { kindOf as kindOfTask } from '../../agents/model/task-id.ts';
+import { isCreatedOnUse, isPending } from '../../agents/registry/agent-silence.ts';
+import { whyClusterPaused } from '../../agents/registry/pauses.ts';
+import { compareCode, groupView, groupViews } from '../../agents/requests/group-views.ts';
+import { reportWork } from '../../agents/requests/unfinished-work.ts';
+import type { Views } from '../../agents/requests/views.ts';
+import type { Backups } from '../../core/backup/backups.ts';
+import { isInbox } from '../../core/hub/inbox-name.ts';
+import { attributed, type RequesterLine } from '../../core/model/access/requester.ts';
+import {
+  invitationKey,
+  invitationViews,
+  invite,
+  redeemInvitation,
+  withdrawInvitation,
+} from '../../core/requests/access/invitations.ts';
+import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from '../../core/requests/access/keys.ts';
+import { backupChecks } from '../../core/requests/backup/backup-checks.ts';
+import { recordBackup, scheduleOf, setBackupSchedule } from '../../core/requests/backup/backup-schedule.ts';
+import type { Restores } from '../../core/requests/backup/restores.ts';
+import { createShard } from '../../core/requests/flows/blob-shards.ts';
+import { codeBlobs } from '../../core/requests/flows/code-blobs.ts';
+import { checkNodeCodeTypes, nodeCodeTypes } from '../../core/requests/flows/node-code-types.ts';
+import { checkQuery, type Queries } from '../../core/requests/flows/queries.ts';
+import { checkRunNote, noteRun } from '../../core/requests/flows/run-notes.ts';
+import { siteAgentExplanation, siteAgentView } from '../../core/requests/sites/site-agent-views.ts';
+import { atSite } from '../../core/state-machine/sites/site-names.ts';
+import type { ModuleOperation } from '../../kernel/declared.ts';
+import type { RunningModules } from '../../kernel/module.ts';
+import { noModules, type OperationKind, type Registry } from '../../kernel/registry.ts';
+import type { Fields } from '../../lib/plain-json.ts';
+import type { Context } from '../interface/context.ts';
+import { moveChecks } from '../interface/move-operations.ts';
+import type {
+  Consistency,
+  Done,
+  Operation,
+  OperationOf,
+  OperationType,
+  Outcome,
+  Results,
+  TaskOperation,
+} from '../interface/operation.ts';
+import * as check from '../interface/operation-check.ts';
+import { decodeOperation } from '../interface/operation-codec.ts';
+import { registrantChecks } from '../interface/registrant-operations.ts';
+import { restoreChecks } from '../interface/restore-operations.ts';
+import type { SpanNumber } from '../interface/span.ts';
+import type { Decisions } from '../log/decisions.ts';
+import type { KeyRotation } from '../membership/key-rotation.ts';
+import type { Peers } from '../membership/peers.ts';
+import { type ConclaveError, errors, refusal } from '../model/errors.ts';
+import type { NodeId, TraceContext } from '../wire/message.ts';
+import type { EntryNodes } from './entry-nodes.ts';
+import type { HostAsks } from './host-asks.ts';
+import type { Operator } from './operator.ts';
+import { setTimeouts } from './timeouts.ts';
+
+type QueryTypeOf<O extends Operation> = O extends Operation
+  ? 'consistency' extends keyof O
+    ? O['type']
+    : never
+  : never;
+/** Operations that may ask for a consistency. */
+type QueryType = QueryTypeOf<Operation>;
+
+/** The parts of a node that carry out operations. */
+export interface Parts {
+  context: Context;
+  decisions: Decisions;
+  peers: Peers;
+  autonomy: Autonomy;
+  views: Views;
+  operator: Operator;
+  hosting: Hosting;
+  hostAsks: HostAsks;
+  entryNodes: EntryNodes;
+  backups: Backups;
+  queries: Queries;
+  keys: KeyRotation;
+  restores: Restores;
+  features: RunningModules;
+  /** The tasks that wait at this entry node. */
+  tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
+  /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
+  relayTask(request: string, operation: TaskOperation, done: Done<'task'>, trace?: TraceContext): void;
+  /** Answers for an agent that this node does not know. */
+  refuseUnknown(agent: string, done: (outcome: Outcome<never>) => void): void;
+}
+
+/** What the node that carries out an operation knows of the request. */
+export interface RequestInfo {
+  /** Id of the request, unique in the cluster. */
+  request: string;
+  /** Serial number of a command, by which it takes effect once. */
+  by: Serial | undefined;
+  requester?: RequesterLine | undefined;
+  /** For a traced request: the context that it came with, and the span of the operation on this node. */
+  trace?: TraceContext | undefined;
+  span?: SpanNumber;
+}
+
+/**
+ * What an operation does, which decides whether it may run twice, and what it means when no answer came in time.
+ * `readsState`: reads the replicated state of the cluster. `changesLog`: proposes a command, which takes effect once per
+ * serial number. `readsAgent`, `changesAgent`: concerns one agent, and is carried out at its host or at a keeper of its
+ * forks.
+ */
+export type Does = 'readsState' | 'changesLog' | 'readsAgent' | 'changesAgent' | 'other';
+
+/** Finds the node that can carry out an operation, as far as this node knows; undefined if there is none now. */
+type Target<T extends OperationType> = (operation: OperationOf<T>, at: Parts, tries: number) => NodeId | undefined;
+
+type Check = (fields: Fields, modules: Registry) => string | undefined;
+
+interface Kind<T extends OperationType> {
+  check: Check;
+  /** `leader`: only a leader that has applied its whole log can carry out the operation. */
+  target: 'leader' | 'self' | Target<T>;
+  does: Does;
+  /**
+   * Whether the answer need not wait for this node's disk: keys and values are committed, and the outcome of a task is on
+   * a majority of disks or promises nothing.
+   */
+  isUrgent?: true;
+  handle(operation: OperationOf<T>, at: Parts, info: RequestInfo, done: Done<T>): void;
+}
+
+const leaderOf = ({ context, decisions }: Parts): NodeId | undefined =>
+  decisions.mayLead() ? context.self : decisions.leader || undefined;
+
+/** The result of a query, or an error if nothing was found. */
+const found = <T extends OperationType>(result: Results[T] | undefined, error: () => ConclaveError): Outcome<T> =>
+  result === undefined ? refusal(error()) : { ok: true, result };
+
+/**
+ * A query that is answered from the replicated state. `target` has the answer if the request asks for no consistency.
+ */
+function query<T extends QueryType>(
+  fields: Check,
+  target: Kind<T>['target'],
+  read: (operation: OperationOf<T>, at: Parts) => Outcome<T>,
+): Kind<T> {
+  return {
+    check: fields,
+    target,
+    does: 'readsState',
+    handle: (operation, at, _info, done) =>
+      done(withAge(read(operation, at), (operation as OperationOf<QueryType>).consistency, at)),
+  };
+}
+
+/** Adds to an answer the log index of the state that it was read from, and for how long no leader was heard. */
+function withAge<T extends QueryType>(
+  outcome: Outcome<T>,
+  consistency: Consistency | undefined,
+  { context, decisions }: Parts,
+): Outcome<T> {
+  if (!outcome.ok) return outcome;
+  const { raft, state } = decisions;
+  // A round of heartbeats has confirmed the leader since the request came, so the answer is up to date.
+  const ageMs = consistency === 'linearizable' ? 0 : raft.ageMs(context.nowMs);
+  // A node that has never heard of a leader does not know the age.
+  return { ...outcome, asOf: { index: state.index, ...(Number.isFinite(ageMs) && { ageMs: Math.ceil(ageMs) }) } };
+}
+
+/** A command, which the leader writes into the log. */
+function command<T extends OperationType>(
+  fields: Check,
+  perform: (at: Parts, operation: OperationOf<T>, by: Serial, done: Done<T>) => void,
+): Kind<T> {
+  return {
+    check: fields,
+    target: 'leader',
+    does: 'changesLog',
+    handle(operation, at, { by, requester }, done) {
+      if (by !== undefined) perform(at, operation, attributed(by, requester), done);
+      else done(refusal(errors.bodyMalformed({ reason: `a ${operation.type} without a serial number` })));
+    },
+  };
+}
+
+/** The host of an agent; the leader if this node does not know the agent. */
+function hostOf({ agent: id }: { agent: string }, at: Parts): NodeId | undefined {
+  const agent = at.decisions.state.agents.get(id);
+  return at.autonomy.hostOf(id) ?? (agent === undefined ? leaderOf(at) : agent.placement?.host);
+}
+
+/** Whether the agent exists according to the log, or a branch of it answers. */
+export const isThere = (agent: string, { decisions, autonomy }: Parts): boolean =>
+  decisions.state.agents.has(agent) || autonomy.hostOf(agent) !== undefined;
+
+/**
+ * The host of the agent's branch, if this node hears no majority. Messages between agents, and timers, are only for the
+ * history of the majority.
+ */
+export const branchHostOf = ({ agent, task }: TaskOperation, { autonomy }: Parts): NodeId | undefined =>
+  kindOfTask(task).type === 'client' ? autonomy.hostOf(agent) : undefined;
+
+/** The node that has to run a task; undefined while the agent has no node. */
+export const taskHostOf = (operation: TaskOperation, at: Parts): NodeId | undefined =>
+  branchHostOf(operation, at) ?? placedHostOf(operation.agent, at);
+
+/** A task for a pending agent stays at its entry node, which then knows that the task has had no effect. */
+function placedHostOf(id: string, { decisions: { state } }: Parts): NodeId | undefined {
+  const agent = state.agents.get(id);
+  return agent === undefined || isPending(state, agent) ? undefined : agent.placement?.host;
+}
+
+/** Carries out an operation on an agent, if this node knows that the agent exists. */
+const ifThere =
+  <T extends OperationType>(handle: Kind<T>['handle']): Kind<T>['handle'] =>
+  (operation, at, info, done) => {
+    const { agent } = operation as unknown as { agent: string };
+    if (isThere(agent, at)) return handle(operation, at, info, done);
+    // The backup may have an agent of that name, which could then not be restored.
+    if (isCreatedOnUse(agent) && at.restores.isUnderWay) return done(refusal(errors.agentNotReady({ agent })));
+    const paused = isInbox(agent) && at.decisions.mayLead() ? whyClusterPaused(at.decisions.state) : undefined;
+    if (paused !== undefined) return done(refusal(errors.clusterPaused({ reason: paused })));
+    const notYet = at.features.createOnUse(agent) ?? createShard(operation, at);
+    if (notYet !== undefined) done(refusal(notYet));
+    else at.refuseUnknown(agent, done);
+  };
+
+/** Whether the log has an agent of that name, here or at a site. */
+export const isKnown = (agent: string, { decisions: { state } }: Pick<Parts, 'decisions'>): boolean =>
+  state.agents.has(agent) || atSite(state, agent) !== undefined;
+
+const agentQuery = query<'agent'>(check.checkAgentQuery, 'self', ({ agent }, { views, decisions }) =>
+  found(siteAgentView(decisions.state, agent) ?? views.agent(agent), () => errors.agentUnknown({ agent })),
+);
+
+/** The operations that belong to no module: who carries them out, and how. */
+const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {
+  status: query(check.checkConsistency, 'self', (_, { context, views }) => ({
+    ok: true,
+    result: views.status(context.out.cluster),
+  })),
+  counts: {
+    check: () => undefined,
+    target: 'self',
+    does: 'other',
+    // A scrape must show a disk that hangs, so it cannot wait for that disk.
+    isUrgent: true,
+    handle: (_, { context, views }, _info, done) =>
+      done({ ok: true, result: views.counts(context.out.cluster, context.wallMs) }),
+  },
+  nodes: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.nodes(page) })),
+  agents: query(check.checkAgentList, 'self', (asked, { views }) => ({ ok: true, result: views.agents(asked) })),
+  agent: {
+    ...agentQuery,
+    target: ({ agent }, at) => (isKnown(agent, at) ? at.context.self : leaderOf(at)),
+    handle(operation, at, info, done) {
+      const { agent, consistency } = operation;
+      // Without a consistency, only the leader can answer that there is no such agent.
+      if (consistency === undefined && !isKnown(agent, at)) at.refuseUnknown(agent, done);
+      else agentQuery.handle(operation, at, info, done);
+    },
+  },
+  explain: query(
+    (f) => check.checkAgent(f) ?? check.checkLeaderQuery(f),
+    'leader',
+    ({ agent }, { views, decisions }) =>
+      found(siteAgentExplanation(decisions.state, agent) ?? views.explain(agent), () => errors.agentUnknown({ agent })),
+  ),
+  agentTypes: query(check.checkConsistency, 'self', (_, { views }) => ({ ok: true, result: views.types() })),
+  agentType: query(check.checkTypeQuery, 'self', ({ agentType: type }, { decisions, views }) => {
+    const record = decisions.state.types.get(type);
+    return found(record && views.type(record), () => errors.typeUnknown({ type }));
+  }),
+  groups: query(check.checkConsistency, 'leader', (_, { decisions, views }) => ({
+    ok: true,
+    result: groupViews(decisions.state, views.reasonOf()),
+  })),
+  group: query(check.checkGroupQuery, 'leader', ({ group }, { decisions: { state }, views }) => {
+    const record = state.groups.get(group);
+    return found(record && groupView(state, record, views.reasonOf()), () => errors.groupUnknown({ group }));
+  }),
+  compareCode: query(check.checkCompareCode, 'leader', (operation, { decisions }) => ({
+    ok: true,
+    result: compareCode(decisions.state, operation),
+  })),
+  audit: query(check.checkAudit, 'self', ({ filter, limit }, { decisions }) => ({
+    ok: true,
+    result: decisions.state.trail.page(filter, limit),
+  })),
+  rebalance: query(check.checkLeaderQuery, 'leader', (_, { views }) => ({ ok: true, result: views.rebalance() })),
+  settling: query(
+    (f) => check.checkNode(f) ?? check.checkLeaderQuery(f),
+    'leader',
+    ({ node }, { views }) => ({ ok: true, result: { waitsFor: views.whyUnsettled(node) ?? '' } }),
+  ),
+  plan: query(check.checkPlan, 'leader', ({ asked }, { views }) => views.plan(asked)),
+
+  deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
+  delete: command(
+    check.checkDelete,
+    ({ operator, features }, ...info) => features.intercepts(...info) || operator.delete(...info),
+  ),
+  setGroup: command(check.checkSetGroup, ({ operator }, ...info) => operator.setGroup(...info)),
+  scaleGroup: command(check.checkScaleGroup, ({ operator }, ...info) => operator.scaleGroup(...info)),
+  deleteGroup: command(check.checkDeleteGroup, ({ operator }, ...info) => operator.deleteGroup(...info)),
+  upgrade: command(check.checkUpgrade, ({ operator }, ...info) => operator.upgrade(...info)),
+  cancelUpgrade: command(check.checkType, ({ operator }, ...info) => operator.cancelUpgrade(...info)),
+  migrate: command(check.checkMigrate, ({ operator }, ...info) => operator.migrate(...info)),
+  cancelMigration: command(
+    check.checkCancelMigration,
+    ({ operator, features }, ...info) => features.intercepts(...info) || operator.cancelMigration(...info),
+  ),
+  setTopics: command(check.checkSetTopics, ({ operator }, ...info) => operator.setTopics(...info)),
+  recoverAgent: command(check.checkRecoverAgent, ({ operator }, ...info) => operator.recoverAgent(...info)),
+  drain: command(check.checkDrain, ({ operator }, ...info) => operator.drain(...info)),
+  undrain: command(check.checkNode, ({ operator }, ...info) => operator.undrain(...info)),
+  invite: command(check.checkInvite, invite),
+  invitations: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: invitationViews(at) })),
+  invitationKey: query(check.checkInvitationKey, 'leader', ({ id }, at) => ({
+    ok: true,
+    result: invitationKey(at, id),
+  })),
+  withdrawInvitation: command(check.checkWithdrawInvitation, withdrawInvitation),
+  redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
+  removeNode: command(check.checkRemoveNode, ({ operator }, ...info) => operator.removals.remove(...info)),
+  applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
+  keys: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: keysView(at) })),
+  rotateKey: command(checkRotateKey, rotateKey),
+  retireKeys: command(checkRetireKeys, retireKeys),
+  timeouts: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
+    ok: true,
+    result: decisions.timeouts.view(decisions.raft),
+  })),
+  setTimeouts: command(check.checkTimeoutProfile, setTimeouts),
+  orderRebalance: command(check.checkRebalanceWish, ({ operator }, ...info) => operator.orderRebalance(...info)),
+  reportEvent: command(check.checkReportEvent, ({ operator }, ...info) => operator.reportEvent(...info)),
+  forkDelete: command(check.checkFork, ({ operator }, ...info) => operator.deleteFork(...info)),
+
+  register: command(registrantChecks.register, ({ operator }, ...info) => operator.registry.register(...info)),
+  deregister: command(registrantChecks.deregister, ({ operator }, ...info) => operator.registry.deregister(...info)),
+  reportReach: command(registrantChecks.reportReach, ({ operator }, ...info) => operator.registry.reportReach(...info)),
+  announceNetworks: command(registrantChecks.announceNetworks, ({ operator }, ...info) =>
+    operator.registry.announceNetworks(...info),
+  ),
+  registrants: query(registrantChecks.registrants, 'leader', (asked, { operator }) => operator.registry.list(asked)),
+  registrantNetworks: query(registrantChecks.registrantNetworks, 'leader', (_, { operator }) =>
+    operator.registry.networks(),
+  ),
+  heartbeat: {
+    check: registrantChecks.heartbeat,
+    target: 'leader',
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, { operator }, _info, done) => operator.registry.heartbeat(operation, done),
+  },
+
+  restoreAgents: command(restoreChecks.restoreAgents, ({ restores }, ...info) => restores.declare(...info)),
+  restoreBegin: command(restoreChecks.restoreBegin, ({ restores }, ...info) => restores.begin(...info)),
+  restoreRecords: command(restoreChecks.restoreRecords, ({ restores }, ...info) => restores.addRecords(...info)),
+  restoreEnd: command(restoreChecks.restoreEnd, ({ restores }, ...info) => restores.end(...info)),
+  restoreAccess: command(restoreChecks.restoreAccess, ({ restores, keys }, operation, by, done) =>
+    restores.addAccess(operation, keys.inUse.verifying, by, done),
+  ),
+  restoreResume: command<'restoreResume'>(restoreChecks.restoreResume, ({ restores }, ...info) =>
+    restores.endPause(...info),
+  ),
+  restoreAbandon: command<'restoreAbandon'>(restoreChecks.restoreAbandon, ({ restores }, ...info) =>
+    restores.endPause(...info),
+  ),
+  restoreStatus: query(restoreChecks.restoreStatus, 'leader', ({ name }, { restores }) => ({
+    ok: true,
+    result: restores.status(name),
+  })),
+  restoreState: {
+    check: restoreChecks.restoreState,
+    target: 'leader',
+    does: 'other',
+    handle: (part, { restores }, _info, done) => restores.uploads.receive(part, done),
+  },
+  sealedStep: {
+    check: moveChecks.sealedStep,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedStep(operation, done)),
+  },
+  sealedPiece: {
+    check: moveChecks.sealedPiece,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedPiece(operation, done)),
+  },
+  backupSchedule: query(backupChecks.backupSchedule, 'self', (_, at) => scheduleOf(at)),
+  setBackupSchedule: command(backupChecks.setBackupSchedule, setBackupSchedule),
+  recordBackup: command(backupChecks.recordBackup, recordBackup),
+  backupBegin: {
+    check: backupChecks.backupBegin,
+    target: 'self',
+    does: 'other',
+    handle: (operation, { backups }, { request }, done) => backups.begin(request, operation, done),
+  },
+  backupEnd: {
+    check: backupChecks.backupEnd,
+    target: 'self',
+    does: 'other',
+    handle: ({ backup }, { backups }, _info, done) => done(backups.end(backup)),
+  },
+  backupStep: {
+    check: backupChecks.backupStep,
+    target: ({ node }) => node,
+    does: 'other',
+    handle: (operation, { backups }, _info, done) => backups.pins.step(operation, done),
+  },
+  backupPiece: {
+    check: backupChecks.backupPiece,
+    target: ({ node }) => node,
+    does: 'other',
+    isUrgent: true,
+    handle: (operation, { backups }, _info, done) => done(backups.pins.piece(operation)),
+  },
+
+  lead: {
+    check: check.checkNode,
+    target: 'leader',
+    does: 'other',
+    handle: (operation, { operator }, { requester }, done) => done(operator.handOver(operation, requester)),
+  },
+  task: {
+    check: check.checkTask,
+    does: 'changesAgent',
+    isUrgent: true,
+    // This node, if it can reach the agent's host or has to wait until there is one.
+    target({ agent: id }, at) {
+      const agent = at.decisions.state.agents.get(id);
+      const host = at.autonomy.hostOf(id) ?? placedHostOf(id, at);
+      const isInReach = host === undefined || host === at.context.self || at.peers.canReach(host);
+      return (agent !== undefined || host !== undefined) && isInReach ? at.context.self : leaderOf(at);
+    },
+    handle: ifThere((operation, { relayTask }, { request, trace }, done) => relayTask(request, operation, done, trace)),
+  },
+  state: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readState(agent, done)),
+  },
+  history: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readHistory(agent, done)),
+  },
+  output: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readOutput(agent, done)),
+  },
+  mailbox: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readMailbox(agent, done)),
+  },
+  tasks: {
+    check: check.checkRead,
+    target: hostOf,
+    does: 'readsAgent',
+    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.listTasks(agent, done)),
+  },
+  taskCancel: {
+    check: check.checkTaskCancel,
+    target: hostOf,
+    does: 'changesAgent',
+    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.cancelTask(operation, done)),
+  },
+  codeBlobs: query(check.checkConsistency, 'self', (_, at) => ({ ok: true, result: codeBlobs(at.decisions.state) })),
+  nodeCodeTypes: {
+    ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
+      ok: true,
+      result: nodeCodeTypes(decisions.state, code),
+    })),
+    isUrgent: true,
+  },
+  query: {
+    check: checkQuery,
+    target: hostOf,
+    does: 'readsAgent',
+    isUrgent: true,
+    handle: ifThere((operation, { queries }, { request }, done) => queries.ask(request, operation, done)),
+  },
+  unfinishedWork: {
+    check: check.checkUnfinishedWork,
+    // An agent that never was active may have no host, and only the leader knows that it still never was.
+    target: (asked, at) => (at.decisions.state.agents.get(asked.agent)?.active ? hostOf(asked, at) : leaderOf(at)),
+    does: 'readsAgent',
+    handle: ifThere((operation, at, { request }, done) => reportWork(at, request, operation, done)),
+  },
+  noteRun: command(checkRunNote, noteRun),
+  doorTasks: {
+    check: check.checkWaitingTasks,
+    target: 'self',
+    does: 'other',
+    handle: (operation, at, _info, done) => done({ ok: true, result: at.tasksHere(operation) }),
+  },
+  fork: {
+    check: check.checkFork,
+    does: 'readsAgent',
+    target(operation, at, tries) {
+      const { context, decisions, autonomy, peers } = at;
+      const reach = { self: context.self, canReach: (node: NodeId) => peers.canReach(node) };
+      return keeperOf(decisions.state, autonomy.store, reach, operation, tries) ?? leaderOf(at);
+    },
+    handle: (operation, { decisions, autonomy, peers }, _info, done) =>
+      askFork(decisions, autonomy.store, (node) => peers.canReach(node), operation, done),
+  },
+};
+
+type AnyKind = Kind<OperationType>;
+
+/** The entry for an operation of a module. */
+function entryFor({ kind, check: fields, runsOn = 'leader', isUrgent }: OperationKind): AnyKind {
+  const entries = {
+    query: () =>
+      query(
+        fields,
+        runsOn === 'self' ? runsOn : 'leader',
+        (operation, at) => at.features.query(operation) as Outcome<QueryType>,
+      ) as AnyKind,
+    command: () => command(fields, (at, operation, by, done) => at.features.command(operation, by, done)),
+    call(): AnyKind {
+      const handle: AnyKind['handle'] = (operation, at, { request }, done) =>
+        at.features.call(operation, request, done);
+      if (runsOn === 'host')
+        return { check: fields, target: hostOf as AnyKind['target'], does: 'readsAgent', handle: ifThere(handle) };
+      const target: AnyKind['target'] =
+        runsOn === 'target' ? (operation, at, tries) => at.features.targetOf(operation, tries) : runsOn;
+      return { check: fields, target, does: 'other', handle };
+    },
+  };
+  return { ...entries[kind](), ...(isUrgent && { isUrgent }) };
+}
+
+/** All operations of a program: those of the table above, and those of its modules. */
+export class Operations {
+  readonly #modules: Registry;
+  readonly #entries = new Map(Object.entries(table) as [string, AnyKind][]);
+
+  constructor(modules = noModules) {
+    this.#modules = modules;
+    for (const [type, declared] of modules.operations) {
+      if (this.#entries.has(type)) throw new Error(`The kernel has an operation "${type}". Choose another name.`);
+      this.#entries.set(type, entryFor(declared));
+    }
+  }
+
+  #entryOf({ type }: Operation): AnyKind {
+    return this.#entries.get(type) as AnyKind;
+  }
+
+  /** The consistency that a query asks for. */
+  #consistencyOf(operation: Operation): Consistency | undefined {
+    return this.whatDoes(operation) === 'readsState' ? (operation as OperationOf<QueryType>).consistency : undefined;
+  }
+
+  /** What an operation does; undefined for an unknown one. */
+  whatDoes({ type }: Operation): Does | undefined {
+    return this.#entries.get(type)?.does;
+  }
+
+  /** Whether an operation changes the cluster, so that the audit trail wants to know who asked. */
+  isAudited(operation: Operation): boolean {
+    return this.whatDoes(operation) === 'changesLog' || operation.type === 'lead';
+  }
+
+  /** Whether the answer to an operation need not wait for this node's disk. */
+  isUrgent(operation: Operation): boolean {
+    return this.#entryOf(operation).isUrgent === true;
+  }
+
+  /** The node that can carry out the operation, as far as this one knows; undefined if there is none at the moment. */
+  targetOf(operation: Operation, at: Parts, tries: number): NodeId | undefined {
+    const consistency = this.#consistencyOf(operation);
+    if (consistency !== undefined) return consistency === 'stale' ? at.context.self : leaderOf(at);
+    const { target } = this.#entryOf(operation);
+    if (target === 'leader') return leaderOf(at);
+    return target === 'self' ? at.context.self : target(operation, at, tries);
+  }
+
+  /** Whether only a leader that has applied its whole log may carry out the operation. */
+  needsLeader(operation: Operation): boolean {
+    const { does, target } = this.#entryOf(operation);
+    if (does !== 'readsState') return target === 'leader';
+    const consistency = this.#consistencyOf(operation);
+    return consistency === 'leader' || consistency === 'linearizable';
+  }
+
+  /** Carries out an operation on this node, or answers why that is not possible. */
+  handle(operation: Operation, at: Parts, info: RequestInfo, done: Done): void {
+    this.#entryOf(operation).handle(operation, at, info, done);
+  }
+
+  /** Returns what is wrong with an operation, or undefined. A node calls this once for each operation that reaches it. */
+  validate(operation: Operation): string | undefined {
+    const entry = this.#entries.get(operation.type);
+    if (entry === undefined) return `unknown operation "${String(operation.type)}"`;
+    const field = entry.check(operation as unknown as Fields, this.#modules);
+    return field === undefined ? undefined : `${operation.type} has a wrong ${field}`;
+  }
+
+  /** Decodes and validates an operation that another node forwarded. */
+  decode(bytes: Uint8Array): { ok: true; operation: Operation } | { ok: false; reason: string } {
+    let operation: Operation;
+    try {
+      operation = decodeOperation(bytes, this.#modules);
+    } catch (error) {
+      return { ok: false, reason: String(error) };
+    }
+    if (typeof operation !== 'object' || operation === null) return { ok: false, reason: 'it is not an operation' };
+    const reason = this.validate(operation);
+    return reason === undefined ? { ok: true, operation } : { ok: false, reason };
+  }
+}

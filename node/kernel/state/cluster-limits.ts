@@ -1,0 +1,44 @@
+import { oldestUnused } from '../../agents/registry/type-version.ts';
+import { registrantLimits } from '../../core/model/registrants/registrant.ts';
+import { limits } from '../model/settings.ts';
+import type { Profile } from '../wire/message.ts';
+import type { ClusterState } from './cluster-state.ts';
+
+/** The number of agents that the cluster has at most, with the deleted ones that are not gone yet. */
+export const agentsMaxOf = ({ quotas }: ClusterState): number => quotas.agentsMax ?? limits.agentsMax;
+
+/** The number of members that the log lists at most, dead ones included. */
+export const membersMaxOf = ({ quotas }: ClusterState): number => quotas.membersMax ?? limits.membersMax;
+
+/** The number of agent types that the cluster keeps at most. */
+export const typesMaxOf = ({ quotas }: ClusterState): number => quotas.typesMax ?? limits.typesMax;
+
+/** The number of nodes that the `via` of a registrant lists at most. */
+export const viaMaxOf = ({ quotas }: ClusterState): number => quotas.viaMax ?? registrantLimits.viaMax;
+
+/** The number of agents that may still be created. */
+export const roomForAgents = (state: ClusterState): number =>
+  agentsMaxOf(state) - state.agents.size - state.deletedAgents.size;
+
+/** The limit for which the log would refuse one more agent of a type; undefined when there is room. */
+export function whyNoRoomForAgent(state: ClusterState, type: string): string | undefined {
+  if (roomForAgents(state) < 1) return `the cluster has reached its limit of ${agentsMaxOf(state)} agents`;
+  const hasRoom = state.types.has(type) || state.types.size < typesMaxOf(state) || oldestUnused(state) !== undefined;
+  return hasRoom ? undefined : 'the cluster has reached its limit of agent types';
+}
+
+/** Whether the program of a node with this profile cannot apply the log. */
+export const isTooOld = (state: ClusterState, profile: Profile): boolean =>
+  profile.logVersion !== undefined && profile.logVersion < state.logVersion;
+
+/** Why a node with this profile cannot be a member; undefined when it can. `isNew`: the node is not listed yet. */
+export function whyNoMember(state: ClusterState, profile: Profile, isNew: boolean): string | undefined {
+  if (isTooOld(state, profile))
+    return `its program is too old to read a log of version ${state.logVersion}. Start it with the program of the others`;
+  const membersMax = membersMaxOf(state);
+  if (!isNew || state.members.size < membersMax) return undefined;
+  return (
+    `the cluster has reached its limit of ${membersMax} members. The node is admitted as soon as a member can be removed: ` +
+    'one that left or died, and on which nothing depends'
+  );
+}

@@ -1,0 +1,180 @@
+import { describe, expect, test } from 'vitest';
+import { Handover } from '../../../node/agents/hosting/handover.ts';
+import type { Migration } from '../../../node/agents/model/migration.ts';
+import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
+import type { Context } from '../../../node/kernel/interface/context.ts';
+import type { AgentTasksView } from '../../../node/kernel/interface/operation.ts';
+import { Outbox } from '../../../node/kernel/interface/outbox.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+
+const since = 9;
+const { handoverHoldMs } = defaultSettings;
+
+/** An agent that moves from this node to n2, where its runner is ready. */
+class Stage {
+  readonly context = { self: 'n1', nowMs: 0, wallMs: 0, settings: defaultSettings, out: new Outbox() } as Context;
+  sequence = 5;
+  acked = 5;
+  isIdle = true;
+  isDurable = true;
+  isFull = false;
+  readonly said: string[] = [];
+  wentOn = 0;
+  readonly handover: Handover;
+
+  constructor() {
+    this.handover = new Handover({
+      windDown: { want() {}, isWaiting: false },
+      context: this.context,
+      agent: 'a',
+      replication: {
+        prepare() {},
+        pump() {},
+        ackedBy: () => this.acked,
+        copiedBy: () => 0,
+        isRefusedBy: () => this.isFull,
+        durableSequence: () => (this.isDurable ? this.sequence : this.sequence - 1),
+      },
+      history: { newest: () => ({ sequence: this.sequence, state: StateBytes.of(new Uint8Array(1), 1_000) }) },
+      tasks: this,
+      leader: { prepared: ({ reason }) => void this.said.push(reason) },
+    });
+    this.handover.follow({ since, target: 'n2' } as Migration);
+  }
+
+  // ---- the tasks of the agent ----
+
+  get activity(): 'idle' | 'running' {
+    return this.isIdle ? 'idle' : 'running';
+  }
+
+  view(): AgentTasksView {
+    const running = this.isIdle ? undefined : { task: 'long-1', forMs: 0 };
+    return { running, waiting: 0, first: [], setAside: [], meanTaskMs: 0 };
+  }
+
+  pump(): void {
+    this.wentOn += 1;
+  }
+
+  begin(): this {
+    this.handover.onPrepared('n2', { agent: 'a', since, bytes: 0, reason: '' });
+    return this;
+  }
+
+  after(ms: number): void {
+    this.context.nowMs += ms;
+    this.handover.tick();
+  }
+
+  /** Why the agent continued where it was. */
+  reasons(): string[] {
+    return this.context.out.take().flatMap((effect) => (effect.type === 'report' ? [effect.report.text] : []));
+  }
+}
+
+describe('an agent that pauses before a switch', () => {
+  test('the agent continues after a second if its target lacks the last step, and pauses again when the target has it', () => {
+    const stage = new Stage();
+    stage.acked = 4;
+    stage.begin();
+    expect(stage.handover.holds).toBe(true);
+    stage.after(handoverHoldMs - 1);
+    expect(stage.handover.holds).toBe(true);
+    stage.after(1);
+    expect([stage.handover.holds, stage.wentOn, stage.said]).toEqual([false, 1, []]);
+    expect(stage.reasons()).toEqual([
+      'a stays on its host, because its target did not receive its last changes; the move is tried again',
+    ]);
+    // The link stays broken: the agent is not paused again and again.
+    stage.sequence = 9;
+    for (let i = 0; i < 50; i++) stage.after(1_000);
+    expect([stage.handover.holds, stage.wentOn]).toEqual([false, 1]);
+    stage.acked = 9;
+    stage.after(1);
+    expect([stage.handover.holds, stage.said]).toEqual([true, ['']]);
+  });
+
+  test('the pause grows each time the last steps did not arrive, up to a limit', () => {
+    const stage = new Stage();
+    stage.begin();
+    const restsMs: number[] = [];
+    for (let time = 0; time < 4; time++) {
+      // The target had everything when the pause began, and the running task made one more step.
+      stage.sequence += 1;
+      let restMs = 0;
+      for (; stage.handover.holds; restMs += handoverHoldMs) stage.after(handoverHoldMs);
+      restsMs.push(restMs / handoverHoldMs);
+      stage.acked = stage.sequence;
+      stage.after(handoverHoldMs);
+    }
+    expect(restsMs).toEqual([1, 4, 8, 8]);
+  });
+
+  test('the agent pauses in the end although its state changes faster than it can be copied', () => {
+    const stage = new Stage();
+    stage.sequence = 1_000;
+    stage.begin();
+    const heldAfter: number[] = [];
+    for (let round = 1; round <= 6; round++) {
+      stage.acked = stage.sequence;
+      stage.sequence += 1_000;
+      for (let tick = 0; tick < 9; tick++) stage.after(1);
+      if (stage.handover.holds) heldAfter.push(round);
+    }
+    expect(heldAfter).toEqual([3, 4, 5, 6]);
+    // If the link breaks just then, clients wait no longer than usual.
+    stage.after(handoverHoldMs);
+    expect(stage.handover.holds).toBe(false);
+  });
+
+  test('the agent continues if its last step is not durable', () => {
+    const stage = new Stage();
+    stage.isDurable = false;
+    stage.begin().after(handoverHoldMs);
+    expect([stage.handover.holds, stage.said]).toEqual([false, []]);
+  });
+
+  test('the pause begins at the end of the running task', () => {
+    const stage = new Stage();
+    stage.isIdle = false;
+    expect(stage.handover.waitsForTask).toBeUndefined();
+    stage.begin().after(10 * handoverHoldMs);
+    expect(stage.handover.holds).toBe(true);
+    expect(stage.handover.progress()).toMatchObject({ task: 'long-1' });
+    stage.isIdle = true;
+    stage.after(1);
+    stage.after(handoverHoldMs - 1);
+    expect([stage.handover.holds, stage.said.length > 0]).toEqual([true, true]);
+    stage.after(1);
+    expect(stage.handover.holds).toBe(false);
+    expect(stage.reasons()).toEqual([
+      'a stays on its host, because the leader did not confirm the switch; the move is tried again',
+    ]);
+  });
+
+  test('a pause that ends without a majority of the holders names them as the cause', () => {
+    const stage = new Stage();
+    stage.isDurable = false;
+    stage.begin().after(handoverHoldMs);
+    expect(stage.reasons()).toEqual([expect.stringContaining('too few of its holders received its last changes')]);
+  });
+});
+
+describe('a target without room for the state', () => {
+  test('the host reports the failure of the move, and repeats the report at intervals', () => {
+    const stage = Object.assign(new Stage(), { acked: -1, isFull: true });
+    stage.after(1);
+    stage.after(1);
+    expect(stage.said).toEqual(['its target has no room for its state']);
+    stage.after(defaultSettings.retryIntervalMs);
+    expect(stage.said).toHaveLength(2);
+  });
+
+  test('an upgrade does not fail for it, since the new version would get the blame', () => {
+    const stage = Object.assign(new Stage(), { acked: -1, isFull: true });
+    stage.handover.follow({ since: since + 1, target: 'n1', version: 2 } as Migration);
+    stage.after(1);
+    expect(stage.said).toEqual([]);
+  });
+});

@@ -1,8 +1,0 @@
-import { expect, test } from 'vitest';
-import { RecentSet } from '../../../node/core/primitives/recent-set.ts';
-
-test('a full set evicts its oldest item, and a repeated item takes no room', () => {
-  const set = new RecentSet(2);
-  for (const item of ['a', 'b', 'b', 'c']) set.add(item);
-  expect(['a', 'b', 'c'].filter((item) => set.has(item))).toEqual(['b', 'c']);
-});

@@ -1,0 +1,87 @@
+import { allowanceDefault, changedAllowance } from '../../../node/core/model/sites/allowance.ts';
+import type { HomeView } from '../../../node/core/model/sites/home.ts';
+import { type IntentView, orderText } from '../../../node/core/model/sites/intent.ts';
+import type { SiteView } from '../../../node/core/model/sites/site.ts';
+import { type sites } from '../../../node/features/sites/module.ts';
+import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
+import { type Results } from '../../../node/kernel/interface/operation.ts';
+import type { SiteTransport } from '../../../node/kernel/interface/site-transport.ts';
+
+const sinceMs = Date.UTC(2026, 0, 2, 3, 4, 5);
+
+export const intentView = (changes: Partial<IntentView> = {}): IntentView => ({
+  id: 'start@7',
+  number: 1,
+  kind: 'deploy',
+  text: 'deploy 1 of type worker as worker',
+  index: 7,
+  acceptedMs: sinceMs,
+  outcome: 'applied',
+  ...changes,
+});
+
+export const siteView = (changes: Partial<SiteView> = {}): SiteView => ({
+  name: 'eu-1',
+  id: 's1',
+  cluster: 'c2',
+  invitedBy: 'ada',
+  expiresMs: sinceMs,
+  state: 'connected',
+  sinceMs,
+  via: 'node-1',
+  status: {
+    nodes: [{ name: 'edge-1', isAlive: true }],
+    agents: [
+      { id: 'worker-1', type: 'worker', status: 'active', node: 'edge-1', epoch: 9, version: 1, group: 'worker' },
+    ],
+    groups: [{ group: 'worker', type: 'worker', replicas: 1 }],
+    allow: allowanceDefault,
+  },
+  load: { cpu: 0.25, memoryBytes: 80 * 1024 * 1024, tasksPerS: 3, queueDepth: 0 },
+  pending: 0,
+  intents: [intentView()],
+  ...changes,
+});
+
+export const homeView = (changes: Partial<HomeView> = {}): HomeView => ({
+  site: 'eu-1',
+  siteId: 's1',
+  cluster: 'c0',
+  state: 'connected',
+  sinceMs,
+  addresses: ['127.0.0.1:1'],
+  allow: allowanceDefault,
+  cursor: 1,
+  agents: ['worker-1'],
+  eventsWaiting: 0,
+  lastError: undefined,
+  ...changes,
+});
+
+/** What a fake node answers to the operations about sites. */
+export const siteAnswers: {
+  [T in Exclude<keyof typeof sites.operations, 'siteMove' | 'restoreTies'>]: (operation: OperationOf<T>) => Results[T];
+} = {
+  siteInvite: ({ invitation }) => siteView({ name: invitation.site, id: invitation.id, state: 'invited' }),
+  siteKey: () => ({ cluster: 'c1', nowMs: sinceMs }),
+  siteRedeem: () => ({ site: 'eu-1', cluster: 'c1' }),
+  sites: () => [siteView({ intents: [] })],
+  site: ({ site }) => siteView({ name: site }),
+  siteOrder: ({ order }) => ({ intent: intentView({ kind: order.kind, text: orderText(order), outcome: 'pending' }) }),
+  siteRemove: ({ site }) => ({ site, agents: ['worker-1'] }),
+  siteCall: () => ({ value: {} }),
+  siteAccount: () => ({ end: 'replaced' }),
+  siteLeft: () => ({}),
+  homeJoin: () => homeView(),
+  homeAddresses: ({ addresses }) => homeView({ addresses }),
+  home: () => homeView(),
+  homeAllow: ({ allow }) => homeView({ allow: changedAllowance(allowanceDefault, allow) }),
+  homeLeave: () => ({ site: 'eu-1', agents: ['worker-1'] }),
+};
+
+/** A transport with which every call succeeds. */
+export const fakeTransport: SiteTransport = {
+  addresses: () => ['ws://127.0.0.1:1'],
+  tryRelay: async () => undefined,
+  redeem: async ({ addresses }) => ({ credentials: 'keys', addresses }),
+};

@@ -1,0 +1,148 @@
+import { describe, expect, test } from 'vitest';
+import type { Context } from '../../../node/kernel/interface/context.ts';
+import type { Write } from '../../../node/kernel/interface/effect.ts';
+import { Outbox } from '../../../node/kernel/interface/outbox.ts';
+import { Decisions } from '../../../node/kernel/log/decisions.ts';
+import { readLog } from '../../../node/kernel/log/log-records.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
+
+const settings = {
+  ...defaultSettings,
+  compactEntries: 40,
+  keptEntries: 2,
+  snapshotStepAgents: 5,
+  snapshotPartBytes: 512,
+};
+const ignored = {
+  applied: () => {},
+  snapshotInstalled: () => {},
+  leadershipChanged: () => {},
+  leaderReady: () => {},
+  siteLinked: () => {},
+};
+
+/** The only voter of a cluster, on a disk in memory. */
+class Voter {
+  readonly disk: Map<string, Uint8Array>;
+  readonly batches: Write[][] = [];
+  readonly decisions: Decisions;
+  readonly #context: Context;
+
+  constructor(disk = new Map<string, Uint8Array>()) {
+    this.disk = disk;
+    const context = { self: 'n1', start: 's', settings, out: new Outbox(), random: () => 0.5, nowMs: 0, wallMs: 1 };
+    this.#context = context as unknown as Context;
+    this.decisions = new Decisions(this.#context, readLog(disk), ignored);
+    if (disk.size === 0) this.decisions.foundCluster('c', ['n1'], () => {});
+    else this.decisions.raft.campaign(0);
+    this.#write();
+  }
+
+  deploy(agents: number): void {
+    const spec = { agentType: 't', source: 'code', strategy: 'least_loaded', capabilities: [], holders: 1 };
+    for (let n = 0; n < agents; n++) {
+      this.decisions.propose({
+        kind: 'agentsCreate',
+        ...spec,
+        base: 'a',
+        count: 1,
+        name: undefined,
+        request: undefined,
+      });
+      this.#write();
+    }
+  }
+
+  /** Deploys agents until a snapshot begins. */
+  fillLog(): void {
+    while (!this.isCompacting) this.deploy(1);
+  }
+
+  get isCompacting(): boolean {
+    return this.decisions.deadlineMs() < Number.POSITIVE_INFINITY;
+  }
+
+  step(): void {
+    this.#context.nowMs = this.decisions.deadlineMs();
+    this.decisions.tick();
+    this.#write();
+  }
+
+  finishSnapshot(): void {
+    while (this.isCompacting) this.step();
+  }
+
+  #write(): void {
+    const { out } = this.#context;
+    for (let rounds = 0; rounds < 5; rounds++) {
+      this.decisions.flush();
+      for (const effect of out.take()) {
+        if (effect.type !== 'persist') continue;
+        this.batches.push(effect.writes);
+        for (const { key, value } of effect.writes)
+          if (value === undefined) this.disk.delete(key);
+          else this.disk.set(key, value.slice());
+        out.persisted(effect.id);
+      }
+    }
+  }
+}
+
+const agentsOf = ({ decisions }: Voter): string[] => [...decisions.state.agents.keys()];
+const partsOn = (disk: Map<string, Uint8Array>): number =>
+  [...disk.keys()].filter((key) => key.startsWith(keys.snapshotParts)).length;
+
+describe('the snapshot of a large state', () => {
+  test('the snapshot has the state at its index, though the log went on between the steps', () => {
+    const voter = new Voter();
+    voter.fillLog();
+    const { index } = voter.decisions.state;
+    const expected = encodeState(voter.decisions.state);
+    while (voter.decisions.raft.snapshotIndex === 0) {
+      voter.deploy(1);
+      voter.step();
+    }
+    expect(readLog(voter.disk).snapshot).toMatchObject({ index, data: expected });
+  });
+
+  test('no batch has more than one part, or removes more than a few entries', () => {
+    const voter = new Voter();
+    voter.fillLog();
+    voter.batches.length = 0;
+    voter.finishSnapshot();
+    const bytes = voter.batches.map((writes) => writes.reduce((sum, { value }) => sum + (value?.byteLength ?? 0), 0));
+    expect(Math.max(...bytes)).toBe(settings.snapshotPartBytes);
+    expect(Math.max(...voter.batches.map(({ length }) => length))).toBeLessThanOrEqual(12);
+    expect(readLog(voter.disk).entries).toHaveLength(settings.keptEntries);
+  });
+
+  test('a node that crashes after any step starts with all agents, and its next snapshot removes unused parts', () => {
+    const voter = new Voter();
+    voter.fillLog();
+    voter.finishSnapshot();
+    voter.fillLog();
+    const disks = [];
+    for (; voter.isCompacting; voter.step()) disks.push(new Map(voter.disk));
+    expect(disks.length).toBeGreaterThan(20);
+    for (const disk of disks) {
+      const restarted = new Voter(disk);
+      expect(agentsOf(restarted)).toEqual(agentsOf(voter));
+      restarted.fillLog();
+      restarted.finishSnapshot();
+      expect(partsOn(disk)).toBe(Math.ceil(restarted.decisions.raft.snapshotBytes / settings.snapshotPartBytes));
+    }
+  });
+
+  test('the log of a larger state grows longer before the next snapshot', () => {
+    const voter = new Voter();
+    voter.deploy(400);
+    voter.finishSnapshot();
+    voter.fillLog();
+    voter.finishSnapshot();
+    const { snapshotIndex } = voter.decisions.raft;
+    voter.fillLog();
+    expect(voter.decisions.state.index - snapshotIndex).toBeGreaterThan(100);
+  });
+});

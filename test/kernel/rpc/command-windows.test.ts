@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import type { Operation } from '../../../node/kernel/interface/operation.ts';
+import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { CommandWindows } from '../../../node/kernel/rpc/command-windows.ts';
+import { nodeContext } from '../node-context.ts';
+
+const large = (): { operation: Operation } => ({
+  operation: { type: 'kvPut', key: 'a', value: new Uint8Array(65_536) },
+});
+
+test('a command that gets its turn when its time is up is still refused for lack of room', () => {
+  const dispatched: object[] = [];
+  const context = nodeContext({ self: 'n1', settings: defaultSettings });
+  const windows = new CommandWindows(context, (command) => dispatched.push(command));
+  const [first, late] = [large(), large()];
+  expect([windows.admits(first, 'n2'), windows.admits(late, 'n2')]).toEqual([true, false]);
+
+  windows.confirmed(first);
+
+  expect(dispatched[0]).toBe(late);
+  expect(windows.whatIsFull(late)?.what).toBe('bytes of commands in flight to the leader');
+  expect(windows.whatIsFull(first)).toBeUndefined();
+});
