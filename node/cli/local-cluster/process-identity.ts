@@ -43,7 +43,10 @@ async function readProc(directory: string, pid: number, reads = 1) {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = 'Z'] = fields;
   const started = fields[19];
-  if (state === 'Z' || state === 'X' || started === undefined) return undefined;
+  if (state === 'X' || started === undefined) return undefined;
+  // The main thread of a killed process is a zombie while other threads still finish a write. Until the last one has
+  // ended, the process keeps its ports and the lock on its store.
+  if (state === 'Z') return Number(fields[17]) > 1 ? { pid, started, command: '', state: stateOf(state) } : undefined;
   // The command line of a new process is empty for a moment. Recorded like that, the process would not be found again.
   if (commandLine === '' && reads < readsMax) {
     await delay(readPauseMs);
@@ -66,7 +69,8 @@ function stateOf(letter: string): ProcessState {
 /** Returns the state of exactly this process; `undefined` when it has ended. */
 export async function stateOfProcess(identity: ProcessIdentity): Promise<ProcessState | undefined> {
   const now = await lookAtProcess(identity.pid);
-  const same = now !== undefined && now.started === identity.started && now.command === identity.command;
+  // A process that is ending has no command line any more.
+  const same = now !== undefined && now.started === identity.started && [identity.command, ''].includes(now.command);
   return same ? now.state : undefined;
 }
 

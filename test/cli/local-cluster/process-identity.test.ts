@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, mkdtempDisposable, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -19,3 +19,18 @@ test.runIf(process.platform === 'linux')('a process that has just started is rea
     await rm(proc, { recursive: true });
   }
 });
+
+test.runIf(process.platform === 'linux')(
+  'a killed process counts as running until its last thread has ended',
+  async () => {
+    await using proc = await mkdtempDisposable(join(tmpdir(), 'conclave-proc-'));
+    await mkdir(join(proc.path, '7'));
+    await writeFile(join(proc.path, '7', 'cmdline'), '');
+    const zombieWith = async (threads: number) => {
+      await writeFile(join(proc.path, '7', 'stat'), `7 (node) Z ${'0 '.repeat(16)}${threads} 0 4711 0`);
+      return lookAtProcess(7, proc.path);
+    };
+    expect(await zombieWith(2)).toMatchObject({ started: '4711', state: 'running' });
+    expect(await zombieWith(1)).toBeUndefined();
+  },
+);
