@@ -15,7 +15,7 @@ import {
 /** An inspected directory: the survivor in it, or the reason why it cannot be used. */
 export type Inspected = { directory: string } & (
   | { survivor: Survivor; problem: undefined }
-  | { survivor: undefined; problem: string }
+  | { survivor: undefined; problem: string; isInUse?: boolean }
 );
 
 export interface Inspection {
@@ -35,6 +35,12 @@ export function adviseOn(found: readonly Inspected[]): Inspection {
     if (one.survivor === undefined || !isRemoved(one.survivor, readable)) return one;
     return { directory: one.directory, survivor: undefined, problem: `${one.survivor.name} was removed for good.` };
   });
+  // A node that runs is not lost. A command without it would leave it in the old cluster, with all that only it has.
+  const inUse = inspected.flatMap((one) => (one.survivor === undefined && one.isInUse ? one.directory : []));
+  if (inUse.length > 0) {
+    const advice = `A node still runs on ${inUse.join(', ')}. Stop every node, and inspect again.`;
+    return { inspected, best: undefined, command: undefined, advice };
+  }
   const usable = inspected.flatMap(({ survivor }) => (survivor && survivor.voters.length > 0 ? [survivor] : []));
   const all = inspected.flatMap(({ survivor }) => survivor ?? []);
   return { inspected, ...advise(usable, all) };

@@ -1,3 +1,4 @@
+import { StoreBusy } from '../host/store/store-errors.ts';
 import { adviseOn, type Inspected, type Inspection } from './advice.ts';
 import { openSurvivor } from './data-directory.ts';
 
@@ -17,6 +18,6 @@ async function look(directory: string): Promise<Inspected> {
     await store.close();
     return { directory: survivor.directory, survivor, problem: undefined };
   } catch (error) {
-    return { directory, survivor: undefined, problem: (error as Error).message };
+    return { directory, survivor: undefined, problem: (error as Error).message, isInUse: error instanceof StoreBusy };
   }
 }

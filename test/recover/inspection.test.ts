@@ -2,6 +2,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { closedNumber, instanceName } from '../../node/agents/model/branch.ts';
+import { openSurvivor } from '../../node/recover/data-directory.ts';
 import { inspect } from '../../node/recover/inspection.ts';
 import { highestEpoch } from '../../node/recover/survivor.ts';
 import { commandFor, fill, recordsOf, recoverFrom, remains, removeMachines } from './machines.ts';
@@ -23,6 +24,14 @@ describe('the inspection of data directories', () => {
     expect(command).toEqual(commandFor(best, other));
     expect(advice).toMatch(/best survivor is node-1.*Go on only if node-3, node-4, node-5 will never come back/);
     expect([await recordsOf(best.directory), await recordsOf(other.directory)]).toEqual(before);
+  });
+
+  test('the inspection gives no command while a node runs on one of the directories', async () => {
+    const { best, other } = await remains();
+    const { store } = await openSurvivor(other.directory);
+    const inspection = await inspect([best.directory, other.directory]).finally(() => store.close());
+    expect(inspection).toMatchObject({ best: undefined, command: undefined });
+    expect(inspection.advice).toBe(`A node still runs on ${other.directory}. Stop every node, and inspect again.`);
   });
 
   test('the inspection finds a recovery that was begun, in any order of the directories', async () => {
