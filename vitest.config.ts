@@ -22,9 +22,10 @@ const cluster = ['test/cluster/**/*.test.ts'];
 /** Tests that start agents, containers, a browser, Python or the packed program. */
 const programs = [
   'test/{deploy,docker,examples}/**/*.test.ts',
-  'test/host/{confinement,containers,flows,processes,remote,threads,worker-process}/**/*.test.ts',
+  'test/host/{confinement,containers,flows,processes,threads,worker-process}/**/*.test.ts',
   'test/host/{agents-end,runner-by-kind,unicode,worker-contract}.test.ts',
   'test/flows/python/*.test.ts',
+  'test/features/registrants/host/remote-runner.test.ts',
   'test/cli/local-cluster/*.test.ts',
   'test/cli/commands/sim.test.ts',
   'test/web/{page-browser,time/time-view}.test.ts',
@@ -45,7 +46,7 @@ const simulations = ['test/sim/{clients,faults,flows,marks,run,scenarios,sites}/
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = [
   'test/{agents,consensus,kernel,lib,strategies,sim}/**/*.test.ts',
-  'test/features/{*/module,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
+  'test/features/{*/module,registrants/*,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
 ];
 
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */

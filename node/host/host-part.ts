@@ -2,13 +2,13 @@ import type { Server } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
 import type { Environment } from '../config/environment.ts';
+import type { Dialects } from '../features/registrants/host/dialect.ts';
+import type { GuardedClient } from '../features/registrants/host/guarded-client.ts';
 import type { EffectOf, ModuleEffectType, Report } from '../kernel/interface/effect.ts';
 import type { Metric } from '../kernel/interface/metric.ts';
 import type { EventCode } from '../kernel/model/event-codes.ts';
 import type { Settings } from '../kernel/model/settings.ts';
 import type { LiveHost } from './live-host.ts';
-import type { GuardedClient } from './registrants/guarded-client.ts';
-import type { Dialects } from './remote/dialect.ts';
 
 /** What the effects of a feature get of a live node. */
 export interface HostKernel {

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RequesterLine } from '../core/model/access/requester.ts';
-import type { ReachFailure, Registrant } from '../core/model/registrants/registrant.ts';
+import type { ReachFailure, Registrant } from '../features/registrants/registrant.ts';
 import { decode, encode, wireVersion, wireVersionOf } from '../kernel/interface/codec.ts';
 import {
   type Effect,

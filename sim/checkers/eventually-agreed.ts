@@ -1,4 +1,4 @@
-import type { SiteView } from '../../node/core/model/sites/site.ts';
+import type { SiteView } from '../../node/features/sites/model/site.ts';
 import { Violation } from '../engine/checker.ts';
 import { guarded } from '../engine/guard.ts';
 import type { World } from '../world/world.ts';

@@ -1,4 +1,4 @@
-import { registrantProtocols } from '../../node/core/model/registrants/registrant.ts';
+import { registrantProtocols } from '../../node/features/registrants/registrant.ts';
 import { isBurst } from '../clients/burst.ts';
 import { areExtensions } from '../clients/extensions/extensions.ts';
 import { noteBurstsMax } from '../clients/notes.ts';

@@ -1,4 +1,4 @@
-import type { SiteKey } from '../../node/core/model/sites/site.ts';
+import type { SiteKey } from '../../node/features/sites/model/site.ts';
 import type { EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Random } from '../engine/random.ts';

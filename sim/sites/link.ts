@@ -1,4 +1,4 @@
-import { siteLimits } from '../../node/core/model/sites/limits.ts';
+import { siteLimits } from '../../node/features/sites/model/limits.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { World } from '../world/world.ts';
 

@@ -1,6 +1,6 @@
-import type { Allowance } from '../../node/core/model/sites/allowance.ts';
-import { allowanceDefault, runtimes } from '../../node/core/model/sites/allowance.ts';
-import type { Order } from '../../node/core/model/sites/intent.ts';
+import type { Allowance } from '../../node/features/sites/model/allowance.ts';
+import { allowanceDefault, runtimes } from '../../node/features/sites/model/allowance.ts';
+import type { Order } from '../../node/features/sites/model/intent.ts';
 import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
 import { sourceOf } from '../agents/counter-code.ts';
 import { crews } from '../agents/crews.ts';

@@ -1,4 +1,4 @@
-import type { ReachFailure, Registrant } from '../../node/core/model/registrants/registrant.ts';
+import type { ReachFailure, Registrant } from '../../node/features/registrants/registrant.ts';
 import { decode, encode } from '../../node/kernel/interface/codec.ts';
 import {
   type Effect,

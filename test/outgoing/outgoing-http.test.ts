@@ -9,8 +9,8 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { makeSelfSigned } from '../../node/http/self-signed.ts';
 import { OutgoingHttp } from '../../node/outgoing/outgoing-http.ts';
+import { startProxy } from '../features/sites/host/tunnel-proxy.ts';
 import { startForwardProxy } from '../forward-proxy.ts';
-import { startProxy } from '../host/sites/tunnel-proxy.ts';
 import { freePorts } from '../ports.ts';
 
 const certificate = await makeSelfSigned(['models.test']);

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ensureOwnBase } from '../../../docker/base-image.ts';
 import { connectEngine, EngineUnreachable } from '../../../docker/engine.ts';
-import type { DiscoveryView } from '../../../node/kernel/interface/discovery.ts';
+import type { DiscoveryView } from '../../../node/features/registrants/discovery.ts';
 import { Cluster } from '../../cluster.ts';
 import type { Figure } from '../../figure.ts';
 import { median } from '../../sample.ts';

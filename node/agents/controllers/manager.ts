@@ -1,3 +1,4 @@
+import { LeaseController } from '../../features/registrants/leases.ts';
 import { type Controller, PerTerm } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
@@ -27,7 +28,6 @@ import type { BarredFor } from './drain-progress.ts';
 import { GroupController } from './group-controller.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
-import { LeaseController } from './lease-controller.ts';
 import { LossDelay } from './loss-delay.ts';
 import { MigrationController } from './migration-controller.ts';
 import { PlanController } from './plan-controller.ts';

@@ -1,7 +1,7 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { rejectedText, whyNone } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import { registrantName } from '../../core/state-machine/remote-placement.ts';
+import { registrantName } from '../../features/registrants/remote-placement.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';

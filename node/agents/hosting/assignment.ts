@@ -1,5 +1,4 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
-import type { RemoteTarget } from '../../core/model/registrants/remote-spec.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -7,6 +6,7 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { Partition } from '../model/agent-spec.ts';
 import { instanceName, type StepName } from '../model/branch.ts';
+import type { RemoteTarget } from '../model/remote-spec.ts';
 import { isLocalCode } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode } from '../model/version-change.ts';
 import { codeIn, runnableCodeOf, versionOf } from '../registry/type-version.ts';

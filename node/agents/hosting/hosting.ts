@@ -1,4 +1,4 @@
-import { moveOfOrigin } from '../../core/model/sites/move.ts';
+import { moveOfOrigin } from '../../features/sites/model/move.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { EventOf } from '../../kernel/interface/event.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';

@@ -1,4 +1,4 @@
-import { type CheckpointPiece, moveLimits } from '../../core/model/sites/move.ts';
+import { type CheckpointPiece, moveLimits } from '../../features/sites/model/move.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import { Checkpoint } from '../../kernel/wire/messages.ts';
 import type { Mailbox } from '../model/mailbox.ts';

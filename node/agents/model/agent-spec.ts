@@ -1,6 +1,6 @@
 import type { Constraints } from '../../../strategies/need.ts';
-import type { RemoteOptions } from '../../core/model/registrants/remote-spec.ts';
 import { agentPriorityDefault } from '../../kernel/model/settings.ts';
+import type { RemoteOptions } from './remote-spec.ts';
 import type { TypeRuntime } from './type-capability.ts';
 
 /**

@@ -1,7 +1,7 @@
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { RemoteSpec } from '../../core/model/registrants/remote-spec.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import type { RemoteSpec } from './remote-spec.ts';
 
 /**
  * A planned move of an agent that continues to run: its target is prepared first, then the placement changes. This is

@@ -1,9 +1,9 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
-import { remoteNeeds } from '../../core/model/registrants/remote-spec.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Deployment } from '../model/agent-spec.ts';
+import { remoteNeeds } from '../model/remote-spec.ts';
 import { hasCode, neededCapabilities, type TypeRuntime } from '../model/type-capability.ts';
 import type { AgentToPlace } from './placement.ts';
 

@@ -5,6 +5,7 @@ import type { Ask, Planner } from '../../../strategies/planner/planner.ts';
 import { type MoveCost, rebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { whyNone } from '../../../strategies/rejections.ts';
 import type { Decision, Rejections } from '../../../strategies/strategy.ts';
+import { planSiteLoss } from '../../features/sites/site-loss.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState, Member, Placement } from '../../kernel/state/cluster-state.ts';
@@ -22,7 +23,6 @@ import { agentToPlace, whyNoDeployment } from './deployment.ts';
 import { askOf, statesOf } from './placement.ts';
 import { nameAt, profileSeen } from './planner-input.ts';
 import type { RegistrantPlacer } from './registrant-placer.ts';
-import { planSiteLoss } from './site-loss.ts';
 import { Trial } from './trial.ts';
 
 /** The inputs of a plan, none of which is changed. */

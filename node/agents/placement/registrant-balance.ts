@@ -1,10 +1,10 @@
 import { Planner } from '../../../strategies/planner/planner.ts';
 import { type Move, type MoveCost, planRebalance, type RebalanceRules } from '../../../strategies/planner/rebalance.ts';
 import { Scales } from '../../../strategies/planner/scales.ts';
-import type { Registrant } from '../../core/model/registrants/registrant.ts';
-import { registrantNeedOf } from '../../core/model/registrants/remote-spec.ts';
-import { registrantCandidate, registrantProfile } from '../../core/state-machine/remote-placement.ts';
+import type { Registrant } from '../../features/registrants/registrant.ts';
+import { registrantCandidate, registrantProfile } from '../../features/registrants/remote-placement.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { registrantNeedOf } from '../model/remote-spec.ts';
 
 const activeIn = ({ registrants }: ClusterState): Registrant[] =>
   [...registrants.values()].filter(({ state }) => state === 'active');

@@ -2,13 +2,13 @@ import type { Candidate } from '../../../strategies/candidate.ts';
 import { leastLoaded } from '../../../strategies/least-loaded.ts';
 import { whyNone } from '../../../strategies/rejections.ts';
 import type { Decision, Rejected } from '../../../strategies/strategy.ts';
-import type { Registrant, RegistrantLoad } from '../../core/model/registrants/registrant.ts';
-import { type RemoteSpec, registrantNeedOf } from '../../core/model/registrants/remote-spec.ts';
-import { registrantCandidate } from '../../core/state-machine/remote-placement.ts';
+import type { Registrant, RegistrantLoad } from '../../features/registrants/registrant.ts';
+import { registrantCandidate } from '../../features/registrants/remote-placement.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
+import { type RemoteSpec, registrantNeedOf } from '../model/remote-spec.ts';
 import type { Placed } from '../registry/reservations.ts';
 import { type AgentToPlace, decide, instead } from './placement.ts';
 

@@ -1,5 +1,5 @@
-import type { Order } from '../../core/model/sites/intent.ts';
-import { isNeededByMove } from '../../core/state-machine/sites/site-names.ts';
+import type { Order } from '../../features/sites/model/intent.ts';
+import { isNeededByMove } from '../../features/sites/state/site-names.ts';
 import { type Applied, accepted, unreported } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';

@@ -1,7 +1,6 @@
 import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
 import { reasonText } from '../../../strategies/reason.ts';
-import { remoteNeeds } from '../../core/model/registrants/remote-spec.ts';
-import { whyUnfit } from '../../core/state-machine/remote-placement.ts';
+import { whyUnfit } from '../../features/registrants/remote-placement.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
@@ -10,6 +9,7 @@ import { type AgentSpec, agentSpecOf } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';
 import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../model/group.ts';
 import type { HostNeeds } from '../model/migration.ts';
+import { remoteNeeds } from '../model/remote-spec.ts';
 import { neededCapabilities } from '../model/type-capability.ts';
 import { candidateOf } from './reservations.ts';
 import { codeIn, versionOf } from './type-version.ts';

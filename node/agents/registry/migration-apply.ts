@@ -1,5 +1,5 @@
 import { reasonText } from '../../../strategies/reason.ts';
-import { registrantName, whyNotRegistrant } from '../../core/state-machine/remote-placement.ts';
+import { registrantName, whyNotRegistrant } from '../../features/registrants/remote-placement.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';

@@ -3,11 +3,11 @@ import { whyInfeasible } from '../../../strategies/feasibility.ts';
 import type { Need } from '../../../strategies/need.ts';
 import type { Reason } from '../../../strategies/reason.ts';
 import { Usage } from '../../../strategies/usage.ts';
-import { type RemoteSpec, registrantNeedOf } from '../../core/model/registrants/remote-spec.ts';
 import { offerOf } from '../../kernel/state/offer.ts';
 import type { NodeId, Profile } from '../../kernel/wire/message.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
 import type { Migration } from '../model/migration.ts';
+import { type RemoteSpec, registrantNeedOf } from '../model/remote-spec.ts';
 import type { Placement } from './agent-record.ts';
 
 /** The part of an agent's record that says which resources it takes, and on which nodes. */

@@ -1,6 +1,6 @@
 import { inboxOf, isInbox, isOrphan } from '../../core/hub/inbox-name.ts';
-import type { SiteStatus } from '../../core/model/sites/account.ts';
 import { agentsRestoring } from '../../core/state-machine/backup/restore-apply.ts';
+import type { SiteStatus } from '../../features/sites/model/account.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';

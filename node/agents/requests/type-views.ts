@@ -1,5 +1,5 @@
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
-import { isOrphaned } from '../../core/state-machine/sites/site-names.ts';
+import { isOrphaned } from '../../features/sites/state/site-names.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rollout.ts';
 import { runtimeName } from '../model/type-capability.ts';

@@ -1,8 +1,8 @@
 import { isOrphan } from '../../core/hub/inbox-name.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
-import { isJoined } from '../../core/model/sites/site.ts';
-import { homeLine, moveFields } from '../../core/requests/sites/site-agent-views.ts';
-import { registrantName } from '../../core/state-machine/remote-placement.ts';
+import { registrantName } from '../../features/registrants/remote-placement.ts';
+import { isJoined } from '../../features/sites/model/site.ts';
+import { homeLine, moveFields } from '../../features/sites/site-agent-views.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type {
   AgentsAsked,

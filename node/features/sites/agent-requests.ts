@@ -1,7 +1,4 @@
 import type { Serial } from '../../../consensus/sessions.ts';
-import { hasEnded } from '../../core/model/sites/move.ts';
-import { siteAgentView } from '../../core/requests/sites/site-agent-views.ts';
-import { atSite, isMoving } from '../../core/state-machine/sites/site-names.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
@@ -12,6 +9,9 @@ import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { lostIn } from '../../lib/loss-text.ts';
 import { siteToMove } from './log/move-apply.ts';
 import { intentsOf } from './log/site-apply.ts';
+import { hasEnded } from './model/move.ts';
+import { siteAgentView } from './site-agent-views.ts';
+import { atSite, isMoving } from './state/site-names.ts';
 
 /** Answers a request if it can, and says whether it has. `isLate`: it has to answer now. */
 type Waiter = (isLate: boolean) => boolean;

@@ -1,8 +1,8 @@
-import { sitePortRefused } from '../../config/site-settings.ts';
 import type { HostKernel, HostPart } from '../../host/host-part.ts';
 import { namesAt } from '../../host/network/dns-servers.ts';
 import type { LinkEffect } from './host/link-node.ts';
 import { LinksOnDemand } from './host/links-on-demand.ts';
+import { sitePortRefused } from './host/settings.ts';
 
 export function sitesHost({ environment, host, log, importModule }: HostKernel) {
   const { siteLinks, dnsServers, outgoingVariables } = environment;

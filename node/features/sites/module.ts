@@ -1,7 +1,3 @@
-import { allowanceDefault, changedAllowance } from '../../core/model/sites/allowance.ts';
-import type { HomeCommand } from '../../core/model/sites/home.ts';
-import type { MoveCommand } from '../../core/model/sites/move.ts';
-import type { SiteCommand } from '../../core/model/sites/site.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { AgentServices, Hooks, Module } from '../../kernel/module.ts';
 import { SiteAgentRequests } from './agent-requests.ts';
@@ -13,6 +9,10 @@ import { noteForHome } from './log/home-notes.ts';
 import { moveAppliers } from './log/move-apply.ts';
 import { siteAppliers } from './log/site-apply.ts';
 import { applyRestoreTies, type TiesCommand } from './log/ties.ts';
+import { allowanceDefault, changedAllowance } from './model/allowance.ts';
+import type { HomeCommand } from './model/home.ts';
+import type { MoveCommand } from './model/move.ts';
+import type { SiteCommand } from './model/site.ts';
 import { operations } from './operations.ts';
 import {
   linkNodeOf,

@@ -1,12 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import { hasCode, runtimeOf } from '../../agents/model/type-capability.ts';
 import { needsBlobs } from '../../core/model/flows/blob-references.ts';
-import type { HomeView } from '../../core/model/sites/home.ts';
-import type { Order } from '../../core/model/sites/intent.ts';
-import { isJoined, type Site, type SiteKey, type SiteView, stateOfSite } from '../../core/model/sites/site.ts';
-import { homeLine } from '../../core/requests/sites/site-agent-views.ts';
-import { withNotice } from '../../core/requests/sites/site-route.ts';
-import { atSite } from '../../core/state-machine/sites/site-names.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, OperationType } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
@@ -21,6 +15,12 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Sites } from './link/sites.ts';
 import { intentsOf, redeemable } from './log/site-apply.ts';
 import { whyNotTakeOver, withoutOwners } from './log/ties.ts';
+import type { HomeView } from './model/home.ts';
+import type { Order } from './model/intent.ts';
+import { isJoined, type Site, type SiteKey, type SiteView, stateOfSite } from './model/site.ts';
+import { homeLine } from './site-agent-views.ts';
+import { withNotice } from './site-route.ts';
+import { atSite } from './state/site-names.ts';
 
 type Input<T extends OperationType> = Omit<OperationOf<T>, 'type'>;
 

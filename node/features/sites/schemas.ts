@@ -2,11 +2,6 @@ import { type TProperties, type TSchema, Type } from 'typebox';
 import { namePattern } from '../../agents/model/constraints.ts';
 import { hasCode } from '../../agents/model/type-capability.ts';
 import { tokenNameLengthMax } from '../../core/model/access/roles.ts';
-import { type Account, type SiteCall, siteAgentStatuses } from '../../core/model/sites/account.ts';
-import { type Allowance, runtimes } from '../../core/model/sites/allowance.ts';
-import type { Order } from '../../core/model/sites/intent.ts';
-import { siteLimits } from '../../core/model/sites/limits.ts';
-import type { MoveOrder } from '../../core/model/sites/move.ts';
 import {
   type Check,
   checkConsent,
@@ -22,6 +17,11 @@ import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../ke
 import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
 import { isObject } from '../../lib/plain-json.ts';
 import type { RestoredTie } from './log/ties.ts';
+import { type Account, type SiteCall, siteAgentStatuses } from './model/account.ts';
+import { type Allowance, runtimes } from './model/allowance.ts';
+import type { Order } from './model/intent.ts';
+import { siteLimits } from './model/limits.ts';
+import type { MoveOrder } from './model/move.ts';
 
 // The forms of what comes from users, from backups, and from the other end of a link, which is not trusted.
 

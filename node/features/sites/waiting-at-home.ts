@@ -1,4 +1,3 @@
-import { outcomeFromSite } from '../../core/requests/sites/site-answers.ts';
 import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import {
@@ -9,6 +8,7 @@ import {
 } from '../../kernel/rpc/entry-nodes.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { callSite, type SiteParts } from './requests.ts';
+import { outcomeFromSite } from './site-answers.ts';
 
 type Parts = SiteParts & { entryNodes: EntryNodes };
 type Call = OperationOf<'siteCall'>;

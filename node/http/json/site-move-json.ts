@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import { movePhases } from '../../core/model/sites/move.ts';
+import { movePhases } from '../../features/sites/model/move.ts';
 import type { AgentView } from '../../kernel/interface/operation.ts';
 import { flag, number, orNull, text } from './fields.ts';
 

@@ -22,9 +22,11 @@ import type { RemovalOperation, RemovedNode } from '../../core/model/access/remo
 import type { CutOperation, CutResults } from '../../core/model/backup/cut.ts';
 import type { ScheduleOperation, ScheduleResults } from '../../core/model/backup/schedule.ts';
 import type { NodeCode } from '../../core/model/flows/node-code.ts';
-import type { RegistrantState } from '../../core/model/registrants/registrant.ts';
-import type { HomeLine } from '../../core/model/sites/home.ts';
-import type { SiteMoveView } from '../../core/model/sites/move.ts';
+import type { RegistrantOperation, RegistrantResults } from '../../features/registrants/operations.ts';
+import type { RegistrantState } from '../../features/registrants/registrant.ts';
+import type { HomeLine } from '../../features/sites/model/home.ts';
+import type { SiteMoveView } from '../../features/sites/model/move.ts';
+import type { MoveOperation, SealedResults } from '../../features/sites/move-operations.ts';
 import type { ModuleOperation, ModuleResults } from '../../kernel/declared.ts';
 import type { UnfinishedWork } from '../../lib/loss-text.ts';
 import type { DrainView } from '../model/drain.ts';
@@ -37,8 +39,6 @@ import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
 import type { FlowOperation, FlowResults } from './flow-operations.ts';
-import type { MoveOperation, SealedResults } from './move-operations.ts';
-import type { RegistrantOperation, RegistrantResults } from './registrant-operations.ts';
 import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */

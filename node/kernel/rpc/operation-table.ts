@@ -27,14 +27,15 @@ import { codeBlobs } from '../../core/requests/flows/code-blobs.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from '../../core/requests/flows/node-code-types.ts';
 import { checkQuery, type Queries } from '../../core/requests/flows/queries.ts';
 import { checkRunNote, noteRun } from '../../core/requests/flows/run-notes.ts';
-import { siteAgentExplanation, siteAgentView } from '../../core/requests/sites/site-agent-views.ts';
-import { atSite } from '../../core/state-machine/sites/site-names.ts';
+import { registrantChecks } from '../../features/registrants/operations.ts';
+import { moveChecks } from '../../features/sites/move-operations.ts';
+import { siteAgentExplanation, siteAgentView } from '../../features/sites/site-agent-views.ts';
+import { atSite } from '../../features/sites/state/site-names.ts';
 import type { ModuleOperation } from '../../kernel/declared.ts';
 import type { RunningModules } from '../../kernel/module.ts';
 import { noModules, type OperationKind, type Registry } from '../../kernel/registry.ts';
 import type { Fields } from '../../lib/plain-json.ts';
 import type { Context } from '../interface/context.ts';
-import { moveChecks } from '../interface/move-operations.ts';
 import type {
   Consistency,
   Done,
@@ -47,7 +48,6 @@ import type {
 } from '../interface/operation.ts';
 import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
-import { registrantChecks } from '../interface/registrant-operations.ts';
 import { restoreChecks } from '../interface/restore-operations.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';

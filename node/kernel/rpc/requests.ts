@@ -4,7 +4,7 @@ import { lacksFirstNode } from '../../agents/placement/explanation.ts';
 import { whyPaused } from '../../agents/registry/pauses.ts';
 import type { RemovedNode } from '../../core/model/access/removal.ts';
 import type { RequesterLine } from '../../core/model/access/requester.ts';
-import { outcomeFromSite } from '../../core/requests/sites/site-answers.ts';
+import { outcomeFromSite } from '../../features/sites/site-answers.ts';
 import {
   type CrossingOperation,
   type LinkNotice,
@@ -12,8 +12,8 @@ import {
   routeToSite,
   siteCallOf,
   whyNotAtSite,
-} from '../../core/requests/sites/site-route.ts';
-import type { AtSite } from '../../core/state-machine/sites/site-names.ts';
+} from '../../features/sites/site-route.ts';
+import type { AtSite } from '../../features/sites/state/site-names.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import { KeyOrder } from '../../lib/key-order.ts';
 import { textHash } from '../../lib/text-hash.ts';

@@ -6,6 +6,7 @@ import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../.
 import { askedBefore } from '../../agents/model/asked-before.ts';
 import { epochHistoryAfter } from '../../agents/model/branch.ts';
 import { firstVersion } from '../../agents/model/mailbox.ts';
+import { remoteNeeds } from '../../agents/model/remote-spec.ts';
 import {
   hasCode,
   isSameCode,
@@ -43,7 +44,6 @@ import { oldestUnused, versionOf, whyNotKind, withCode, withPresent } from '../.
 import { asTarget } from '../../agents/registry/version-order.ts';
 import { blobsType } from '../../core/model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
-import { remoteNeeds } from '../../core/model/registrants/remote-spec.ts';
 import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
 import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';
 import { removalAppliers } from '../../core/state-machine/access/removal-apply.ts';
@@ -51,15 +51,15 @@ import { clusterRestoreAppliers } from '../../core/state-machine/backup/cluster-
 import { pauseAppliers } from '../../core/state-machine/backup/pause-apply.ts';
 import { restoreAppliers } from '../../core/state-machine/backup/restore-apply.ts';
 import { backupAppliers } from '../../core/state-machine/backup-apply.ts';
-import { registrantAppliers } from '../../core/state-machine/registrant-apply.ts';
+import { registrantAppliers } from '../../features/registrants/apply.ts';
 import {
   evicting,
   registrantName,
   whyNotRegistrant,
   whyNotRemote,
   withProtocol,
-} from '../../core/state-machine/remote-placement.ts';
-import { isNeededByMove } from '../../core/state-machine/sites/site-names.ts';
+} from '../../features/registrants/remote-placement.ts';
+import { isNeededByMove } from '../../features/sites/state/site-names.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { errors } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';

@@ -1,5 +1,5 @@
 import { oldestUnused } from '../../agents/registry/type-version.ts';
-import { registrantLimits } from '../../core/model/registrants/registrant.ts';
+import { registrantLimits } from '../../features/registrants/registrant.ts';
 import { limits } from '../model/settings.ts';
 import type { Profile } from '../wire/message.ts';
 import type { ClusterState } from './cluster-state.ts';

@@ -20,7 +20,7 @@ import type { Attributed } from '../../core/model/access/requester.ts';
 import type { RestoreCommand } from '../../core/model/backup/restore.ts';
 import type { ScheduleCommand } from '../../core/model/backup/schedule.ts';
 import type { RunNoteCommand } from '../../core/model/flows/run-note.ts';
-import type { RegistrantCommand } from '../../core/model/registrants/registrant.ts';
+import type { RegistrantCommand } from '../../features/registrants/registrant.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { noModules, type Registry } from '../../kernel/registry.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../lib/text.ts';

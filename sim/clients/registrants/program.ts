@@ -1,4 +1,4 @@
-import type { Ownership, RegistrantView, Registration } from '../../../node/core/model/registrants/registrant.ts';
+import type { Ownership, RegistrantView, Registration } from '../../../node/features/registrants/registrant.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { Random } from '../../engine/random.ts';

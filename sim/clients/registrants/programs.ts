@@ -1,4 +1,4 @@
-import { type Registrant, registrantLimits } from '../../../node/core/model/registrants/registrant.ts';
+import { type Registrant, registrantLimits } from '../../../node/features/registrants/registrant.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';

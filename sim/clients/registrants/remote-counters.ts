@@ -1,4 +1,4 @@
-import type { RemoteSpec } from '../../../node/core/model/registrants/remote-spec.ts';
+import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
 import type { Random } from '../../engine/random.ts';
 import type { AcknowledgedTasks } from '../../oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../../oracle/lowered-limits.ts';

@@ -1,5 +1,5 @@
-import { type Registration, registrantProtocols } from '../../../node/core/model/registrants/registrant.ts';
-import type { RemoteSpec } from '../../../node/core/model/registrants/remote-spec.ts';
+import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
+import { type Registration, registrantProtocols } from '../../../node/features/registrants/registrant.ts';
 import type { Affinity } from '../../../strategies/need.ts';
 import type { Random } from '../../engine/random.ts';
 

@@ -1,4 +1,4 @@
-import { siteLimits } from '../../../node/core/model/sites/limits.ts';
+import { siteLimits } from '../../../node/features/sites/model/limits.ts';
 import { AccountInOrder } from '../../checkers/anytime/sites/account-in-order.ts';
 import { AsAllowed } from '../../checkers/anytime/sites/as-allowed.ts';
 import { IntentOnce } from '../../checkers/anytime/sites/intent-once.ts';

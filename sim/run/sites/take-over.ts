@@ -1,4 +1,4 @@
-import type { Order } from '../../../node/core/model/sites/intent.ts';
+import type { Order } from '../../../node/features/sites/model/intent.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { toBytes } from '../../../node/lib/text.ts';

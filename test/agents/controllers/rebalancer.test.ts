@@ -11,9 +11,9 @@ import { type AgentRecord, ClusterState } from '../../../node/kernel/state/clust
 import type { Draft } from '../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { rebalanceRules } from '../../../strategies/planner/rebalance.ts';
+import { RemoteLog } from '../../features/registrants/remote-log.ts';
 import { createAgent } from '../../kernel/create-agent.ts';
 import { noLoads as loads } from '../../kernel/no-loads.ts';
-import { RemoteLog } from '../../kernel/remote-log.ts';
 
 const decision = { strategy: 'least_loaded', node: 'n1', ranked: [], rejected: [] };
 const { rebalanceCalmMs: calmMs, rebalanceEveryMs: everyMs, rebalanceCoolDownMs: coolDownMs } = defaultSettings;

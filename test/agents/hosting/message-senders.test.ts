@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { MessageSenders } from '../../../node/agents/hosting/message-senders.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
-import { HomeState } from '../../../node/core/state-machine/sites/home-state.ts';
+import { HomeState } from '../../../node/features/sites/state/home-state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';

@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Container } from '../../../docker/engine.ts';
 import { connectEngine } from '../../../docker/engine.ts';
+import type { DiscoveryView } from '../../../node/features/registrants/discovery.ts';
 import type { FullAgent } from '../../../node/http/json/views.ts';
-import type { DiscoveryView } from '../../../node/kernel/interface/discovery.ts';
 import { dockerAvailable } from '../../docker-engine.ts';
+import { createOffered, type OfferedContainer } from '../../features/registrants/host/discovery/offered-container.ts';
 import { nodeImage } from '../../host/containers/container-image.ts';
-import { createOffered, type OfferedContainer } from '../../host/discovery/offered-container.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 const scannedPort = 8123;

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
-import type { RegistrantAnswer } from '../../../node/http/routes/registrants/registrant-routes.ts';
+import type { RegistrantAnswer } from '../../../node/features/registrants/http.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 /** A program whose `/health` confirms `id`, and hangs up while it has none. */

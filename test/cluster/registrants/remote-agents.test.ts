@@ -1,8 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import type { RegistrantAnswer } from '../../../node/features/registrants/http.ts';
 import type { FullAgent } from '../../../node/http/json/views.ts';
-import type { RegistrantAnswer } from '../../../node/http/routes/registrants/registrant-routes.ts';
-import { PythonRegistrant, testedProgram } from '../../host/remote/python-registrant.ts';
+import { PythonRegistrant, testedProgram } from '../../features/registrants/host/python-registrant.ts';
 import { findPython } from '../../python.ts';
 import { Testbed } from '../harness/testbed.ts';
 

@@ -8,7 +8,7 @@ import { connectEngine } from '../../../docker/engine.ts';
 import { ensureImage } from '../../../docker/image.ts';
 import type { SiteAnswer } from '../../../node/features/sites/http/site-json.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
-import { startProxy } from '../../host/sites/tunnel-proxy.ts';
+import { startProxy } from '../../features/sites/host/tunnel-proxy.ts';
 import { freePorts } from '../../ports.ts';
 import { OwnedCluster, patience, Ticker } from './owned-cluster.ts';
 

@@ -5,8 +5,8 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { checkpointTasks } from '../../../node/features/earlier/agent.ts';
 import { earlierDialect } from '../../../node/features/earlier/host/dialect.ts';
-import { AddressGuard } from '../../../node/host/registrants/address-guard.ts';
-import { GuardedClient } from '../../../node/host/registrants/guarded-client.ts';
+import { AddressGuard } from '../../../node/features/registrants/host/address-guard.ts';
+import { GuardedClient } from '../../../node/features/registrants/host/guarded-client.ts';
 
 let container: Server;
 type Answer = object | number;

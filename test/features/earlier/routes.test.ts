@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { RegistrantView } from '../../../node/core/model/registrants/registrant.ts';
-import type { FoundProgram } from '../../../node/kernel/interface/discovery.ts';
+import type { FoundProgram } from '../../../node/features/registrants/discovery.ts';
+import type { RegistrantView } from '../../../node/features/registrants/registrant.ts';
 import type { AgentView } from '../../../node/kernel/interface/operation.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';

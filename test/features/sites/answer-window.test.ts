@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { AnswerWindow } from '../../../node/features/sites/link/answer-window.ts';
+import { siteLimits } from '../../../node/features/sites/model/limits.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 

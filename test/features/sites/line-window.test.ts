@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { LineWindow } from '../../../node/features/sites/link/line-window.ts';
+import { siteLimits } from '../../../node/features/sites/model/limits.ts';
 
 test('a window grows to a second of a fast line, and shrinks to a second of a slow one', () => {
   const clock = { nowMs: 0 };

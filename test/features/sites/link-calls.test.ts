@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test } from 'vitest';
-import type { SiteCall } from '../../../node/core/model/sites/account.ts';
-import { siteLimits } from '../../../node/core/model/sites/limits.ts';
-import { noticeIn } from '../../../node/core/requests/sites/site-route.ts';
 import { LinkCalls } from '../../../node/features/sites/link/link-calls.ts';
+import type { SiteCall } from '../../../node/features/sites/model/account.ts';
+import { siteLimits } from '../../../node/features/sites/model/limits.ts';
+import { noticeIn } from '../../../node/features/sites/site-route.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Raft } from '../../../consensus/raft.ts';
-import { allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
-import { siteLimits } from '../../../node/core/model/sites/limits.ts';
 import { Pace } from '../../../node/features/sites/link/pace.ts';
+import { allowanceDefault } from '../../../node/features/sites/model/allowance.ts';
+import { siteLimits } from '../../../node/features/sites/model/limits.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { Timeouts } from '../../../node/kernel/log/timeouts.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';

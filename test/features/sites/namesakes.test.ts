@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { SiteMove } from '../../../node/core/model/sites/move.ts';
 import { whyMisaddressed } from '../../../node/features/sites/link/move-controller.ts';
+import type { SiteMove } from '../../../node/features/sites/model/move.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 
 test.each([

@@ -1,10 +1,10 @@
 import { DeletionGuard } from '../../../node/agents/controllers/deletion-guard.ts';
 import { undecided } from '../../../node/agents/placement/placement.ts';
-import { type Allowance, allowanceDefault } from '../../../node/core/model/sites/allowance.ts';
-import type { Order, OrderOf } from '../../../node/core/model/sites/intent.ts';
-import type { Site } from '../../../node/core/model/sites/site.ts';
 import { linkEvents, Sites } from '../../../node/features/sites/link/sites.ts';
 import { intentsOf } from '../../../node/features/sites/log/site-apply.ts';
+import { type Allowance, allowanceDefault } from '../../../node/features/sites/model/allowance.ts';
+import type { Order, OrderOf } from '../../../node/features/sites/model/intent.ts';
+import type { Site } from '../../../node/features/sites/model/site.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { AgentView, Done, Operation, OperationOf } from '../../../node/kernel/interface/operation.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
-import { outcomeFromSite } from '../../../node/core/requests/sites/site-answers.ts';
+import { outcomeFromSite } from '../../../node/features/sites/site-answers.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import type { Fields } from '../../../node/lib/plain-json.ts';

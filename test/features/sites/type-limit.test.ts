@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { Order } from '../../../node/core/model/sites/intent.ts';
+import type { Order } from '../../../node/features/sites/model/intent.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { deploy, needs, Pair } from './pair.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
+import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
 import { callWithEntryNodes } from '../../../node/features/sites/waiting-at-home.ts';
 import type { Done } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';

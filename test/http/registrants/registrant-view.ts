@@ -1,4 +1,4 @@
-import type { RegistrantView } from '../../../node/core/model/registrants/registrant.ts';
+import type { RegistrantView } from '../../../node/features/registrants/registrant.ts';
 
 /** An active registrant, except for what `more` changes. */
 export const registrantView = (more: Partial<RegistrantView> = {}): RegistrantView => ({

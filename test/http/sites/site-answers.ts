@@ -1,11 +1,11 @@
-import { allowanceDefault, changedAllowance } from '../../../node/core/model/sites/allowance.ts';
-import type { HomeView } from '../../../node/core/model/sites/home.ts';
-import { type IntentView, orderText } from '../../../node/core/model/sites/intent.ts';
-import type { SiteView } from '../../../node/core/model/sites/site.ts';
+import { allowanceDefault, changedAllowance } from '../../../node/features/sites/model/allowance.ts';
+import type { HomeView } from '../../../node/features/sites/model/home.ts';
+import { type IntentView, orderText } from '../../../node/features/sites/model/intent.ts';
+import type { SiteView } from '../../../node/features/sites/model/site.ts';
 import { type sites } from '../../../node/features/sites/module.ts';
+import type { SiteTransport } from '../../../node/features/sites/site-transport.ts';
 import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
 import { type Results } from '../../../node/kernel/interface/operation.ts';
-import type { SiteTransport } from '../../../node/kernel/interface/site-transport.ts';
 
 const sinceMs = Date.UTC(2026, 0, 2, 3, 4, 5);
 

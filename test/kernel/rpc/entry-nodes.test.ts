@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Admissions } from '../../../node/core/state-machine/access/admissions.ts';
-import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
+import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentTasksView, Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { decodeOperation } from '../../../node/kernel/interface/operation-codec.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { taskLimits } from '../../../node/agents/model/task-limits.ts';
-import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
+import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { type ConclaveError, errors, toErrorBody } from '../../../node/kernel/model/errors.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type LinkNotice, withNotice } from '../../../node/core/requests/sites/site-route.ts';
-import { SiteTable } from '../../../node/core/state-machine/sites/site-table.ts';
+import { type LinkNotice, withNotice } from '../../../node/features/sites/site-route.ts';
+import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
 import type { OperationOf, Outcome, TaskOperation } from '../../../node/kernel/interface/operation.ts';
 import { decodeOperation, encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';
 import { type ConclaveError, errors, refusal } from '../../../node/kernel/model/errors.ts';

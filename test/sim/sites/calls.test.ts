@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { siteLimits } from '../../../node/core/model/sites/limits.ts';
+import { siteLimits } from '../../../node/features/sites/model/limits.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { codeOf, sourceOf } from '../../../sim/agents/counter-code.ts';
 import { breakLink } from '../../../sim/checkers/eventually-bypassed.ts';

@@ -1,8 +1,8 @@
 import type { AgentSpec } from '../../../agents/model/agent-spec.ts';
 import type { StepName } from '../../../agents/model/branch.ts';
 import type { GroupMark } from '../../../agents/model/group.ts';
+import type { RemoteSpec } from '../../../agents/model/remote-spec.ts';
 import type { RunnableCode } from '../../../agents/model/version-change.ts';
-import type { RemoteSpec } from '../registrants/remote-spec.ts';
 
 /** One version of a type's code, with the number that it had in the cluster that it comes from. */
 export interface RestoredCode extends RunnableCode {

@@ -3,11 +3,11 @@ import { foreignVersion } from '../../../agents/model/version-change.ts';
 import { versionOf } from '../../../agents/registry/type-version.ts';
 import type { Source } from '../../../agents/replication/replication.ts';
 import { StateBytes } from '../../../agents/replication/state-bytes.ts';
+import { originOf } from '../../../features/sites/model/move.ts';
 import { replicatedBytesMax, type Settings } from '../../../kernel/model/settings.ts';
 import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
 import { Checkpoint } from '../../../kernel/wire/messages.ts';
 import { joined } from '../../../lib/bytes.ts';
-import { originOf } from '../../model/sites/move.ts';
 
 /**
  * Reads the checkpoint that an agent waits for. A string says what is wrong with it. The version in the state is a number of

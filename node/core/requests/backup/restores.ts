@@ -5,6 +5,7 @@ import type { Clearance } from '../../../agents/model/deletion.ts';
 import { needsRoom } from '../../../agents/placement/type-room.ts';
 import type { Holder } from '../../../agents/replication/holder.ts';
 import type { CodeProposals } from '../../../agents/requests/code-proposals.ts';
+import { isNeededByMove } from '../../../features/sites/state/site-names.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
 import type { RestoreStatus } from '../../../kernel/interface/restore-operations.ts';
@@ -23,7 +24,6 @@ import {
   takenName,
   whyNotRestore,
 } from '../../state-machine/backup/restore-apply.ts';
-import { isNeededByMove } from '../../state-machine/sites/site-names.ts';
 import { Uploads } from './uploads.ts';
 
 type Declared = Omit<OperationOf<'restoreAgents'>, 'type'>;

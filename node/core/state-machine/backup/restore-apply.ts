@@ -1,5 +1,6 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
+import { remoteSpecOf } from '../../../agents/model/remote-spec.ts';
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
 import { spareTypes } from '../../../agents/registry/type-version.ts';
@@ -10,7 +11,6 @@ import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-st
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
 import { type AgentsRestoration, type RestoredAgent, skippedIndexMax } from '../../model/backup/restore.ts';
-import { remoteSpecOf } from '../../model/registrants/remote-spec.ts';
 import { typeWithCode } from './restored-code.ts';
 
 /** Kind of the event about new records of restored agents. */

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { LineChannel, LineChannelEvents } from '../../../host/json-rpc/line-channel.ts';
 import { protocolVersion } from '../../../host/json-rpc/process-protocol.ts';
-import { type GuardedClient, objectIn } from '../../../host/registrants/guarded-client.ts';
-import type { Dialect, RemoteOrder } from '../../../host/remote/dialect.ts';
-import { Session } from '../../../host/remote/session.ts';
 import { defaultLineLimits } from '../../../host/runner/line-limits.ts';
 import { parseExactly } from '../../../lib/exact-json.ts';
 import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import type { Dialect, RemoteOrder } from '../../registrants/host/dialect.ts';
+import { type GuardedClient, objectIn } from '../../registrants/host/guarded-client.ts';
+import { Session } from '../../registrants/host/session.ts';
 import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePrefix } from '../agent.ts';
 
 /** The runner has a shorter limit for every request, and ends the channel then. */

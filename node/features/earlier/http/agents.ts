@@ -1,11 +1,11 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { offers } from '../../../../strategies/capability.ts';
-import { type RegistrantView, sizeCapabilities } from '../../../core/model/registrants/registrant.ts';
 import { type Api, base, perform } from '../../../http/routes/route.ts';
 import type { AgentView, OperationOf } from '../../../kernel/interface/operation.ts';
 import { parseExactly } from '../../../lib/exact-json.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
+import { type RegistrantView, sizeCapabilities } from '../../registrants/registrant.ts';
 import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePrefix } from '../agent.ts';
 import { containersOf, hostOf, isActive, isStarting, resourcesOf } from './containers.ts';
 import {

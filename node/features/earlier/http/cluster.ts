@@ -1,8 +1,8 @@
-import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { type Api, base, perform } from '../../../http/routes/route.ts';
 import { parseExactly } from '../../../lib/exact-json.ts';
 import { addressOf, sendMessage } from '../../hub/http/messages.ts';
 import { messageStatistics } from '../../hub/http/statistics.ts';
+import type { RegistrantView } from '../../registrants/registrant.ts';
 import { move } from './agents.ts';
 import { containersOf, discoveryJson, isActive, resourcesOf, scoreOf } from './containers.ts';
 import {

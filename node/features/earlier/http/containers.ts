@@ -1,13 +1,9 @@
 import { isIPv6 } from 'node:net';
 import { ownerOf } from '../../../core/model/access/owner.ts';
-import {
-  type RegistrantView,
-  type Registration,
-  registrantLimits,
-} from '../../../core/model/registrants/registrant.ts';
 import { type Api, base, perform } from '../../../http/routes/route.ts';
-import type { FoundProgram } from '../../../kernel/interface/discovery.ts';
 import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import type { FoundProgram } from '../../registrants/discovery.ts';
+import { type RegistrantView, type Registration, registrantLimits } from '../../registrants/registrant.ts';
 import {
   type Call,
   type EarlierRoute,

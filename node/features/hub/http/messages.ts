@@ -20,13 +20,13 @@ import {
 } from '../../../core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Party, type Priority, taskPriorities } from '../../../core/hub/message.ts';
 import { ownerOf } from '../../../core/model/access/owner.ts';
-import { mayActFor, type RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { contentHash } from '../../../http/json/content-hash.ts';
 import { type Caller, checkRole } from '../../../http/routes/access.ts';
 import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { whyNotJson } from '../../../lib/plain-json.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
+import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 
 /** Enough for an inbox to be created, or recovered after the loss of its host. */

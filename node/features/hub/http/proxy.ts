@@ -1,6 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import type { RegistrantView } from '../../../core/model/registrants/registrant.ts';
 import { NodeParams } from '../../../http/json/schemas.ts';
 import { defineRoute } from '../../../http/operation-routes.ts';
 import type { Caller } from '../../../http/routes/access.ts';
@@ -11,6 +10,7 @@ import type { NodeView } from '../../../kernel/interface/operation.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { text } from '../../../kernel/schema.ts';
 import { noBytes } from '../../../lib/bytes.ts';
+import type { RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import { type CallAnswer, callLimits, callMethods, headersIn, hub, proxiedHeader, tooLarge } from '../module.ts';
 import { findContainer } from './messages.ts';

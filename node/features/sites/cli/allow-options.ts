@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import { whole } from '../../../cli/options/whole-number.ts';
-import type { Runtime } from '../../../core/model/sites/allowance.ts';
 import type { AllowBody } from '../http/site-json.ts';
+import type { Runtime } from '../model/allowance.ts';
 
 export interface AllowOptions {
   code?: boolean;

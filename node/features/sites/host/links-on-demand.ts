@@ -1,8 +1,8 @@
 import type { IncomingMessage, Server } from 'node:http';
 import type { Duplex } from 'node:stream';
-import type { JoinFailure, Redeemed, SiteTransport } from '../../../kernel/interface/site-transport.ts';
 import type { SiteInvitation } from '../../../lib/site-invitation-text.ts';
 import type { Node } from '../../../node.ts';
+import type { JoinFailure, Redeemed, SiteTransport } from '../site-transport.ts';
 import { homeAddresses } from './home-addresses.ts';
 import type { Ask, LinkEffect, LinkNode } from './link-node.ts';
 import type { Links } from './links.ts';

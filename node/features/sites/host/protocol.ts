@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
+import { siteLimits } from '../model/limits.ts';
 
 /** The version of all that runs inside TLS, agreed on by ALPN. Clusters with different ones have no link. */
 export const linkProtocol = 'conclave-site/2';

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { JoinFailure, Redeemed } from '../../../kernel/interface/site-transport.ts';
 import type { SiteInvitation } from '../../../lib/site-invitation-text.ts';
+import type { JoinFailure, Redeemed } from '../site-transport.ts';
 import { callHome, HomeRefuses } from './caller.ts';
 import { AllMissed } from './dial.ts';
 import { addressesToKeep, type Credentials } from './home-record.ts';

@@ -1,10 +1,8 @@
 import { createHash, createHmac, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { type Static, Type } from 'typebox';
 import { invitationLimits } from '../../../core/model/access/invitation.ts';
-import type { Allowance } from '../../../core/model/sites/allowance.ts';
 import { list, number, text } from '../../../http/json/fields.ts';
 import { type Api, base, nameOfCaller, perform, type Route } from '../../../http/routes/route.ts';
-import type { JoinFailure } from '../../../kernel/interface/site-transport.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { InvitationUnreadable } from '../../../lib/invitation-text.ts';
 import {
@@ -16,6 +14,8 @@ import {
   toSiteAddress,
 } from '../../../lib/site-invitation-text.ts';
 import { sitesErrors } from '../codes.ts';
+import type { Allowance } from '../model/allowance.ts';
+import type { JoinFailure } from '../site-transport.ts';
 import { AllowBody, allowanceOf, HomeAnswer, homeJson } from './site-json.ts';
 
 const validMsDefault = 3_600_000;

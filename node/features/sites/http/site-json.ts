@@ -1,13 +1,13 @@
 import { type Static, Type } from 'typebox';
-import { siteAgentStatuses } from '../../../core/model/sites/account.ts';
-import { type Allowance, runtimes } from '../../../core/model/sites/allowance.ts';
-import type { HomeView } from '../../../core/model/sites/home.ts';
-import type { IntentView } from '../../../core/model/sites/intent.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { type SiteView, siteStates } from '../../../core/model/sites/site.ts';
 import { amountsIn, amountsJson } from '../../../http/json/constraints-json.ts';
 import { flag, list, number, orNull, text } from '../../../http/json/fields.ts';
 import { HomeLineAnswer, homeLineJson } from '../../../http/json/home-line-json.ts';
+import { siteAgentStatuses } from '../model/account.ts';
+import { type Allowance, runtimes } from '../model/allowance.ts';
+import type { HomeView } from '../model/home.ts';
+import type { IntentView } from '../model/intent.ts';
+import { siteLimits } from '../model/limits.ts';
+import { type SiteView, siteStates } from '../model/site.ts';
 
 const allowance = {
   code: flag('home may run code of its own'),

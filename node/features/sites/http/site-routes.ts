@@ -1,6 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import type { Order } from '../../../core/model/sites/intent.ts';
 import { list } from '../../../http/json/fields.ts';
 import { ForceQuery, GroupBody, GroupWriteQuery, Id, ReadQuery, UpgradeBody } from '../../../http/json/schemas.ts';
 import { codeIn, conditionIn, declarationIn } from '../../../http/routes/group-routes.ts';
@@ -15,6 +14,7 @@ import {
   read,
 } from '../../../http/routes/route.ts';
 import { errors } from '../../../kernel/model/errors.ts';
+import type { Order } from '../model/intent.ts';
 import { IntentAnswer, intentJson, PartedAnswer, SiteAnswer, siteJson } from './site-json.ts';
 
 const SiteParams = Type.Object({ site: Id });

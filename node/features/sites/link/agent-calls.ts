@@ -1,4 +1,3 @@
-import { type CrossingType, crossing, fieldsOf, tryAgain } from '../../../core/requests/sites/site-route.ts';
 import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
 import { isTtl } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
@@ -6,6 +5,7 @@ import { limits } from '../../../kernel/model/settings.ts';
 import type { Fields } from '../../../lib/plain-json.ts';
 import { notAllowed } from '../log/allowance-check.ts';
 import { agentOfHome } from '../log/move-orders.ts';
+import { type CrossingType, crossing, fieldsOf, tryAgain } from '../site-route.ts';
 import type { CallHandler } from './call-scope.ts';
 
 const refusals = {

@@ -1,6 +1,6 @@
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { tryAgain } from '../../../core/requests/sites/site-route.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
+import { siteLimits } from '../model/limits.ts';
+import { tryAgain } from '../site-route.ts';
 import { encodeFrame } from './frames.ts';
 import { LineWindow } from './line-window.ts';
 

@@ -1,10 +1,10 @@
 import type { Decision } from '../../../../strategies/strategy.ts';
 import type { AgentToPlace } from '../../../agents/placement/placement.ts';
-import type { SiteCall } from '../../../core/model/sites/account.ts';
-import type { Home } from '../../../core/model/sites/home.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, Operation } from '../../../kernel/interface/operation.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
+import type { SiteCall } from '../model/account.ts';
+import type { Home } from '../model/home.ts';
 import type { CallOutcome } from './frames.ts';
 
 /** Carries out an operation as if a user had asked this node. */

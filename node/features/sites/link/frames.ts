@@ -1,10 +1,10 @@
-import type { Account, Receipt, SiteCall } from '../../../core/model/sites/account.ts';
 import { frameBytesMax } from '../../../kernel/interface/codec.ts';
 import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { type Fields, isObject } from '../../../lib/plain-json.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../../lib/text.ts';
 import { sitesErrors } from '../codes.ts';
+import type { Account, Receipt, SiteCall } from '../model/account.ts';
 import { isAccount, isReceipt, isSiteCall } from '../schemas.ts';
 
 /** Version of the frames; raised by a change that an older program would misread or refuse. */

@@ -1,6 +1,6 @@
-import type { Account } from '../../../core/model/sites/account.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
+import type { Account } from '../model/account.ts';
+import { siteLimits } from '../model/limits.ts';
 import type { SiteFrame } from './frames.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { siteLimits } from '../../../core/model/sites/limits.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
+import { siteLimits } from '../model/limits.ts';
 
 /** Bytes that were sent, and when the first of them was. */
 interface Sent {

@@ -1,6 +1,6 @@
-import { siteLimits } from '../../../core/model/sites/limits.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import { isWhole } from '../../../lib/plain-json.ts';
+import { siteLimits } from '../model/limits.ts';
 import { encodeFrame, type HomeFrame, type SiteFrame } from './frames.ts';
 
 /**

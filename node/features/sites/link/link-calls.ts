@@ -1,11 +1,11 @@
-import type { SiteCall } from '../../../core/model/sites/account.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { tryAgain, withNotice } from '../../../core/requests/sites/site-route.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits, taskPriorityDefault } from '../../../kernel/model/settings.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
+import type { SiteCall } from '../model/account.ts';
+import { siteLimits } from '../model/limits.ts';
+import { tryAgain, withNotice } from '../site-route.ts';
 import { type CallOutcome, encodeFrame } from './frames.ts';
 import { LineWindow } from './line-window.ts';
 import { errorOfSite } from './site-texts.ts';

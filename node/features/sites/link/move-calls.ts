@@ -1,6 +1,4 @@
-import { type Mover, originOf } from '../../../core/model/sites/move.ts';
 import { restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
-import { moveChecks } from '../../../kernel/interface/move-operations.ts';
 import type { Operation } from '../../../kernel/interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
 import { restoreChecks } from '../../../kernel/interface/restore-operations.ts';
@@ -8,6 +6,8 @@ import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Fields } from '../../../lib/plain-json.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/move-orders.ts';
+import { type Mover, originOf } from '../model/move.ts';
+import { moveChecks } from '../move-operations.ts';
 import { checkMover } from '../schemas.ts';
 import type { CallHandler, CallScope } from './call-scope.ts';
 import type { CallOutcome } from './frames.ts';

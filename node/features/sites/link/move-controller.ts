@@ -2,19 +2,6 @@ import { isSameCode } from '../../../agents/model/type-capability.ts';
 import type { TypeCode } from '../../../agents/model/version-change.ts';
 import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
 import { skippedIndexMax } from '../../../core/model/backup/restore.ts';
-import type { IntentView } from '../../../core/model/sites/intent.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import {
-  isUndecided,
-  type MoveOrder,
-  type MovePhase,
-  type Mover,
-  type MoveSource,
-  moveLimits,
-  originOf,
-  type SiteMove,
-} from '../../../core/model/sites/move.ts';
-import type { Site } from '../../../core/model/sites/site.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
@@ -25,6 +12,19 @@ import type { Draft } from '../../../kernel/state/command.ts';
 import { isObject } from '../../../lib/plain-json.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
 import { intentsOf } from '../log/site-apply.ts';
+import type { IntentView } from '../model/intent.ts';
+import { siteLimits } from '../model/limits.ts';
+import {
+  isUndecided,
+  type MoveOrder,
+  type MovePhase,
+  type Mover,
+  type MoveSource,
+  moveLimits,
+  originOf,
+  type SiteMove,
+} from '../model/move.ts';
+import type { Site } from '../model/site.ts';
 import type { Ask, Preview } from './call-scope.ts';
 import { MoveEnds, type Reply } from './move-ends.ts';
 import { whyUnplaceable } from './move-room.ts';

@@ -1,10 +1,10 @@
 import { restoreLimits } from '../../../core/model/backup/restore.ts';
-import type { SiteCall } from '../../../core/model/sites/account.ts';
-import { type CheckpointPiece, moveLimits, originOf, type SiteMove } from '../../../core/model/sites/move.ts';
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
 import { type ErrorBody, errors, refusal } from '../../../kernel/model/errors.ts';
 import { type Fields, isWhole } from '../../../lib/plain-json.ts';
+import type { SiteCall } from '../model/account.ts';
+import { type CheckpointPiece, moveLimits, originOf, type SiteMove } from '../model/move.ts';
 import type { Ask } from './call-scope.ts';
 
 export type Reply<T> = (outcome: { ok: true; result: T } | { ok: false; error: ErrorBody }) => void;

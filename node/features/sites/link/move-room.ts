@@ -1,8 +1,8 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { runtimeOf } from '../../../agents/model/type-capability.ts';
 import { agentToPlace, whyNoDeployment } from '../../../agents/placement/deployment.ts';
-import type { Mover } from '../../../core/model/sites/move.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Mover } from '../model/move.ts';
 import type { Preview } from './call-scope.ts';
 
 /**

@@ -1,7 +1,3 @@
-import type { Account, Receipt, SiteLoad, SiteStatus } from '../../../core/model/sites/account.ts';
-import type { Intent } from '../../../core/model/sites/intent.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import { isJoined, linkVersion, type OfLink, type Site } from '../../../core/model/sites/site.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
@@ -9,6 +5,10 @@ import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 import { namesKept } from '../log/account-apply.ts';
+import type { Account, Receipt, SiteLoad, SiteStatus } from '../model/account.ts';
+import type { Intent } from '../model/intent.ts';
+import { siteLimits } from '../model/limits.ts';
+import { isJoined, linkVersion, type OfLink, type Site } from '../model/site.ts';
 import { wallMsAt } from './line.ts';
 
 /** An account takes three rounds at most: the link, what it reports, and new numbers. */

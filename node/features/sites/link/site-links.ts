@@ -1,10 +1,10 @@
-import type { Account } from '../../../core/model/sites/account.ts';
-import { linkVersion } from '../../../core/model/sites/site.ts';
-import { tryAgain, withNotice } from '../../../core/requests/sites/site-route.ts';
 import { type Context, reportLocally } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
+import type { Account } from '../model/account.ts';
+import { linkVersion } from '../model/site.ts';
+import { tryAgain, withNotice } from '../site-route.ts';
 import type { Ask } from './call-scope.ts';
 import { decodeFrame, type HomeFrame, type SiteFrame, siteFrames } from './frames.ts';
 import { LateAccount } from './late-account.ts';

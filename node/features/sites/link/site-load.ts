@@ -1,8 +1,8 @@
-import type { SiteLoad } from '../../../core/model/sites/account.ts';
 import type { LoadBoard } from '../../../kernel/membership/load-board.ts';
 import type { MemberTable } from '../../../kernel/state/member-table.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import type { Changes } from '../../../lib/change-feed.ts';
+import type { SiteLoad } from '../model/account.ts';
 
 /** Fractions are added up as whole millionths, so that taking a report out again leaves no rounding error. */
 const million = 1_000_000;

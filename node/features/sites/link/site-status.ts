@@ -1,9 +1,9 @@
-import type { SiteAgent, SiteStatus } from '../../../core/model/sites/account.ts';
-import { runtimeKind } from '../../../core/model/sites/allowance.ts';
-import type { Home } from '../../../core/model/sites/home.ts';
-import { siteLimits, textForHome } from '../../../core/model/sites/limits.ts';
 import type { AgentView } from '../../../kernel/interface/operation.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { SiteAgent, SiteStatus } from '../model/account.ts';
+import { runtimeKind } from '../model/allowance.ts';
+import type { Home } from '../model/home.ts';
+import { siteLimits, textForHome } from '../model/limits.ts';
 
 /** What a site tells its home of its nodes, and of home's agents. */
 export function statusOfSite(

@@ -1,11 +1,11 @@
-import type { SiteAgent, SiteStatus } from '../../../core/model/sites/account.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import type { NamedAgent } from '../../../core/model/sites/move.ts';
-import type { OfLink, Site } from '../../../core/model/sites/site.ts';
-import { isJoined } from '../../../core/model/sites/site.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
+import type { SiteAgent, SiteStatus } from '../model/account.ts';
+import { siteLimits } from '../model/limits.ts';
+import type { NamedAgent } from '../model/move.ts';
+import type { OfLink, Site } from '../model/site.ts';
+import { isJoined } from '../model/site.ts';
 import { intentView, type SiteCommandOf } from './site-apply.ts';
 
 /** Runs an applier only while the command's link is the present one of its site. */

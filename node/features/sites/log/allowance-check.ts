@@ -2,10 +2,10 @@ import type { Constraints } from '../../../../strategies/need.ts';
 import type { AgentSpec, CodeSpec } from '../../../agents/model/agent-spec.ts';
 import { isSameCode, runtimeOf, type TypeRuntime } from '../../../agents/model/type-capability.ts';
 import { nodeCodeOf } from '../../../core/model/flows/node-code.ts';
-import { type Allowance, runtimeKind } from '../../../core/model/sites/allowance.ts';
-import type { Home } from '../../../core/model/sites/home.ts';
 import { agentPriorityDefault } from '../../../kernel/model/settings.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { type Allowance, runtimeKind } from '../model/allowance.ts';
+import type { Home } from '../model/home.ts';
 
 /** Agents that home asks for. With `group`, they replace those of that group; with `runtime`, the type changes. */
 export type Wanted = Pick<AgentSpec, 'agentType' | 'constraints' | 'topics' | 'priority' | 'preempts'> & {

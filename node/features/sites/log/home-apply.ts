@@ -1,11 +1,11 @@
-import { changedAllowance } from '../../../core/model/sites/allowance.ts';
-import type { Home, HomeCommand } from '../../../core/model/sites/home.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import { apply } from '../../../kernel/state/apply.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Command } from '../../../kernel/state/command.ts';
 import { sitesErrors } from '../codes.ts';
+import { changedAllowance } from '../model/allowance.ts';
+import type { Home, HomeCommand } from '../model/home.ts';
+import { siteLimits } from '../model/limits.ts';
 import { applyOrder } from './order-apply.ts';
 
 type Of<K extends HomeCommand['kind']> = Extract<HomeCommand, { kind: K }> & { atMs: number };

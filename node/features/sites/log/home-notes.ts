@@ -1,8 +1,8 @@
 import { hasCode } from '../../../agents/model/type-capability.ts';
-import { siteLimits, textForHome } from '../../../core/model/sites/limits.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Command } from '../../../kernel/state/command.ts';
+import { siteLimits, textForHome } from '../model/limits.ts';
 import { isOnlyOfHome } from './allowance-check.ts';
 
 type News = Extract<Applied, { ok: true }>;

@@ -1,21 +1,14 @@
 import { versionOf } from '../../../agents/registry/type-version.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import {
-  hasEnded,
-  isUndecided,
-  type MoveCommand,
-  type MovePhase,
-  moveLimits,
-  type SiteMove,
-} from '../../../core/model/sites/move.ts';
-import type { Site } from '../../../core/model/sites/site.ts';
-import { isJoined } from '../../../core/model/sites/site.ts';
 import { restoredAgentOf } from '../../../core/state-machine/backup/restored-agents.ts';
-import { atSite, isMoving, isOrphaned } from '../../../core/state-machine/sites/site-names.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import type { EventCode } from '../../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { siteLimits } from '../model/limits.ts';
+import { hasEnded, isUndecided, type MoveCommand, type MovePhase, moveLimits, type SiteMove } from '../model/move.ts';
+import type { Site } from '../model/site.ts';
+import { isJoined } from '../model/site.ts';
+import { atSite, isMoving, isOrphaned } from '../state/site-names.ts';
 import { setNames } from './account-apply.ts';
 import { ofGroup, whyImmovable } from './movable.ts';
 

@@ -1,11 +1,11 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { isSameCode, isSameRuntime, isThread } from '../../../agents/model/type-capability.ts';
 import { versionWith } from '../../../agents/registry/type-version.ts';
-import type { Home } from '../../../core/model/sites/home.ts';
-import type { OrderOf } from '../../../core/model/sites/intent.ts';
-import { type Mover, originOf } from '../../../core/model/sites/move.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Home } from '../model/home.ts';
+import type { OrderOf } from '../model/intent.ts';
+import { type Mover, originOf } from '../model/move.ts';
 import { notAllowed, whyNotAllowed, whyNotCode } from './allowance-check.ts';
 import { whyImmovable } from './movable.ts';
 import { unseal } from './move-apply.ts';

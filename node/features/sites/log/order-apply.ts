@@ -1,9 +1,9 @@
 import { agentSpecOf, type CodeSpec } from '../../../agents/model/agent-spec.ts';
 import { rolloutDefaults } from '../../../agents/model/rollout.ts';
 import { hasCode, runtimeOf } from '../../../agents/model/type-capability.ts';
-import type { Order, OrderOf } from '../../../core/model/sites/intent.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
 import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
+import type { Order, OrderOf } from '../model/intent.ts';
 import { isOnlyOfHome, notAllowed, typeOfOwner, whyNotAllowed, whyNotCode, whyNotType } from './allowance-check.ts';
 import { moveOrderAppliers } from './move-orders.ts';
 import type { OrderScope } from './order-scope.ts';

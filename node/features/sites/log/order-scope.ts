@@ -1,7 +1,7 @@
-import type { Home } from '../../../core/model/sites/home.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
+import type { Home } from '../model/home.ts';
 
 /** What an order is applied to. */
 export interface OrderScope {

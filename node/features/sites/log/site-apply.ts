@@ -1,17 +1,11 @@
 import { isOtherContent, type NamedRequest } from '../../../agents/model/asked-before.ts';
-import { type IntentView, type Order, orderText, type PendingIntent } from '../../../core/model/sites/intent.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import {
-  isJoined,
-  type Site,
-  type SiteCommand,
-  type SiteRedemption,
-  stateOfSite,
-} from '../../../core/model/sites/site.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { sitesErrors } from '../codes.ts';
+import { type IntentView, type Order, orderText, type PendingIntent } from '../model/intent.ts';
+import { siteLimits } from '../model/limits.ts';
+import { isJoined, type Site, type SiteCommand, type SiteRedemption, stateOfSite } from '../model/site.ts';
 
 export type SiteCommandOf<K extends SiteCommand['kind']> = Extract<SiteCommand, { kind: K }> & { atMs: number };
 

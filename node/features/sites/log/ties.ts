@@ -1,15 +1,15 @@
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
-import type { Home } from '../../../core/model/sites/home.ts';
-import type { PendingIntent } from '../../../core/model/sites/intent.ts';
-import { siteLimits } from '../../../core/model/sites/limits.ts';
-import type { RemovedSite, Site } from '../../../core/model/sites/site.ts';
 import { hasKeys } from '../../../core/state-machine/backup/backup-head.ts';
 import { type BackupIndex, inBatches } from '../../../core/state-machine/backup/restore-plan.ts';
-import { HomeState } from '../../../core/state-machine/sites/home-state.ts';
-import { SiteTable } from '../../../core/state-machine/sites/site-table.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Home } from '../model/home.ts';
+import type { PendingIntent } from '../model/intent.ts';
+import { siteLimits } from '../model/limits.ts';
+import type { RemovedSite, Site } from '../model/site.ts';
+import { HomeState } from '../state/home-state.ts';
+import { SiteTable } from '../state/site-table.ts';
 
 /** A piece of what a backup has about its cluster's sites, or about its home. */
 export type RestoredTie =

@@ -1,6 +1,6 @@
 import { isOfBlobs } from '../../../../node/core/model/flows/blob-shards.ts';
 import { nodeCodeOf } from '../../../../node/core/model/flows/node-code.ts';
-import { moveOfOrigin } from '../../../../node/core/model/sites/move.ts';
+import { moveOfOrigin } from '../../../../node/features/sites/model/move.ts';
 import type { Effect, EffectOf } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import type { Message, NodeId } from '../../../../node/kernel/wire/message.ts';

@@ -1,5 +1,5 @@
-import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
-import type { RemoteSpec } from '../../../../node/core/model/registrants/remote-spec.ts';
+import type { RemoteSpec } from '../../../../node/agents/model/remote-spec.ts';
+import type { Registration } from '../../../../node/features/registrants/registrant.ts';
 import type { Effect, Report } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../../node/kernel/wire/message.ts';

@@ -1,4 +1,4 @@
-import type { Registrant } from '../../../../node/core/model/registrants/registrant.ts';
+import type { Registrant } from '../../../../node/features/registrants/registrant.ts';
 import type { Report } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../../node/kernel/wire/message.ts';

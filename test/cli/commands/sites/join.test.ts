@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sitesErrors } from '../../../../node/features/sites/codes.ts';
 import { publicKeyOf } from '../../../../node/features/sites/host/link-keys.ts';
-import type { JoinFailure } from '../../../../node/kernel/interface/site-transport.ts';
+import type { JoinFailure } from '../../../../node/features/sites/site-transport.ts';
 import { formatSiteInvitation, parseSiteInvitation } from '../../../../node/lib/site-invitation-text.ts';
-import { HomeLog } from '../../../host/sites/stage.ts';
+import { HomeLog } from '../../../features/sites/host/stage.ts';
 import { fakeTransport, homeView } from '../../../http/sites/site-answers.ts';
 import { atNode } from '../../run.ts';
 

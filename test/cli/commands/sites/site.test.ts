@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { IntentView } from '../../../../node/core/model/sites/intent.ts';
+import type { IntentView } from '../../../../node/features/sites/model/intent.ts';
 import { homeView, intentView, siteView } from '../../../http/sites/site-answers.ts';
 import { atNode } from '../../run.ts';
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { indexAfterBackup, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
-import { allowanceDefault } from '../../../../node/core/model/sites/allowance.ts';
 import { declarationOf, declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import { type RestoredTie, tieBatches } from '../../../../node/features/sites/log/ties.ts';
+import { allowanceDefault } from '../../../../node/features/sites/model/allowance.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type RegistrantView, registrantLimits } from '../../../../node/core/model/registrants/registrant.ts';
+import { type RegistrantView, registrantLimits } from '../../../../node/features/registrants/registrant.ts';
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Plan } from '../../../../node/agents/model/plan.ts';
-import type { Registration } from '../../../../node/core/model/registrants/registrant.ts';
+import type { Registration } from '../../../../node/features/registrants/registrant.ts';
 import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { Message } from '../../../../node/kernel/wire/message.ts';
 import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';

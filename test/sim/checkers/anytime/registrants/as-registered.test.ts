@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { RemoteSpec } from '../../../../../node/core/model/registrants/remote-spec.ts';
+import type { RemoteSpec } from '../../../../../node/agents/model/remote-spec.ts';
 import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../../../node/kernel/interface/operation.ts';
 import { AsRegistered } from '../../../../../sim/checkers/anytime/registrants/as-registered.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { type Allowance, allowanceDefault } from '../../../../../node/core/model/sites/allowance.ts';
-import type { Order } from '../../../../../node/core/model/sites/intent.ts';
 import { encodeFrame } from '../../../../../node/features/sites/link/frames.ts';
+import { type Allowance, allowanceDefault } from '../../../../../node/features/sites/model/allowance.ts';
+import type { Order } from '../../../../../node/features/sites/model/intent.ts';
 import type { Effect } from '../../../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../../../node/kernel/interface/operation.ts';
 import { AsAllowed } from '../../../../../sim/checkers/anytime/sites/as-allowed.ts';

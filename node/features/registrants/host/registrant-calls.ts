@@ -1,0 +1,96 @@
+import type { Event } from '../../../kernel/interface/event.ts';
+import { counter, labelled, type Metric } from '../../../kernel/interface/metric.ts';
+import type { Operation, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import type { Profile } from '../../../kernel/wire/message.ts';
+import type { ReachFailure, Registrant } from '../registrant.ts';
+import { AddressGuard, type AddressGuardInit, CallFailed, type Endpoint, hostOf, portOf } from './address-guard.ts';
+import { GuardedClient } from './guarded-client.ts';
+import { probe } from './health-probe.ts';
+import { Networks } from './networks.ts';
+
+export interface RegistrantCallsInit extends Pick<AddressGuardInit, 'networks' | 'resolve'> {
+  /** The port of this node's API, and the multiaddrs on which it listens. */
+  adminPort: number;
+  listening(): readonly string[];
+  /** The profiles of the members that have not left. */
+  profiles(): readonly Pick<Profile, 'addresses' | 'admin'>[];
+  ask(operation: Operation): Promise<Outcome>;
+  dispatch(event: Event): void;
+}
+
+function peerEndpoints(multiaddrs: readonly string[]): Endpoint[] {
+  return multiaddrs.flatMap((multiaddr) => {
+    const [, host, port] = /^\/\w+\/([^/]+)\/tcp\/(\d+)/.exec(multiaddr) ?? [];
+    return host === undefined ? [] : [{ host, port: Number(port) }];
+  });
+}
+
+function* nodeEndpoints({ adminPort, listening, profiles }: RegistrantCallsInit): Iterable<Endpoint> {
+  yield { host: '0.0.0.0', port: adminPort };
+  yield* peerEndpoints(listening());
+  for (const { addresses, admin } of profiles()) {
+    const peers = peerEndpoints(addresses);
+    yield* peers;
+    // A profile has the API's address as users see it. Inside a network of containers, all nodes use the same port.
+    yield* peers.map(({ host }) => ({ host, port: adminPort }));
+    const url = URL.parse(admin);
+    if (url !== null) yield { host: hostOf(url), port: portOf(url) };
+  }
+}
+
+/** Connects the guarded client to a node: checks the address of a registration, and carries out the node's probes. */
+export class RegistrantCalls {
+  readonly client: GuardedClient;
+  readonly #init: RegistrantCallsInit;
+  readonly #probes = { reached: 0, failed: 0, outside: 0 };
+
+  constructor(init: RegistrantCallsInit) {
+    this.#init = init;
+    const onNetworks = (networks: string[]): void => init.dispatch({ type: 'networksAllowed', networks });
+    this.client = new GuardedClient(
+      new AddressGuard({ ...init, nodeEndpoints: () => nodeEndpoints(init), onNetworks }),
+    );
+  }
+
+  /** Tells the node the networks of its settings. */
+  start(): void {
+    const { networks } = this.client.guard;
+    if (networks.length > 0) this.#init.dispatch({ type: 'networksAllowed', networks });
+  }
+
+  async probe(registrant: Registrant): Promise<ReachFailure | undefined> {
+    const failure = await probe(this.client, registrant);
+    if (failure === undefined) this.#probes.reached += 1;
+    else this.#probes[failure.isOutside ? 'outside' : 'failed'] += 1;
+    return failure;
+  }
+
+  /**
+   * Registers a program under the one spelling of its address, unless no node may call that address. This refusal only
+   * tells the program early: each call is checked again by the node that makes it.
+   */
+  async register(operation: OperationOf<'register'>, ask = this.#init.ask): Promise<Outcome> {
+    const { guard } = this.client;
+    const given = operation.registration.url;
+    const url = URL.parse(given);
+    if (url === null) return refusal(errors.addressRefused({ url: given, reason: 'it is not a URL' }));
+    const ofOthers = await this.#init.ask({ type: 'registrantNetworks', consistency: 'leader' });
+    if (!ofOthers.ok) return ofOthers;
+    try {
+      await guard.check(url, new Networks([...guard.networks, ...(ofOthers.result as string[])]));
+    } catch (error) {
+      if (!(error instanceof CallFailed)) return refusal(error);
+      // Another node may know the name, as the names of containers are known only in their network.
+      if (error.kind !== 'unresolved') return refusal(errors.addressRefused({ url: given, reason: error.message }));
+    }
+    const registration = { ...operation.registration, url: url.href.replace(/\/$/, '') };
+    return ask({ ...operation, registration });
+  }
+
+  metrics(): Metric[] {
+    if (this.client.guard.networks.length === 0) return [];
+    const help = 'Health checks of registered containers by this node';
+    return [counter('conclave_registrant_probes_total', help, labelled('outcome', this.#probes))];
+  }
+}
