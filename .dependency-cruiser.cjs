@@ -47,7 +47,7 @@ const orders = {
     'kernel/rpc|agents/requests|core/requests',
   ],
   'node/flows': ['model', 'blobs', 'journal', 'hosting', 'service'],
-  'node/http': ['json', 'streams', 'metrics', 'routes', 'protocols'],
+  'node/http': ['json', 'streams', 'routes', 'protocols'],
   'node/cli': [
     'local-cluster',
     'output',
@@ -61,7 +61,6 @@ const orders = {
     'commands',
   ],
   'node/host': [
-    'metrics',
     'runner',
     'confinement',
     'registrants',
@@ -76,7 +75,6 @@ const orders = {
     'join',
     'keys',
     'threads',
-    'tracing',
     'worker-process',
     'backup',
     'node-code',

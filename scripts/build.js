@@ -142,7 +142,7 @@ function bundles() {
     },
     {
       ...program,
-      entryPoints: ['node/host/tracing/tracing.ts'],
+      entryPoints: ['node/features/observability/host/tracing.ts'],
       outfile: 'dist/tracing.mjs',
       // Unused code can be dropped only from the ES modules of OpenTelemetry. It is three quarters of the bundle.
       mainFields: ['module', 'main'],

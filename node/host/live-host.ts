@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { RequesterLine } from '../core/model/access/requester.ts';
+import type { NodeSpans } from '../features/observability/host/node-spans.ts';
 import type { ReachFailure, Registrant } from '../features/registrants/registrant.ts';
 import { decode, encode, wireVersion, wireVersionOf } from '../kernel/interface/codec.ts';
 import {
@@ -16,13 +16,13 @@ import type { Metric } from '../kernel/interface/metric.ts';
 import type { Operation, Outcome } from '../kernel/interface/operation.ts';
 import { exitCodeDiskHangs } from '../kernel/membership/disk-watchdog.ts';
 import { errors, refusal } from '../kernel/model/errors.ts';
+import type { RequesterLine } from '../kernel/model/requester.ts';
 import type { NodeId, Topic, TraceContext } from '../kernel/wire/message.ts';
 import type { Instant, Node } from '../node.ts';
+import { HostMetrics, type Present } from './host-metrics.ts';
 import type { KeyStore } from './keys/key-store.ts';
-import { HostMetrics, type Present } from './metrics/host-metrics.ts';
 import { lastMessagesMs } from './network/last-message.ts';
 import type { OnReport, Runner, RunnerReport, Store, Transport, TransportEvents } from './runner/ports.ts';
-import type { NodeSpans } from './tracing/node-spans.ts';
 
 export interface LiveHostInit {
   transport: Transport;

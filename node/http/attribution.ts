@@ -1,8 +1,8 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { encodeRequester, type RequesterLine, withRetryId } from '../core/model/access/requester.ts';
 import type { Operation } from '../kernel/interface/operation.ts';
 import { encodeOperation } from '../kernel/interface/operation-codec.ts';
+import { encodeRequester, type RequesterLine, withRetryId } from '../kernel/model/requester.ts';
 import { modules } from '../modules.ts';
 import { keySpaceOf } from './routes/access.ts';
 import type { Api } from './routes/route.ts';

@@ -1,7 +1,7 @@
 import type { KeyObject } from 'node:crypto';
 import { type JWTPayload, errors as joseErrors, jwtVerify } from 'jose';
-import { type Grant, type Right, rights, roles } from '../core/model/access/roles.ts';
 import { errors } from '../kernel/model/errors.ts';
+import { type Grant, type Right, rights, roles } from '../kernel/model/requester.ts';
 import { tokenKeysOf } from './public-keys.ts';
 import { type Caller, keyIdOf } from './routes/access.ts';
 

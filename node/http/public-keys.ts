@@ -1,5 +1,5 @@
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { signingKeysMax } from '../core/model/access/keys.ts';
+import { signingKeysMax } from '../kernel/model/keys.ts';
 
 /** Reads the keys that verify tokens (SPKI, Ed25519). Throws if any is invalid. */
 export function tokenKeysOf(pem: string): KeyObject[] {

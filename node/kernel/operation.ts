@@ -1,7 +1,7 @@
 import { type Static, type TObject, type TProperties, type TSchema, Type } from 'typebox';
-import type { Right, Role } from '../core/model/access/roles.ts';
 import type { Typed } from './declared.ts';
 import { consistencies } from './interface/consistency.ts';
+import type { Right, Role } from './model/requester.ts';
 import type { OperationKind, RecordChecks } from './registry.ts';
 import { checkOf, optional } from './schema.ts';
 

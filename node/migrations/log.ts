@@ -1,6 +1,6 @@
 import { decodeConfiguration } from '../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
-import type { RequesterLine } from '../core/model/access/requester.ts';
+import type { RequesterLine } from '../kernel/model/requester.ts';
 import { firstLogVersion } from '../kernel/model/settings.ts';
 import { applyOnce, type Decided } from '../kernel/state/apply-once.ts';
 import type { ClusterState } from '../kernel/state/cluster-state.ts';

@@ -1,9 +1,9 @@
-import { encodeRequester } from '../../node/core/model/access/requester.ts';
 import { defaultProvider } from '../../node/features/gateway/settings.ts';
 import { encode } from '../../node/kernel/interface/codec.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import { decodeOperation } from '../../node/kernel/interface/operation-codec.ts';
 import type { ErrorCode } from '../../node/kernel/model/errors.ts';
+import { encodeRequester } from '../../node/kernel/model/requester.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { modules } from '../../node/modules.ts';
 import { Violation } from '../engine/checker.ts';

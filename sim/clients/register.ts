@@ -1,5 +1,5 @@
-import { encodeRequester, withRetryId } from '../../node/core/model/access/requester.ts';
 import type { OperationOf, Outcome, Results } from '../../node/kernel/interface/operation.ts';
+import { encodeRequester, withRetryId } from '../../node/kernel/model/requester.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { Violation } from '../engine/checker.ts';

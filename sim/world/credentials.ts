@@ -1,6 +1,6 @@
-import type { ProofKind, Proofs } from '../../node/core/model/access/proof.ts';
 import type { Report } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
+import type { ProofKind, Proofs } from '../../node/kernel/model/keys.ts';
 import type { NodeId, Proof } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Timeline } from '../engine/timeline.ts';

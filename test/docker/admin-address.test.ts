@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { findAdminAddress, ownAddress } from '../../docker/admin-address.ts';
 import { createDockerFleet, type DockerFleet } from '../../docker/docker-fleet.ts';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
-import { type HttpsOptions, withHttps } from '../../node/cli/commands/access/https.ts';
+import { type HttpsOptions, withHttps } from '../../node/cli/commands/https.ts';
 import { bringUp } from '../../node/cli/local-cluster/bring-up.ts';
 import { type Home, openHome } from '../../node/cli/local-cluster/home.ts';
 import { trustHome } from '../../node/cli/local-cluster/home-certificate.ts';

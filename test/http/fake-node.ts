@@ -9,7 +9,7 @@ import type { InvitationView } from '../../node/core/model/access/invitation.ts'
 import { WebhookSender, type WebhookSenderInit } from '../../node/features/webhook/host/sender.ts';
 import { backlogMetrics } from '../../node/features/webhook/host.ts';
 import { createNodeBackups } from '../../node/host/backup/node-backups.ts';
-import { HostMetrics } from '../../node/host/metrics/host-metrics.ts';
+import { HostMetrics } from '../../node/host/host-metrics.ts';
 import { createServer, type ServerInit } from '../../node/http/server.ts';
 import { ReportLog } from '../../node/http/streams/report-log.ts';
 import type { ModuleOperation } from '../../node/kernel/declared.ts';

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { expositionOf } from '../../node/http/metrics/exposition.ts';
+import { expositionOf } from '../../node/features/observability/http/metrics.ts';
 import { Random } from '../../sim/engine/random.ts';
 import { readExposition } from './exposition-reader.ts';
 import { Served } from './served.ts';

@@ -1,5 +1,5 @@
 import { signal } from '@preact/signals';
-import type { Right, Role } from '../../node/core/model/access/roles.ts';
+import type { Right, Role } from '../../node/kernel/model/requester.ts';
 
 /** What the node says about the page's token. */
 export interface Caller {

@@ -2,7 +2,7 @@ import './action.css';
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Right, Role } from '../../node/core/model/access/roles.ts';
+import type { Right, Role } from '../../node/kernel/model/requester.ts';
 import { may } from '../client/caller.ts';
 import { isCurrent } from '../client/connection.ts';
 import { token } from '../client/token.ts';

@@ -18,7 +18,7 @@ import { printableLines } from '../output/printable.ts';
 import { progressOn } from '../output/progress-view.ts';
 import { RollStopped } from '../rolling/roll.ts';
 import { rollSettings } from '../rolling/settings-change.ts';
-import { type HttpsOptions, httpsOf, httpsText, withHttps } from './access/https.ts';
+import { type HttpsOptions, httpsOf, httpsText, withHttps } from './https.ts';
 
 /** Options that `up`, `down` and `kill` share. */
 export interface ClusterOptions {

@@ -1,6 +1,6 @@
 import { importPKCS8, SignJWT } from 'jose';
 import { FleetError } from '../../../docker/fleet.ts';
-import type { Grant } from '../../core/model/access/roles.ts';
+import type { Grant } from '../../kernel/model/requester.ts';
 import { type Home, openHome, othersText } from './home.ts';
 
 export const nameDefault = 'operator';

@@ -1,5 +1,5 @@
 import { Option } from 'commander';
-import type { Role } from '../../core/model/access/roles.ts';
+import type { Role } from '../../kernel/model/requester.ts';
 
 export const roleMeanings: Record<Role, string> = {
   read: 'read everything: status, states, events, metrics, plans',

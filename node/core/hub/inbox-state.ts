@@ -1,4 +1,4 @@
-import { belongsTo, type Owner } from '../model/access/owner.ts';
+import { belongsTo, type Owner } from '../../kernel/model/requester.ts';
 import type { Content, Message } from './message.ts';
 
 /** The names of what an inbox counts. Each copy of a message for several receivers counts, except in `sent`. */

@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
-import { roles } from '../../core/model/access/roles.ts';
 import { defineRoute, routeOf } from '../../http/operation-routes.ts';
 import { type Api, perform, type Route } from '../../http/routes/route.ts';
+import { roles } from '../../kernel/model/requester.ts';
 import { optional } from '../../kernel/schema.ts';
 import { verifierOf } from './http/password-key.ts';
 import { accountErrors, accounts, accountsUrl, Name, shared } from './module.ts';

@@ -1,6 +1,6 @@
-import { belongsTo, nameOfOwner } from '../../core/model/access/owner.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import type { EventCode } from '../../kernel/model/event-codes.ts';
+import { belongsTo, nameOfOwner } from '../../kernel/model/requester.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import { viaMaxOf } from '../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';

@@ -1,11 +1,10 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import { nameOfOwner, ownerOf } from '../../core/model/access/owner.ts';
-import { hasRole } from '../../core/model/access/roles.ts';
 import { list, mapOf, number, orNull, text } from '../../http/json/fields.ts';
 import { type Caller, checkRole } from '../../http/routes/access.ts';
 import { base, perform, type Route, read } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
+import { hasRole, nameOfOwner, ownerOf } from '../../kernel/model/requester.ts';
 import { registrantLimits as most, type Ownership, type RegistrantView, registrantProtocols } from './registrant.ts';
 
 const RegistrantAnswer = Type.Object({

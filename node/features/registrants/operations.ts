@@ -1,4 +1,4 @@
-import { ownerLengthMax } from '../../core/model/access/owner.ts';
+import { ownerLengthMax } from '../../kernel/model/requester.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../../lib/plain-json.ts';
 import {

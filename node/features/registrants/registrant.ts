@@ -1,4 +1,4 @@
-import { belongsTo, type Owner } from '../../core/model/access/owner.ts';
+import { belongsTo, type Owner } from '../../kernel/model/requester.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 
 /** What a registrant speaks: the contract of `remote` agents, or the routes of the earlier system's agent container. */

@@ -1,9 +1,9 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Manager } from '../../agents/controllers/manager.ts';
-import { nameOfOwner } from '../../core/model/access/owner.ts';
 import type { Done, OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
+import { nameOfOwner } from '../../kernel/model/requester.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import { mayActFor, type Registrant, type RegistrantView } from './registrant.ts';

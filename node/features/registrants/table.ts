@@ -1,4 +1,4 @@
-import { belongsTo } from '../../core/model/access/owner.ts';
+import { belongsTo } from '../../kernel/model/requester.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { AllowedNetworks, Registrant, RegistrantState, Registration } from './registrant.ts';
 

@@ -1,7 +1,6 @@
 import { type TProperties, type TSchema, Type } from 'typebox';
 import { namePattern } from '../../agents/model/constraints.ts';
 import { hasCode } from '../../agents/model/type-capability.ts';
-import { tokenNameLengthMax } from '../../core/model/access/roles.ts';
 import {
   type Check,
   checkConsent,
@@ -12,6 +11,7 @@ import {
   isIndex,
 } from '../../kernel/interface/operation-check.ts';
 import { checkCode, checkRestoredAgent } from '../../kernel/interface/restored-checks.ts';
+import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
 import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';

@@ -10,8 +10,8 @@ import { duration } from '../../cli/options/duration.ts';
 import { roleMeanings, roleOption } from '../../cli/options/role-option.ts';
 import { CallRefused, ClusterUnreachable, UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import type { Right, Role } from '../../core/model/access/roles.ts';
 import type { AnswerOf } from '../../http/route-types.ts';
+import type { Right, Role } from '../../kernel/model/requester.ts';
 
 type TokensAnswer = AnswerOf<'GET /api/v1/cluster/tokens'>;
 

@@ -1,9 +1,9 @@
 import { Type } from 'typebox';
-import { rights } from '../../core/model/access/roles.ts';
 import { defineRoute, routeOf } from '../../http/operation-routes.ts';
 import type { JsonOf } from '../../http/route-types.ts';
 import type { Caller } from '../../http/routes/access.ts';
 import { base, perform, type Route } from '../../http/routes/route.ts';
+import { rights } from '../../kernel/model/requester.ts';
 import { claims, shared, tokenFields, tokens, tokensUrl } from './module.ts';
 
 const Claims = Type.Object(claims);

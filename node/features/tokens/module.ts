@@ -1,8 +1,7 @@
 import { type Static, Type } from 'typebox';
-import { decodeRequester } from '../../core/model/access/requester.ts';
-import { grantText, rights, roles, tokenNameLengthMax } from '../../core/model/access/roles.ts';
 import { defineError, defineErrors, errors } from '../../kernel/model/errors.ts';
 import { clusterEvent } from '../../kernel/model/event-codes.ts';
+import { decodeRequester, grantText, rights, roles, tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import type { Module } from '../../kernel/module.ts';
 import { defineOperation, defineRecords } from '../../kernel/operation.ts';
 import { Table } from '../../kernel/registry.ts';

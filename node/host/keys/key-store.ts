@@ -1,4 +1,5 @@
 import { hkdfSync } from 'node:crypto';
+import type { KeysInit } from '../../kernel/membership/key-rotation.ts';
 import {
   type KeyRing,
   newestOf,
@@ -6,8 +7,7 @@ import {
   signingKeysMax,
   verifyingKeys,
   withKeyFile,
-} from '../../core/model/access/keys.ts';
-import type { KeysInit } from '../../kernel/membership/key-rotation.ts';
+} from '../../kernel/model/keys.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import {
   type KeyFiles,

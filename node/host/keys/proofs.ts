@@ -1,7 +1,7 @@
 import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from 'node:crypto';
 import type { Ed25519PrivateKey } from '@libp2p/interface';
 import { peerIdFromPrivateKey, peerIdFromString } from '@libp2p/peer-id';
-import type { ProofKind, Proofs } from '../../core/model/access/proof.ts';
+import type { ProofKind, Proofs } from '../../kernel/model/keys.ts';
 import type { NodeId, Proof } from '../../kernel/wire/message.ts';
 
 /** A host key was an identity, which also signs handshakes and gossip. The prefix keeps those signatures apart. */

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { KeyRing } from '../../core/model/access/keys.ts';
+import type { KeyRing } from '../../kernel/model/keys.ts';
 import { writeDurably } from '../store/durable-file.ts';
 import { isDiskFull, StoreFull, StoreWriteFailed } from '../store/store-errors.ts';
 

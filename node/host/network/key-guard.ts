@@ -1,6 +1,6 @@
 import type { ConnectionProtector, MultiaddrConnection, StreamMessageEvent } from '@libp2p/interface';
 import type { Multiaddr } from '@multiformats/multiaddr';
-import { type KeyRing, mayConnect, ringOfFile } from '../../core/model/access/keys.ts';
+import { type KeyRing, mayConnect, ringOfFile } from '../../kernel/model/keys.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { readNetworkKey } from './key-files.ts';
 import { encryptWith, encryptWithAny, nonceBytes } from './network-key.ts';

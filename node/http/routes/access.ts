@@ -1,9 +1,8 @@
 import { createHash } from 'node:crypto';
 import { isInbox } from '../../core/hub/inbox-name.ts';
-import { ownerOf } from '../../core/model/access/owner.ts';
-import { type Grant, hasRole, type Right, type Role } from '../../core/model/access/roles.ts';
 import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import { errors } from '../../kernel/model/errors.ts';
+import { type Grant, hasRole, ownerOf, type Right, type Role } from '../../kernel/model/requester.ts';
 
 /** The sender of a request, as its token describes it. */
 export interface Caller extends Grant {

@@ -1,7 +1,6 @@
 import { hubMetrics } from '../../features/hub/http/statistics.ts';
+import { clusterMetrics, expositionOf, expositionType } from '../../features/observability/http/metrics.ts';
 import type { Metric } from '../../kernel/interface/metric.ts';
-import { clusterMetrics } from '../metrics/cluster-metrics.ts';
-import { expositionOf, expositionType } from '../metrics/exposition.ts';
 import { perform, type Route } from './route.ts';
 
 /** The route that Prometheus scrapes. */

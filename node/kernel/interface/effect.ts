@@ -1,8 +1,8 @@
 import { isRaftMessage } from '../../../consensus/message.ts';
 import type { RemoteTarget } from '../../agents/model/remote-spec.ts';
 import type { RunnableCode, VersionChange } from '../../agents/model/version-change.ts';
-import type { KeyRing } from '../../core/model/access/keys.ts';
 import type { Registrant } from '../../features/registrants/registrant.ts';
+import type { KeyRing } from '../model/keys.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { Precedence } from '../wire/send-queue.ts';
 import type { Outcome } from './operation.ts';

@@ -1,7 +1,7 @@
 import type { StateUpdate } from '../../agents/model/state-change.ts';
-import type { KeyRing } from '../../core/model/access/keys.ts';
-import type { RequesterLine } from '../../core/model/access/requester.ts';
 import type { ReachFailure } from '../../features/registrants/registrant.ts';
+import type { KeyRing } from '../model/keys.ts';
+import type { RequesterLine } from '../model/requester.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
 import type { DiskMark } from './codec.ts';
 import type { Report } from './effect.ts';

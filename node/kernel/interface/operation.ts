@@ -17,7 +17,6 @@ import type { RebalanceView, RebalanceWish } from '../../agents/model/rebalance.
 import type { TypeView } from '../../agents/model/rollout.ts';
 import type { AuditFilter, AuditPage } from '../../core/model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';
-import type { KeyKind, KeysView } from '../../core/model/access/keys.ts';
 import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
 import type { CutOperation, CutResults } from '../../core/model/backup/cut.ts';
 import type { ScheduleOperation, ScheduleResults } from '../../core/model/backup/schedule.ts';
@@ -34,6 +33,7 @@ import type { ErrorBody } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { HealthView } from '../model/health-score.ts';
+import type { KeyKind, KeysView } from '../model/keys.ts';
 import type { TimeoutProfile, TimeoutsView } from '../model/settings.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';

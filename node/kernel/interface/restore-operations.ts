@@ -1,6 +1,5 @@
 import type { DeletionConsent } from '../../agents/model/deletion.ts';
 import { auditLimits } from '../../core/model/access/audit.ts';
-import { publicKeyPattern, retiredKeysMax } from '../../core/model/access/keys.ts';
 import {
   type AgentsRestoration,
   type ClusterRestore,
@@ -13,6 +12,7 @@ import {
 import type { ModuleRecord } from '../../kernel/declared.ts';
 import type { Registry } from '../../kernel/registry.ts';
 import { type Fields, isListOf, isObject } from '../../lib/plain-json.ts';
+import { publicKeyPattern, retiredKeysMax } from '../model/keys.ts';
 import { isTimeoutProfile, limits } from '../model/settings.ts';
 import { type Check, checkConsent, checkConsistency, checkSetGroup, isId, isIndex, isText } from './operation-check.ts';
 import { checkCode, checkRestoredAgent } from './restored-checks.ts';

@@ -3,7 +3,6 @@ import { type Entry, entryKinds, type RaftMessage } from '../../../consensus/mes
 import { defaultOptions } from '../../../consensus/options.ts';
 import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../../consensus/raft.ts';
 import type { Change } from '../../core/model/access/audit.ts';
-import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { noModules } from '../../kernel/registry.ts';
 import { fromBytes } from '../../lib/text.ts';
 import { applyStored } from '../../migrations/log.ts';
@@ -13,6 +12,7 @@ import type { Report } from '../interface/effect.ts';
 import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import type { EventCommand } from '../model/event-codes.ts';
+import type { RequesterLine } from '../model/requester.ts';
 import type { Applied, Result } from '../state/applied.ts';
 import { ClusterState } from '../state/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand } from '../state/command.ts';

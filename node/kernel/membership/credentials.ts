@@ -1,6 +1,6 @@
-import { noProofs, type ProofKind, type Proofs } from '../../core/model/access/proof.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import { noProofs, type ProofKind, type Proofs } from '../model/keys.ts';
 import type { Joiner } from '../state/command.ts';
 import type { MessageOf, NodeId, Proof } from '../wire/message.ts';
 import type { KeysInit } from './key-rotation.ts';

@@ -1,8 +1,8 @@
-import type { RequesterLine } from '../../core/model/access/requester.ts';
 import type { Context } from '../interface/context.ts';
 import type { Outcome } from '../interface/operation.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { errors, refusal } from '../model/errors.ts';
+import type { RequesterLine } from '../model/requester.ts';
 import { timeoutProfiles } from '../model/settings.ts';
 import { areOnOneMachine } from '../state/shared-machine.ts';
 import type { NodeId } from '../wire/message.ts';

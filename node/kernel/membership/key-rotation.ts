@@ -1,5 +1,3 @@
-import { type KeyRing, newestOf, removedInRingMax, ringOfFile, verifyingKeys } from '../../core/model/access/keys.ts';
-import type { Proofs } from '../../core/model/access/proof.ts';
 import {
   hasUnusedKeys,
   isKeyHolder,
@@ -8,6 +6,8 @@ import {
 } from '../../core/state-machine/access/key-apply.ts';
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
+import type { Proofs } from '../model/keys.ts';
+import { type KeyRing, newestOf, removedInRingMax, ringOfFile, verifyingKeys } from '../model/keys.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 
 /** What the host knows of keys when the node starts. */

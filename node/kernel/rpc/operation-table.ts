@@ -10,7 +10,6 @@ import { reportWork } from '../../agents/requests/unfinished-work.ts';
 import type { Views } from '../../agents/requests/views.ts';
 import type { Backups } from '../../core/backup/backups.ts';
 import { isInbox } from '../../core/hub/inbox-name.ts';
-import { attributed, type RequesterLine } from '../../core/model/access/requester.ts';
 import {
   invitationKey,
   invitationViews,
@@ -54,6 +53,7 @@ import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';
 import type { Peers } from '../membership/peers.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
+import { attributed, type RequesterLine } from '../model/requester.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
 import type { EntryNodes } from './entry-nodes.ts';
 import type { HostAsks } from './host-asks.ts';

@@ -16,7 +16,6 @@ import { groupView } from '../../agents/requests/group-views.ts';
 import { moveAsked } from '../../agents/requests/move-asked.ts';
 import { typeView } from '../../agents/requests/type-views.ts';
 import type { Views } from '../../agents/requests/views.ts';
-import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { Removals } from '../../core/requests/access/removals.ts';
 import { whyShardStays } from '../../core/requests/flows/blob-shards.ts';
@@ -27,6 +26,7 @@ import type { AgentView, Done, OperationOf, Outcome } from '../interface/operati
 import type { Decisions } from '../log/decisions.ts';
 import type { Fitness } from '../membership/fitness.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
+import type { RequesterLine } from '../model/requester.ts';
 import type { Result } from '../state/applied.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { Draft } from '../state/command.ts';

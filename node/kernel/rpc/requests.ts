@@ -3,7 +3,6 @@ import { isOtherContent } from '../../agents/model/asked-before.ts';
 import { lacksFirstNode } from '../../agents/placement/explanation.ts';
 import { whyPaused } from '../../agents/registry/pauses.ts';
 import type { RemovedNode } from '../../core/model/access/removal.ts';
-import type { RequesterLine } from '../../core/model/access/requester.ts';
 import { outcomeFromSite } from '../../features/sites/site-answers.ts';
 import {
   type CrossingOperation,
@@ -25,6 +24,7 @@ import type { Decisions } from '../log/decisions.ts';
 import type { Peers } from '../membership/peers.ts';
 import { isStranger } from '../membership/strangers.ts';
 import { type ConclaveError, type ErrorBody, type ErrorCode, errors, refusal } from '../model/errors.ts';
+import type { RequesterLine } from '../model/requester.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField, withValidTrace } from '../model/trace-context.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';

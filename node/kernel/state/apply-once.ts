@@ -1,6 +1,6 @@
 import { unclearedBy } from '../../agents/registry/closures.ts';
-import { type RequesterLine, retryIdOf } from '../../core/model/access/requester.ts';
 import { errors, refusal } from '../model/errors.ts';
+import { type RequesterLine, retryIdOf } from '../model/requester.ts';
 import { type Applied, type Result, unreported } from './applied.ts';
 import { apply } from './apply.ts';
 import type { ClusterState } from './cluster-state.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { decodeRequester, encodeRequester } from '../../../node/core/model/access/requester.ts';
 import { AuditTrail } from '../../../node/core/state-machine/access/audit-trail.ts';
+import { decodeRequester, encodeRequester } from '../../../node/kernel/model/requester.ts';
 import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { encodeRequester, withRetryId } from '../../../node/core/model/access/requester.ts';
 import { errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
+import { encodeRequester, withRetryId } from '../../../node/kernel/model/requester.ts';
 import type { Result } from '../../../node/kernel/state/applied.ts';
 import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';

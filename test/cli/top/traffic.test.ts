@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { readScrape } from '../../../node/cli/top/scrape.ts';
 import { TrafficMeter } from '../../../node/cli/top/traffic.ts';
-import { HostMetrics } from '../../../node/host/metrics/host-metrics.ts';
-import { expositionOf } from '../../../node/http/metrics/exposition.ts';
+import { expositionOf } from '../../../node/features/observability/http/metrics.ts';
+import { HostMetrics } from '../../../node/host/host-metrics.ts';
 import { errors, toErrorBody } from '../../../node/kernel/model/errors.ts';
 
 /** The real metrics of a node, read through their text. */

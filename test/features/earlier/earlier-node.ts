@@ -1,11 +1,11 @@
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach } from 'vitest';
-import type { Role } from '../../../node/core/model/access/roles.ts';
 import { keyOfPassword, randomSalt } from '../../../node/features/accounts/http/password-key.ts';
 import type { Account } from '../../../node/features/accounts/module.ts';
 import { signToken } from '../../../node/features/earlier/http/login.ts';
 import { extension } from '../../../node/features/earlier/http.ts';
 import type { ServerInit } from '../../../node/http/server.ts';
+import type { Role } from '../../../node/kernel/model/requester.ts';
 import { FakeNode } from '../../http/fake-node.ts';
 
 export const password = 'correct horse';

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ownerOf } from '../../../node/core/model/access/owner.ts';
 import { type Registration, registrantLimits } from '../../../node/features/registrants/registrant.ts';
+import { ownerOf } from '../../../node/kernel/model/requester.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command, Draft } from '../../../node/kernel/state/command.ts';

@@ -3,10 +3,10 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type KeyRing, ringOfFile } from '../../../node/core/model/access/keys.ts';
 import { claimDataDirectory } from '../../../node/host/data-directory.ts';
 import { KeyStore } from '../../../node/host/keys/key-store.ts';
 import { networkKeyFile, newNetworkKey, originOf, publicKeysFile } from '../../../node/host/network/key-files.ts';
+import { type KeyRing, ringOfFile } from '../../../node/kernel/model/keys.ts';
 
 const publicKey = (): string =>
   generateKeyPairSync('ed25519').publicKey.export({ type: 'spki', format: 'der' }).toString('base64');

@@ -1,11 +1,11 @@
 import { generateKeyPair } from '@libp2p/crypto/keys';
 import { preSharedKey } from '@libp2p/pnet';
 import { afterEach, expect, test, vi } from 'vitest';
-import { type KeyRing, ringOfFile } from '../../../node/core/model/access/keys.ts';
 import { networkKeyFile, newNetworkKey } from '../../../node/host/network/key-files.ts';
 import { KeyGuard } from '../../../node/host/network/key-guard.ts';
 import { createTransport } from '../../../node/host/network/transport.ts';
 import type { Transport } from '../../../node/host/runner/ports.ts';
+import { type KeyRing, ringOfFile } from '../../../node/kernel/model/keys.ts';
 
 const keys = [1, 2, 3].map((generation) => ({ generation, key: newNetworkKey(), revision: 0, madeMs: 0 }));
 const ring = (generations: number[], behind: string[] = []): KeyRing => ({

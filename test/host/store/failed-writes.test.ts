@@ -3,11 +3,11 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ringOfFile } from '../../../node/core/model/access/keys.ts';
 import { claimDataDirectory, DataDirectoryError } from '../../../node/host/data-directory.ts';
 import { writeRing } from '../../../node/host/keys/ring-file.ts';
 import { loadIdentity } from '../../../node/host/network/identity.ts';
 import { storeExitCode } from '../../../node/host/store/store-errors.ts';
+import { ringOfFile } from '../../../node/kernel/model/keys.ts';
 
 /** Returns the error of `write` in a new directory in which files cannot be written. */
 async function failure(code: string, write: (directory: string) => Promise<unknown>): Promise<unknown> {

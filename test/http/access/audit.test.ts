@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeRequester, retryIdOf } from '../../../node/core/model/access/requester.ts';
+import { decodeRequester, retryIdOf } from '../../../node/kernel/model/requester.ts';
 import { makeToken } from '../fake-node.ts';
 import { Served } from '../served.ts';
 

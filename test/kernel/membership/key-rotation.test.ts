@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { ringOfFile } from '../../../node/core/model/access/keys.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { KeyRotation } from '../../../node/kernel/membership/key-rotation.ts';
+import { ringOfFile } from '../../../node/kernel/model/keys.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 

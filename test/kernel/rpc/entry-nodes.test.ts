@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { Admissions } from '../../../node/core/state-machine/access/admissions.ts';
 import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentTasksView, Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
@@ -9,6 +8,7 @@ import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { noModules } from '../../../node/kernel/registry.ts';
 import { type EntryNodeAnswers, EntryNodes } from '../../../node/kernel/rpc/entry-nodes.ts';
 import { Requests } from '../../../node/kernel/rpc/requests.ts';
+import { Admissions } from '../../../node/kernel/state/admissions.ts';
 import type { Message, MessageOf } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
 

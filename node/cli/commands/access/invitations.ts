@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { InvitationAnswer } from '../../../http/routes/access/invitation-routes.ts';
+import type { InvitationAnswer } from '../../../features/access/http.ts';
 import { partOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { print, tableOf } from '../../output/output.ts';

@@ -13,7 +13,7 @@ import { type Console, exitCodes, print } from '../../output/output.ts';
 import { plainProgress, progressOn } from '../../output/progress-view.ts';
 import { type Upgraded, upgradeNodes } from '../../rolling/program-change.ts';
 import { RollStopped } from '../../rolling/roll.ts';
-import { httpsOf, httpsText } from '../access/https.ts';
+import { httpsOf, httpsText } from '../https.ts';
 
 interface Options {
   to?: string;

@@ -1,4 +1,4 @@
-import type { Requester } from './requester.ts';
+import type { Requester } from '../../../kernel/model/requester.ts';
 
 export const auditLimits = {
   /** Number of entries that the trail keeps of each kind of change. */

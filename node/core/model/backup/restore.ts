@@ -1,9 +1,9 @@
 import type { StepName } from '../../../agents/model/branch.ts';
 import type { GroupRecord } from '../../../agents/model/group.ts';
 import type { ModuleRecord } from '../../../kernel/declared.ts';
+import type { RequesterLine } from '../../../kernel/model/requester.ts';
 import { replicatedBytesMax, type TimeoutProfile } from '../../../kernel/model/settings.ts';
 import type { AuditEntry } from '../access/audit.ts';
-import type { RequesterLine } from '../access/requester.ts';
 import type { RestoredAgent, RestoredCode } from './restored-agent.ts';
 
 export type { RestoredAgent, RestoredCode };

@@ -4,9 +4,15 @@ import type { Check } from '../../../kernel/interface/operation-check.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import type { KeyRotation } from '../../../kernel/membership/key-rotation.ts';
 import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
+import {
+  type KeyCommand,
+  type KeyKind,
+  type KeysView,
+  keyKinds,
+  publicKeyPattern,
+} from '../../../kernel/model/keys.ts';
 import { refuseInLog } from '../../../kernel/rpc/conclusion.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
-import { type KeyCommand, type KeyKind, type KeysView, keyKinds, publicKeyPattern } from '../../model/access/keys.ts';
 import { holdersBelow, withFileKeys } from '../../state-machine/access/key-apply.ts';
 
 interface KeyParts {

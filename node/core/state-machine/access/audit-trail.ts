@@ -1,5 +1,5 @@
+import { decodeRequester, type RequesterLine } from '../../../kernel/model/requester.ts';
 import { type AuditEntry, type AuditFilter, type AuditPage, auditLimits } from '../../model/access/audit.ts';
-import { decodeRequester, type RequesterLine } from '../../model/access/requester.ts';
 
 /** `requester` is empty when it is not known. */
 type Row = readonly [index: number, atMs: number, text: string, requester: RequesterLine, key?: string];

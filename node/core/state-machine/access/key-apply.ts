@@ -1,6 +1,3 @@
-import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
-import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import type { NodeId } from '../../../kernel/wire/message.ts';
 import {
   type ClusterKeys,
   type Key,
@@ -10,7 +7,10 @@ import {
   orderedKeysMax,
   retiredKeysMax,
   signingKeysMax,
-} from '../../model/access/keys.ts';
+} from '../../../kernel/model/keys.ts';
+import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
 
 type Of<K extends KeyCommand['kind']> = Extract<KeyCommand, { kind: K }> & { atMs: number };
 

@@ -1,7 +1,7 @@
 import type { Home } from '../../../features/sites/model/home.ts';
 import type { Site } from '../../../features/sites/model/site.ts';
+import { noKeys } from '../../../kernel/model/keys.ts';
 import type { HeadEdit } from '../../../kernel/state/state-snapshot.ts';
-import { noKeys } from '../../model/access/keys.ts';
 
 /**
  * Leaves the keys out of the state in a backup. The network keys and the invitations would let a host join, and no restore

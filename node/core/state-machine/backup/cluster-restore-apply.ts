@@ -1,5 +1,6 @@
 import type { ModuleRecord } from '../../../kernel/declared.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { retiredKeysMax, signingKeysMax } from '../../../kernel/model/keys.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
@@ -7,7 +8,6 @@ import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { applyTimeoutsSet } from '../../../kernel/state/timeouts-apply.ts';
 import { auditLimits } from '../../model/access/audit.ts';
-import { retiredKeysMax, signingKeysMax } from '../../model/access/keys.ts';
 import type { Brought, RestoredKeys, RestoredRecord } from '../../model/backup/restore.ts';
 import { withFileKeys } from '../access/key-apply.ts';
 import { arrived, awaitsState, isHeld } from './restore-apply.ts';

@@ -19,11 +19,11 @@ import {
   statusOfKnown,
 } from '../../../core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Party, type Priority, taskPriorities } from '../../../core/hub/message.ts';
-import { ownerOf } from '../../../core/model/access/owner.ts';
 import { contentHash } from '../../../http/json/content-hash.ts';
 import { type Caller, checkRole } from '../../../http/routes/access.ts';
 import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { ownerOf } from '../../../kernel/model/requester.ts';
 import { whyNotJson } from '../../../lib/plain-json.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
 import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';

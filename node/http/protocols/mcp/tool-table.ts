@@ -1,4 +1,4 @@
-import type { Right } from '../../../core/model/access/roles.ts';
+import type { Right } from '../../../kernel/model/requester.ts';
 
 /** `reads` changes nothing; `changes` can be undone or loses nothing; `destroys` loses something for good, or may. */
 export type Effect = 'reads' | 'changes' | 'destroys';

@@ -1,6 +1,6 @@
 import { type Static, Type } from 'typebox';
-import { type KeysView, keyKinds, publicKeyPattern } from '../../../core/model/access/keys.ts';
 import { errors } from '../../../kernel/model/errors.ts';
+import { type KeysView, keyKinds, publicKeyPattern } from '../../../kernel/model/keys.ts';
 import { list, number, orNull, text } from '../../json/fields.ts';
 import { keyIdOf } from '../access.ts';
 import { type Api, base, perform, type Route, read } from '../route.ts';

@@ -1,6 +1,6 @@
-import { type KeyRing, mayConnect, newestOf } from '../../../../node/core/model/access/keys.ts';
 import type { Effect, Report } from '../../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../../node/kernel/interface/event.ts';
+import { type KeyRing, mayConnect, newestOf } from '../../../../node/kernel/model/keys.ts';
 import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 import { networkKeyPattern, type WorldKeys } from '../../../world/keys.ts';

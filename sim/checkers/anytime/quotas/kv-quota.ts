@@ -1,7 +1,7 @@
-import { retryIdOf } from '../../../../node/core/model/access/requester.ts';
 import { type KvQuotas, kvLimits } from '../../../../node/features/kv/module.ts';
 import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation, OperationOf, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
+import { retryIdOf } from '../../../../node/kernel/model/requester.ts';
 import type { NodeId } from '../../../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../../../engine/checker.ts';
 

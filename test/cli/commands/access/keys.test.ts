@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type Home, keyFiles, openHome } from '../../../../node/cli/local-cluster/home.ts';
 import { publicHalfOf } from '../../../../node/cli/local-cluster/home-keys.ts';
-import type { KeysView } from '../../../../node/core/model/access/keys.ts';
+import type { KeysView } from '../../../../node/kernel/model/keys.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();

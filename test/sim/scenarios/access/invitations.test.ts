@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { type InvitationDraft, invitationLimits } from '../../../../node/core/model/access/invitation.ts';
-import { ringOfFile } from '../../../../node/core/model/access/keys.ts';
 import type { NodeView, Operation } from '../../../../node/kernel/interface/operation.ts';
+import { ringOfFile } from '../../../../node/kernel/model/keys.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../../node/kernel/state/command.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type KeysView, networkKeysMax, orderedKeysMax } from '../../../../node/core/model/access/keys.ts';
+import { type KeysView, networkKeysMax, orderedKeysMax } from '../../../../node/kernel/model/keys.ts';
 import { signingKey } from '../../../../sim/world/keys.ts';
 import { Cluster } from '../../cluster.ts';
 

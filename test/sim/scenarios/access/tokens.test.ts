@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { encodeRequester } from '../../../../node/core/model/access/requester.ts';
 import { tokens } from '../../../../node/features/tokens/module.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
+import { encodeRequester } from '../../../../node/kernel/model/requester.ts';
 import type { Node } from '../../../../node/node.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { clusterMetrics } from '../../../../node/http/metrics/cluster-metrics.ts';
+import { clusterMetrics } from '../../../../node/features/observability/http/metrics.ts';
 import type { CountsView } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { encodeRequester, withRetryId } from '../../../../node/core/model/access/requester.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
+import { encodeRequester, withRetryId } from '../../../../node/kernel/model/requester.ts';
 import { Cluster } from '../../cluster.ts';
 
 const consistency = 'linearizable' as const;

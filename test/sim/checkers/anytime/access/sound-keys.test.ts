@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type KeyRing, ringOfFile } from '../../../../../node/core/model/access/keys.ts';
 import type { Event } from '../../../../../node/kernel/interface/event.ts';
+import { type KeyRing, ringOfFile } from '../../../../../node/kernel/model/keys.ts';
 import { SoundKeys } from '../../../../../sim/checkers/anytime/access/sound-keys.ts';
 
 const key = (generation: number) => ({ generation, key: `network-key-${generation};`, revision: 0, madeMs: 0 });
