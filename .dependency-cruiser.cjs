@@ -5,7 +5,7 @@ const leaves = '^(consensus|strategies)/';
 const core = '^node/((lib|kernel|agents|core)/|node\\.ts$)';
 const outerPart = '(cli|host|http)[./]';
 /** The pure part of each feature. */
-const modules = `^node/(features/[^/]+/(?!${outerPart})|flows/)`;
+const modules = `^node/features/[^/]+/(?!${outerPart})`;
 /** What every host may know. */
 const pure = [leaves, core, modules, '^node/modules\\.ts$'];
 const hostParts = '^node/(host/|config/|outgoing/|store/|backup/|recover/|restore/|features/[^/]+/host[./])';
@@ -21,7 +21,7 @@ const readersOfStoredData = [
 ];
 
 /** A feature may import the pure part of the features that it builds on, and of no other. */
-const buildsOn = {};
+const buildsOn = { flows: ['blobs'] };
 
 /**
  * The layers inside a folder, in order: a file may import from its own layer and those before it. The files beside the
@@ -46,8 +46,8 @@ const orders = {
     'core/backup',
     'kernel/rpc|agents/requests|core/requests',
   ],
-  'node/flows': ['model', 'blobs', 'journal', 'hosting', 'service'],
-  'node/http': ['json', 'streams', 'routes', 'protocols'],
+  'node/features/flows': ['model', 'journal', 'hosting', 'service'],
+  'node/http': ['json', 'streams', 'routes'],
   'node/cli': [
     'local-cluster',
     'output',
@@ -77,9 +77,6 @@ const orders = {
     'threads',
     'worker-process',
     'backup',
-    'node-code',
-    'blobs',
-    'flows',
   ],
   timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'runs', 'sites', 'what-if', 'cluster', 'api-document'],
@@ -217,7 +214,7 @@ const rules = [
         '^sim/',
         httpParts,
       ],
-      pathNot: ['^node/lib/', '^node/features/gateway/settings\\.ts$'],
+      pathNot: ['^node/lib/', '^node/features/(gateway/settings\\.ts$|flows/model/|blobs/large-code\\.ts$)'],
       dependencyTypesNot: ['type-only'],
     },
   ),

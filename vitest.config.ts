@@ -22,9 +22,9 @@ const cluster = ['test/cluster/**/*.test.ts'];
 /** Tests that start agents, containers, a browser, Python or the packed program. */
 const programs = [
   'test/{deploy,docker,examples}/**/*.test.ts',
-  'test/host/{confinement,containers,flows,processes,threads,worker-process}/**/*.test.ts',
+  'test/host/{confinement,containers,processes,threads,worker-process}/**/*.test.ts',
   'test/host/{agents-end,runner-by-kind,unicode,worker-contract}.test.ts',
-  'test/flows/python/*.test.ts',
+  'test/features/flows/{host,python}/*.test.ts',
   'test/features/registrants/host/remote-runner.test.ts',
   'test/cli/local-cluster/*.test.ts',
   'test/cli/commands/sim.test.ts',

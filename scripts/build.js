@@ -171,7 +171,7 @@ function bundles() {
     },
     ...['a2a', 'mcp'].map((name) => ({
       ...program,
-      entryPoints: [`node/http/protocols/${name}/${name}-server.ts`],
+      entryPoints: [`node/features/protocols/http/${name}/${name}-server.ts`],
       outfile: `dist/${name}.mjs`,
       ...smallest,
     })),
@@ -181,7 +181,7 @@ function bundles() {
     { ...shared, entryPoints: ['node/host/worker-process/program.ts'], outfile: 'dist/agents-program.mjs' },
     { ...shared, entryPoints: ['node/host/confinement/launcher.ts'], outfile: 'dist/launcher.mjs' },
     { ...shared, entryPoints: ['node/host/agent-api/agent.ts'], outfile: 'dist/agent.mjs' },
-    { ...shared, entryPoints: ['node/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs', ...compact },
+    { ...shared, entryPoints: ['node/features/flows/model/schedule.ts'], outfile: 'dist/schedules.mjs', ...compact },
     {
       ...program,
       entryPoints: ['node/cli/library/connect.ts'],
@@ -200,7 +200,7 @@ function bundles() {
     { ...shared, entryPoints: ['sdk/flow/executor-program.ts'], outfile: 'dist/executor.mjs' },
     {
       ...program,
-      entryPoints: ['node/host/flows/node-flows.ts'],
+      entryPoints: ['node/features/flows/host/node-flows.ts'],
       outfile: 'dist/flows.mjs',
       ...compact,
     },

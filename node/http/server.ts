@@ -1,12 +1,14 @@
 import { randomBytes } from 'node:crypto';
 import type { Server } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
-import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import Fastify from 'fastify';
+import { type RunStreamLimits, RunStreams, runStreamLimits } from '../features/flows/http/run-stream.ts';
+import { FlowService } from '../features/flows/service/flow-service.ts';
 import { proxyBase, proxyRoutes } from '../features/hub/http/proxy.ts';
 import { type CallContainer, createHub } from '../features/hub/http/state.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from '../features/observability/http/event-stream.ts';
 import { noDiscovery } from '../features/registrants/http/discovery-routes.ts';
-import { FlowService } from '../flows/service/flow-service.ts';
 import { errors } from '../kernel/model/errors.ts';
 import { Operations } from '../kernel/rpc/operation-table.ts';
 import { modules } from '../modules.ts';
@@ -29,7 +31,6 @@ import { Settling } from './routes/orchestration/settling.ts';
 import type { Api, Route } from './routes/route.ts';
 import { SharedReads } from './routes/shared-reads.ts';
 import { EventTickets } from './streams/event-tickets.ts';
-import { type RunStreamLimits, RunStreams, runStreamLimits } from './streams/run-stream.ts';
 import { type TaskStreamLimits, TaskStreams, taskStreamLimits } from './streams/task-stream.ts';
 
 export interface ServerInit extends Responder, Pick<Api, 'ask' | 'nodeName' | 'reports' | 'ready' | 'metrics'> {

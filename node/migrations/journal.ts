@@ -1,5 +1,5 @@
-import type { RunRecord } from '../flows/journal/records.ts';
-import { isStep, mayBegin, type Run } from '../flows/journal/run.ts';
+import type { RunRecord } from '../features/flows/journal/records.ts';
+import { isStep, mayBegin, type Run } from '../features/flows/journal/run.ts';
 
 /*
  * Up to eefb72b7, a step under a budget waited for a permit, where its model calls now make reservations. Journals have the

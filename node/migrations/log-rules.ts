@@ -1,7 +1,7 @@
+import { nodeCodeOf, nodeCodeSource } from '../agents/model/node-code.ts';
 import { hasCode } from '../agents/model/type-capability.ts';
 import { pruned } from '../agents/registry/type-version.ts';
 import type { RestoredKeys } from '../core/model/backup/restore.ts';
-import { nodeCodeOf, nodeCodeSource } from '../core/model/flows/node-code.ts';
 import { restoreKeys } from '../core/state-machine/backup/cluster-restore-apply.ts';
 import { textForHome } from '../features/sites/model/limits.ts';
 import { errors, toErrorBody } from '../kernel/model/errors.ts';

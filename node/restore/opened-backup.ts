@@ -1,8 +1,8 @@
 import { decodeMailbox } from '../agents/model/mailbox.ts';
+import { nodeCodeOf } from '../agents/model/node-code.ts';
 import type { BackupHeader, BackupRecord } from '../backup/records.ts';
 import { indexAfterBackup } from '../core/model/backup/restore.ts';
 import type { BackupSchedule } from '../core/model/backup/schedule.ts';
-import { nodeCodeOf } from '../core/model/flows/node-code.ts';
 import { hasKeys } from '../core/state-machine/backup/backup-head.ts';
 import {
   accessBatches,
@@ -16,10 +16,10 @@ import {
   savedStepOf,
   withoutMessages,
 } from '../core/state-machine/backup/restore-plan.ts';
+import { journalOfCopy } from '../features/flows/journal/copy.ts';
 import { gatewayOf, putCommand } from '../features/gateway/state.ts';
 import { tieBatches } from '../features/sites/log/ties.ts';
 import { sites } from '../features/sites/module.ts';
-import { journalOfCopy } from '../flows/journal/copy.ts';
 import type { OperationOf } from '../kernel/interface/operation.ts';
 import { type RestoreOperation, restoreChecks } from '../kernel/interface/restore-operations.ts';
 import { logVersion, replicatedBytesMax } from '../kernel/model/settings.ts';

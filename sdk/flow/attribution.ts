@@ -2,7 +2,7 @@ import type { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe } from 'node:diagnostics_channel';
 import { EventEmitter } from 'node:events';
 import type { ClientRequest } from 'node:http';
-import type { StepHeader } from '../../node/flows/model/executor-protocol.ts';
+import type { StepHeader } from '../../node/features/flows/model/executor-protocol.ts';
 
 type Steps = AsyncLocalStorage<string | undefined>;
 type Dispatch = (options: { [sender]?: { step: string | undefined } }, handler: unknown) => unknown;

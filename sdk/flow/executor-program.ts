@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { enableCompileCache, flushCompileCache } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import type { FromExecutor, ToExecutor } from '../../node/flows/model/executor-protocol.ts';
+import type { FromExecutor, ToExecutor } from '../../node/features/flows/model/executor-protocol.ts';
 import { attributeRequests } from './attribution.ts';
 import { Executor } from './executor.ts';
 import { failureOf, traceOf } from './failures.ts';

@@ -1,5 +1,5 @@
-import type { ToExecutor } from '../../node/flows/model/executor-protocol.ts';
-import type { FlowSpec } from '../../node/flows/model/manifest.ts';
+import type { ToExecutor } from '../../node/features/flows/model/executor-protocol.ts';
+import type { FlowSpec } from '../../node/features/flows/model/manifest.ts';
 import { msOf } from './duration.ts';
 import type { Approval, Duration, Flow, FlowOptions, Run, StepContext, StepOptions } from './flow.ts';
 import { jsonOf } from './json.ts';

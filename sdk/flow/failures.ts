@@ -1,4 +1,4 @@
-import type { Failure } from '../../node/flows/model/executor-protocol.ts';
+import type { Failure } from '../../node/features/flows/model/executor-protocol.ts';
 
 const firstPauseMs = 500;
 const pauseMsMax = 60_000;

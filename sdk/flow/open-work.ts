@@ -1,4 +1,4 @@
-import type { OperationKind } from '../../node/flows/model/executor-protocol.ts';
+import type { OperationKind } from '../../node/features/flows/model/executor-protocol.ts';
 import type { Demand } from './watched-promise.ts';
 
 /** Sleeps and events have no effect of their own, so a run that ends loses nothing with them. */

@@ -1,4 +1,4 @@
-import type { EndCause } from '../../node/flows/model/executor-protocol.ts';
+import type { EndCause } from '../../node/features/flows/model/executor-protocol.ts';
 
 /**
  * Knows which failures of operations can have steered the function. A failure is **received** once the operation has

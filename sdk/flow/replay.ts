@@ -5,7 +5,7 @@ import type {
   OperationSpec,
   Outcome,
   ToExecutor,
-} from '../../node/flows/model/executor-protocol.ts';
+} from '../../node/features/flows/model/executor-protocol.ts';
 import { type EventWait, EventWaits } from './event-waits.ts';
 import { failureOf } from './failures.ts';
 import { Cancelled } from './flow.ts';

@@ -1,4 +1,4 @@
-import type { FromExecutor } from '../../node/flows/model/executor-protocol.ts';
+import type { FromExecutor } from '../../node/features/flows/model/executor-protocol.ts';
 import type { Racers } from './watched-promise.ts';
 
 /** What an executor needs of the place where it runs: a process of Node, or the simulator. */

@@ -1,6 +1,6 @@
 import type { RaftOptions } from '../../consensus/options.ts';
-import type { ShardLimits } from '../../node/flows/blobs/protocol.ts';
-import type { JournalLimits } from '../../node/flows/journal/journal.ts';
+import type { ShardLimits } from '../../node/features/blobs/protocol.ts';
+import type { JournalLimits } from '../../node/features/flows/journal/journal.ts';
 import { limits as realLimits, type Settings } from '../../node/kernel/model/settings.ts';
 import { crewNode } from '../agents/crews.ts';
 import { labelled, type Needs, offersOf } from '../agents/picky.ts';

@@ -1,4 +1,4 @@
-import type { ApprovalView } from '../../node/flows/model/views.ts';
+import type { ApprovalView } from '../../node/features/flows/model/views.ts';
 import type { UserParts } from './run-user.ts';
 
 const lookEveryMs = 400;

@@ -1,5 +1,5 @@
 import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
-import type { Run } from '../../node/flows/journal/run.ts';
+import type { Run } from '../../node/features/flows/journal/run.ts';
 import { backupOf } from '../clients/backup/backup-operator.ts';
 import type { Backup } from '../clients/backup/restorer.ts';
 import { type Taken, takeBackup } from '../clients/backup/taking.ts';

@@ -1,5 +1,10 @@
 import { Script } from 'node:vm';
-import type { Executor, ExecutorEvents, ExecutorOrder, ExecutorReport } from '../../node/flows/hosting/ports.ts';
+import type {
+  Executor,
+  ExecutorEvents,
+  ExecutorOrder,
+  ExecutorReport,
+} from '../../node/features/flows/hosting/ports.ts';
 import type { ProgramHost } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 import { Realm } from '../realm/realm.ts';

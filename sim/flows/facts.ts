@@ -1,5 +1,5 @@
-import type { CommandResult } from '../../node/flows/model/requests.ts';
-import type { EventPage, RunDetail } from '../../node/flows/model/views.ts';
+import type { CommandResult } from '../../node/features/flows/model/requests.ts';
+import type { EventPage, RunDetail } from '../../node/features/flows/model/views.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Told } from './border.ts';
 

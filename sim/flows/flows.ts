@@ -1,5 +1,5 @@
-import { flowLimits } from '../../node/flows/model/limits.ts';
-import type { RunFilter } from '../../node/flows/model/requests.ts';
+import { flowLimits } from '../../node/features/flows/model/limits.ts';
+import type { RunFilter } from '../../node/features/flows/model/requests.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { AcknowledgedByMajority } from '../checkers/anytime/acknowledged-by-majority.ts';
 import { Stopwatch, type Timing } from '../checkers/eventually-immediate.ts';

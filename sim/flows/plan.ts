@@ -1,6 +1,6 @@
 import { taskLimits } from '../../node/agents/model/task-limits.ts';
-import { blobLimits } from '../../node/flows/blobs/protocol.ts';
-import { flowLimits } from '../../node/flows/model/limits.ts';
+import { blobLimits } from '../../node/features/blobs/protocol.ts';
+import { flowLimits } from '../../node/features/flows/model/limits.ts';
 import { Random } from '../engine/random.ts';
 import {
   type BlobSettings,

@@ -1,10 +1,10 @@
+import { windDown } from '../../node/agents/model/node-code.ts';
 import type { StateChange } from '../../node/agents/model/state-change.ts';
-import { windDown } from '../../node/core/model/flows/node-code.ts';
-import { FlowAgent } from '../../node/flows/hosting/flow-agent.ts';
-import type { ExecutorEvents, FlowPorts } from '../../node/flows/hosting/ports.ts';
-import type { Envelope, Receipt } from '../../node/flows/journal/links.ts';
-import { Directory } from '../../node/flows/model/directory.ts';
-import { type Code, type Manifest, manifestIn, sourceOf } from '../../node/flows/model/manifest.ts';
+import { FlowAgent } from '../../node/features/flows/hosting/flow-agent.ts';
+import type { ExecutorEvents, FlowPorts } from '../../node/features/flows/hosting/ports.ts';
+import type { Envelope, Receipt } from '../../node/features/flows/journal/links.ts';
+import { Directory } from '../../node/features/flows/model/directory.ts';
+import { type Code, type Manifest, manifestIn, sourceOf } from '../../node/features/flows/model/manifest.ts';
 import type { Outcome } from '../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../node/kernel/model/errors.ts';
 import { joined, noBytes } from '../../node/lib/bytes.ts';

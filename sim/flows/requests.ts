@@ -1,5 +1,5 @@
 import { commandTaskId } from '../../node/agents/model/task-id.ts';
-import type { Answers, Command, CommandResult, Query } from '../../node/flows/model/requests.ts';
+import type { Answers, Command, CommandResult, Query } from '../../node/features/flows/model/requests.ts';
 import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { type PatientClient, ttlMs } from '../clients/patient-client.ts';

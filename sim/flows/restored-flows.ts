@@ -1,5 +1,5 @@
-import type { Run } from '../../node/flows/journal/run.ts';
-import { flowLimits } from '../../node/flows/model/limits.ts';
+import type { Run } from '../../node/features/flows/journal/run.ts';
+import { flowLimits } from '../../node/features/flows/model/limits.ts';
 import type { Paused } from '../checkers/anytime/backup/paused.ts';
 import { PatientClient } from '../clients/patient-client.ts';
 import { retried } from '../clients/retried.ts';

@@ -1,4 +1,4 @@
-import type { RunDetail } from '../../node/flows/model/views.ts';
+import type { RunDetail } from '../../node/features/flows/model/views.ts';
 import { Violation } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import type { FlowSettings } from '../faults/plan.ts';

@@ -1,4 +1,4 @@
-import { cancelledBy } from '../../node/flows/model/requests.ts';
+import { cancelledBy } from '../../node/features/flows/model/requests.ts';
 import type { FlowOptions } from '../../sdk/flow/flow.ts';
 
 /** The input of a simulated run: what its function does. Every id occurs once in a simulation. */

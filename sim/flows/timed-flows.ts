@@ -1,11 +1,11 @@
 import { commandTaskId } from '../../node/agents/model/task-id.ts';
 import { shardName } from '../../node/core/model/flows/blob-shards.ts';
-import { partBytes } from '../../node/flows/blobs/parts.ts';
-import { blobLimits } from '../../node/flows/blobs/protocol.ts';
-import type { ShardClient } from '../../node/flows/blobs/shard-client.ts';
-import { flowLimits } from '../../node/flows/model/limits.ts';
-import type { Answers, Command, Query } from '../../node/flows/model/requests.ts';
-import type { EndStatus, RunDetail, RunEvent } from '../../node/flows/model/views.ts';
+import { partBytes } from '../../node/features/blobs/parts.ts';
+import { blobLimits } from '../../node/features/blobs/protocol.ts';
+import type { ShardClient } from '../../node/features/blobs/shard-client.ts';
+import { flowLimits } from '../../node/features/flows/model/limits.ts';
+import type { Answers, Command, Query } from '../../node/features/flows/model/requests.ts';
+import type { EndStatus, RunDetail, RunEvent } from '../../node/features/flows/model/views.ts';
 import { fromBytes, toBytes } from '../../node/lib/text.ts';
 import { type Stopwatch, timerLimitMs, timerMs } from '../checkers/eventually-immediate.ts';
 import { deploymentOf } from '../clients/deployment.ts';

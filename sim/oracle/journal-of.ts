@@ -1,4 +1,4 @@
-import { Journal } from '../../node/flows/journal/journal.ts';
+import { Journal } from '../../node/features/flows/journal/journal.ts';
 
 /** The journal that a restart of the agent would make of this state. */
 export function journalOf(agent: string, state: Uint8Array): Journal {

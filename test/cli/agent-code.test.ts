@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
+import { largeCodeOf } from '../../node/agents/model/blob-references.ts';
 import { readDeclaration } from '../../node/cli/commands/declaration.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
-import { largeCodeOf } from '../../node/core/model/flows/blob-references.ts';
 import { agentTypeView, agentView, rolloutView } from '../http/fake-node.ts';
 import { atNode } from './run.ts';
 

@@ -5,8 +5,8 @@ import { Writable } from 'node:stream';
 import { expect, it } from 'vitest';
 import { runCommandLine } from '../../node/cli/program.ts';
 import { flow } from '../../sdk/flow/flow.ts';
+import { hostFlows } from '../features/flows/http/flow-node.ts';
 import { makeToken } from '../http/fake-node.ts';
-import { hostFlows } from '../http/flows/flow-node.ts';
 import { atNode, Printed } from './run.ts';
 
 const here = atNode();

@@ -29,7 +29,7 @@ import type { DrainView } from '../../node/kernel/model/drain.ts';
 import { type ConclaveError, errors, toErrorBody } from '../../node/kernel/model/errors.ts';
 import { toBytes } from '../../node/lib/text.ts';
 import { cutOf } from '../backup/cut.ts';
-import { MemoryBlobs } from '../flows/blobs/memory-blobs.ts';
+import { MemoryBlobs } from '../features/blobs/memory-blobs.ts';
 import { operations } from '../kernel/operations.ts';
 import { registrantView } from './registrants/registrant-view.ts';
 import { fakeTransport, siteAnswers } from './sites/site-answers.ts';
@@ -526,10 +526,10 @@ export class FakeNode {
           secretsFile: undefined,
           warn: () => undefined,
         }),
-      schedules: () => import('../../node/flows/model/schedule.ts'),
+      schedules: () => import('../../node/features/flows/model/schedule.ts'),
       protocols: {
-        a2a: () => import('../../node/http/protocols/a2a/a2a-server.ts'),
-        mcp: () => import('../../node/http/protocols/mcp/mcp-server.ts'),
+        a2a: () => import('../../node/features/protocols/http/a2a/a2a-server.ts'),
+        mcp: () => import('../../node/features/protocols/http/mcp/mcp-server.ts'),
       },
       reports: this.reports,
       ready: () => this.readiness,

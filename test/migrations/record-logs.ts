@@ -7,7 +7,7 @@
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { brotliCompressSync } from 'node:zlib';
-import { nodeCodeSource } from '../../node/core/model/flows/node-code.ts';
+import { nodeCodeSource } from '../../node/agents/model/node-code.ts';
 import { allowanceDefault } from '../../node/features/sites/model/allowance.ts';
 import type { Applied } from '../../node/kernel/state/applied.ts';
 import type { Command, Draft } from '../../node/kernel/state/command.ts';

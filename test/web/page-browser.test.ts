@@ -9,8 +9,8 @@ import { nodeKey, nodesInOrder, pageOf } from '../../node/kernel/rpc/page.ts';
 import { flow } from '../../sdk/flow/flow.ts';
 import { chromiumPath, launchChromium } from '../chromium.ts';
 import { type Served, serve } from '../cli/run.ts';
+import { hostFlows } from '../features/flows/http/flow-node.ts';
 import { agentView, explanationView, makeToken, nodeView } from '../http/fake-node.ts';
-import { hostFlows } from '../http/flows/flow-node.ts';
 import { homeView, intentView, siteView } from '../http/sites/site-answers.ts';
 import { Cluster, deployment } from '../sim/cluster.ts';
 

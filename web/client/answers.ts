@@ -1,5 +1,14 @@
 // The answers of the HTTP API, as the schemas of the node describe them.
 import type { Static } from 'typebox';
+import type { ChartRow, RunChartAnswer } from '../../node/features/flows/http/run-chart-json.ts';
+import type {
+  ApprovalsAnswer,
+  FlowAnswer,
+  RunAnswer,
+  RunDetailAnswer,
+  RunEventAnswer,
+  RunsAnswer,
+} from '../../node/features/flows/http/run-json.ts';
 import type { HomeAnswer, SiteAnswer } from '../../node/features/sites/http/site-json.ts';
 import type {
   AgentAnswer,
@@ -10,15 +19,6 @@ import type {
   TasksAnswer,
 } from '../../node/http/json/answers.ts';
 import type { PlanAnswer, PlanBody } from '../../node/http/json/plan-json.ts';
-import type { ChartRow, RunChartAnswer } from '../../node/http/json/run-chart-json.ts';
-import type {
-  ApprovalsAnswer,
-  FlowAnswer,
-  RunAnswer,
-  RunDetailAnswer,
-  RunEventAnswer,
-  RunsAnswer,
-} from '../../node/http/json/run-json.ts';
 import type { ExplanationAnswer } from '../../node/http/routes/explain-routes.ts';
 import type { SummaryAnswer } from '../../node/http/routes/summary-routes.ts';
 

@@ -1,11 +1,11 @@
 import { offers } from '../../../strategies/capability.ts';
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { isTransientRefusal } from '../../kernel/state/applied.ts';
 import type { AgentRecord, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
 import type { Rollout } from '../model/rollout.ts';
 import { noWayBack } from '../model/version-change.ts';
 import { whyPaused } from '../registry/pauses.ts';

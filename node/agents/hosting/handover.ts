@@ -1,7 +1,7 @@
-import { windDown } from '../../core/model/flows/node-code.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { type Migration, targetIsFull } from '../model/migration.ts';
+import { windDown } from '../model/node-code.ts';
 import type { Replication } from '../replication/replication.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 import type { AgentHistory } from './agent-history.ts';

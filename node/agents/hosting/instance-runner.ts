@@ -1,8 +1,8 @@
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { EffectOf } from '../../kernel/interface/effect.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { joined } from '../../lib/bytes.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
 import { isLocalCode, isThread } from '../model/type-capability.ts';
 import type { VersionChange } from '../model/version-change.ts';
 import type { TaskRunner } from '../tasks/task-host.ts';

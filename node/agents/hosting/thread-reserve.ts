@@ -1,7 +1,7 @@
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
 import { isThread } from '../model/type-capability.ts';
 
 /** Spare threads for agents that are started one by one. */

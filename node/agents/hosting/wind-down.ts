@@ -1,5 +1,5 @@
-import { nodeCodeOf, windDown } from '../../core/model/flows/node-code.ts';
 import type { Context } from '../../kernel/interface/context.ts';
+import { nodeCodeOf, windDown } from '../model/node-code.ts';
 import type { CodeHost, InstanceRunner } from './instance-runner.ts';
 
 const requestPrefix = 'wind-down ';

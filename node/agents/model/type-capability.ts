@@ -1,6 +1,6 @@
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type ContainerSpec, isSameContainer } from './container-spec.ts';
+import { nodeCodeOf } from './node-code.ts';
 
 /**
  * Runtime of a type's agents: an interpreter runs the source, a container runs its image, a registrant has the

@@ -1,9 +1,9 @@
 import type { TypeRoom } from '../../core/model/backup/restore.ts';
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import { firstVersion } from '../model/mailbox.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
 import { isSameCode, isSameRuntime, neededCapabilities, runtimeOf } from '../model/type-capability.ts';
 import type { RunnableCode, TypeCode, TypeVersion } from '../model/version-change.ts';
 import { withKeptOrder } from './version-order.ts';

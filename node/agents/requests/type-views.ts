@@ -1,6 +1,6 @@
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { isOrphaned } from '../../features/sites/state/site-names.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
 import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rollout.ts';
 import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';

@@ -1,7 +1,5 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import type { InboxState } from '../../core/hub/inbox-state.ts';
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
-import type { Queries } from '../../core/requests/flows/queries.ts';
 import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
@@ -11,6 +9,8 @@ import { fromBytes } from '../../lib/text.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { type FlowWork, forksIn, unfinishedQuery } from '../model/deletion.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
+import type { Queries } from './code-queries.ts';
 
 interface HostParts {
   hosting: Pick<Hosting, 'get'>;

@@ -1,5 +1,4 @@
 import { isOrphan } from '../../core/hub/inbox-name.ts';
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { registrantName } from '../../features/registrants/remote-placement.ts';
 import { isJoined } from '../../features/sites/model/site.ts';
 import { homeLine, moveFields } from '../../features/sites/site-agent-views.ts';
@@ -33,6 +32,7 @@ import type { Manager } from '../controllers/manager.ts';
 import { whyUnsettled } from '../controllers/settling.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Migration, MigrationView } from '../model/migration.ts';
+import { nodeCodeOf } from '../model/node-code.ts';
 import type { PlanAsked } from '../model/plan.ts';
 import type { RebalanceView } from '../model/rebalance.ts';
 import type { TypeView } from '../model/rollout.ts';

@@ -1,6 +1,5 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import { hubLimits, type Post } from '../../core/hub/message.ts';
-import { blobOfResult, resultBlobField } from '../../core/model/flows/blob-references.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import { errorCodeOf } from '../../kernel/interface/span.ts';
@@ -11,6 +10,7 @@ import type { TaskAside, TraceContext } from '../../kernel/wire/message.ts';
 import { parseExactly } from '../../lib/exact-json.ts';
 import { whyNotJson } from '../../lib/plain-json.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
+import { blobOfResult, resultBlobField } from '../model/blob-references.ts';
 import type { Delivery } from '../model/inspection.ts';
 import {
   type AgentMessage,

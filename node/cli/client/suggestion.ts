@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import type { ApprovalsAnswer, FlowsAnswer, RunsAnswer } from '../../http/json/run-json.ts';
+import type { ApprovalsAnswer, FlowsAnswer, RunsAnswer } from '../../features/flows/http/run-json.ts';
 import { packageDirectory } from '../local-cluster/package-directory.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { similarName } from '../output/similar-name.ts';

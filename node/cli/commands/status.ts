@@ -1,4 +1,4 @@
-import type { windDown } from '../../core/model/flows/node-code.ts';
+import type { windDown } from '../../agents/model/node-code.ts';
 import { siteAgentLines } from '../../features/sites/cli/site-agent-text.ts';
 import { homeLineText } from '../../features/sites/cli/site-text.ts';
 import type { FullAgent, nodeJson, statusJson } from '../../http/json/views.ts';

@@ -1,5 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
+import { deployFlows } from '../../features/flows/cli/deploy-flows.ts';
+import { type FlowFolder, flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
 import { atOption, upgradeAt } from '../../features/sites/cli/intents.ts';
 import type { typeJson } from '../../http/routes/type-routes.ts';
 import { partOf } from '../client/agent-path.ts';
@@ -9,9 +11,7 @@ import { whole } from '../options/whole-number.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
 import { codeBody, type Module, noteAgentFile, readModule, typeOf } from '../packaging/bundle.ts';
-import { type FlowFolder, flowFolderOf } from '../packaging/flow-folder.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
-import { deployFlows } from './flows/deploy-flows.ts';
 
 export type TypeJson = ReturnType<typeof typeJson>;
 

@@ -2,10 +2,10 @@ import { resolve } from 'node:path';
 import { newId } from '../../../sdk/client/connection.ts';
 import type { Nodes } from '../../../sdk/client/nodes.ts';
 import type { Deployed } from '../../../sdk/client/wire.ts';
+import { flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
+import { deployPackage, type FlowSettings, packFlows } from '../../features/flows/cli/flow-package.ts';
 import type { FullAgent } from '../../http/json/views.ts';
 import { codeBody, readModule } from '../packaging/bundle.ts';
-import { flowFolderOf } from '../packaging/flow-folder.ts';
-import { deployPackage, type FlowSettings, packFlows } from '../packaging/flow-package.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
 
 type Settings = Omit<FlowSettings, 'replicas'> & { count?: number };

@@ -2,11 +2,11 @@ import { existsSync, statSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import type { BuildOptions, BuildResult, PluginBuild } from 'esbuild';
+import { flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
 import { fileText } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Console } from '../output/output.ts';
 import { bundleTarget } from './bundle-target.ts';
-import { flowFolderOf } from './flow-folder.ts';
 import { type PackedCode, packedCode } from './large-code.ts';
 import { packPython, pythonFile } from './python-pack.ts';
 

@@ -1,5 +1,3 @@
-import type { ApprovalAnswer, RunAnswer } from '../../http/json/run-json.ts';
-import { colors } from '../output/output.ts';
 import {
   chartLines,
   runHeadline,
@@ -9,7 +7,9 @@ import {
   spentText,
   statusTones,
   valueText,
-} from '../output/run-text.ts';
+} from '../../features/flows/cli/run-text.ts';
+import type { ApprovalAnswer, RunAnswer } from '../../features/flows/http/run-json.ts';
+import { colors } from '../output/output.ts';
 import { clipped, wrapped } from '../output/terminal-text.ts';
 import type { Pane } from './panes.ts';
 import type { Picked } from './runs-reader.ts';

@@ -1,7 +1,13 @@
-import type { RunChartAnswer } from '../../http/json/run-chart-json.ts';
-import type { ApprovalAnswer, ApprovalsAnswer, FlowsAnswer, RunAnswer, RunsAnswer } from '../../http/json/run-json.ts';
+import { runPath } from '../../features/flows/cli/run-path.ts';
+import type { RunChartAnswer } from '../../features/flows/http/run-chart-json.ts';
+import type {
+  ApprovalAnswer,
+  ApprovalsAnswer,
+  FlowsAnswer,
+  RunAnswer,
+  RunsAnswer,
+} from '../../features/flows/http/run-json.ts';
 import { parseExactly } from '../../lib/exact-json.ts';
-import { runPath } from '../client/run-path.ts';
 import { type RunsSnapshot, runsListedMax } from './snapshot.ts';
 import type { Source } from './source.ts';
 

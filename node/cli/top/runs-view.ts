@@ -1,5 +1,5 @@
 import type { Key } from 'node:readline';
-import type { ApprovalAnswer } from '../../http/json/run-json.ts';
+import type { ApprovalAnswer } from '../../features/flows/http/run-json.ts';
 import type { Picked } from './runs-reader.ts';
 
 /** An answer to an approval. It stays as it was asked, whatever changes in the list. */

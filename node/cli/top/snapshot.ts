@@ -1,6 +1,6 @@
+import type { RunChartAnswer } from '../../features/flows/http/run-chart-json.ts';
+import type { ApprovalAnswer, RunAnswer } from '../../features/flows/http/run-json.ts';
 import type { reportJson } from '../../http/json/report-json.ts';
-import type { RunChartAnswer } from '../../http/json/run-chart-json.ts';
-import type { ApprovalAnswer, RunAnswer } from '../../http/json/run-json.ts';
 import type { FullAgent, nodeJson } from '../../http/json/views.ts';
 import type { Traffic } from './traffic.ts';
 

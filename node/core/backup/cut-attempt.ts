@@ -1,3 +1,4 @@
+import { blobOfSource } from '../../agents/model/blob-references.ts';
 import { isStranded } from '../../agents/placement/placement.ts';
 import { hasRecoveryQuorum } from '../../agents/registry/sealing.ts';
 import { hasDroppedCode } from '../../agents/registry/type-version.ts';
@@ -10,7 +11,6 @@ import { StateEncoder } from '../../kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { MissingAgent } from '../model/backup/contents.ts';
 import type { Cut, CutAnswer, CutStep } from '../model/backup/cut.ts';
-import { blobOfSource } from '../model/flows/blob-references.ts';
 import { backupHead } from '../state-machine/backup/backup-head.ts';
 import { contentsOf, type PinnedStep, stepOfHolders } from './chosen-steps.ts';
 import { cutTimes } from './cut-times.ts';

@@ -1,5 +1,5 @@
+import { nodeCodeOf } from '../../agents/model/node-code.ts';
 import { isInbox } from '../../core/hub/inbox-name.ts';
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';

@@ -1,6 +1,6 @@
+import { blobOfResult } from '../../agents/model/blob-references.ts';
 import { beginnings } from '../../agents/model/inspection.ts';
 import { decodeMailbox } from '../../agents/model/mailbox.ts';
-import { blobOfResult } from '../../core/model/flows/blob-references.ts';
 import type { Outcome } from '../../kernel/interface/operation.ts';
 import { isIndex } from '../../kernel/interface/operation-check.ts';
 import { type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';

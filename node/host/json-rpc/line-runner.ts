@@ -1,7 +1,7 @@
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
+import { unkept } from '../../agents/model/blob-references.ts';
 import type { StateUpdate } from '../../agents/model/state-change.ts';
 import { isRollback, noWayBack, type Versions } from '../../agents/model/version-change.ts';
-import { unkept } from '../../core/model/flows/blob-references.ts';
 import { parseExactly } from '../../lib/exact-json.ts';
 import { reasonBytes } from '../../lib/text.ts';
 import type { LineLimits } from '../runner/line-limits.ts';

@@ -1,4 +1,5 @@
 import { Type } from 'typebox';
+import { readState } from '../../features/flows/http/journal-state.ts';
 import type { OperationOf } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { AgentAnswer, RecoveryAnswer, StateAnswer } from '../json/answers.ts';
@@ -17,7 +18,6 @@ import {
 import { agentJson, lossJson, stateText, waitsJson } from '../json/views.ts';
 import { refuseLongNames, toDeploy } from './deployment.ts';
 import { findNode } from './find-node.ts';
-import { readState } from './flows/journal-state.ts';
 import { cutToPage, next, pageIn } from './page.ts';
 import {
   type Api,

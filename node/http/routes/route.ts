@@ -1,28 +1,27 @@
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
 import type { BackupService } from '../../backup/service.ts';
+import type { BlobStore } from '../../features/blobs/protocol.ts';
+import type { RunStreams } from '../../features/flows/http/run-stream.ts';
+import type * as Schedules from '../../features/flows/model/schedule.ts';
+import type { FlowService } from '../../features/flows/service/flow-service.ts';
 import type { SealedSecret, SecretName } from '../../features/gateway/schemas.ts';
 import type { Hub } from '../../features/hub/http/state.ts';
 import type { EventStream } from '../../features/observability/http/event-stream.ts';
+import type { Protocols } from '../../features/protocols/http/exchange.ts';
 import type { DiscoverySource } from '../../features/registrants/discovery.ts';
 import type { SiteTransport } from '../../features/sites/site-transport.ts';
-import type * as Schedules from '../../flows/model/schedule.ts';
-import type { BlobStore } from '../../flows/model/value.ts';
-import type { FlowService } from '../../flows/service/flow-service.ts';
 import type { Metric } from '../../kernel/interface/metric.ts';
 import type { Operation, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../kernel/model/errors.ts';
-import type { RequesterLine } from '../../kernel/model/requester.ts';
-import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
+import { type RequesterLine, tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import type { Operations } from '../../kernel/rpc/operation-table.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { type AgentParams, type ForceQuery, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
 import type { ReportSource } from '../streams/report-log.ts';
-import type { RunStreams } from '../streams/run-stream.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
 import type { Settling } from './orchestration/settling.ts';
-import type { Protocols } from './protocols/exchange.ts';
 import type { SharedReads } from './shared-reads.ts';
 
 /** The keys of a node, which change while it runs. */

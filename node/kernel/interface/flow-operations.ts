@@ -1,4 +1,4 @@
-import type { NodeCode } from '../../core/model/flows/node-code.ts';
+import type { NodeCode } from '../../agents/model/node-code.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';

@@ -12,6 +12,7 @@ import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents
 import type { Beginning, ChangingStep, Delivery } from '../../agents/model/inspection.ts';
 import type { BranchOutputs } from '../../agents/model/mailbox.ts';
 import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
+import type { NodeCode } from '../../agents/model/node-code.ts';
 import type { Plan, PlanApplied, PlanOperation } from '../../agents/model/plan.ts';
 import type { RebalanceView, RebalanceWish } from '../../agents/model/rebalance.ts';
 import type { TypeView } from '../../agents/model/rollout.ts';
@@ -20,7 +21,6 @@ import type { InvitationKey, InvitationOperation, InvitationView, Rights } from 
 import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
 import type { CutOperation, CutResults } from '../../core/model/backup/cut.ts';
 import type { ScheduleOperation, ScheduleResults } from '../../core/model/backup/schedule.ts';
-import type { NodeCode } from '../../core/model/flows/node-code.ts';
 import type { RegistrantOperation, RegistrantResults } from '../../features/registrants/operations.ts';
 import type { RegistrantState } from '../../features/registrants/registrant.ts';
 import type { HomeLine } from '../../features/sites/model/home.ts';

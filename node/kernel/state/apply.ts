@@ -6,6 +6,7 @@ import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../.
 import { askedBefore } from '../../agents/model/asked-before.ts';
 import { epochHistoryAfter } from '../../agents/model/branch.ts';
 import { firstVersion } from '../../agents/model/mailbox.ts';
+import { nodeCodeOf } from '../../agents/model/node-code.ts';
 import { remoteNeeds } from '../../agents/model/remote-spec.ts';
 import {
   hasCode,
@@ -43,7 +44,6 @@ import { topicsAppliers } from '../../agents/registry/topics.ts';
 import { oldestUnused, versionOf, whyNotKind, withCode, withPresent } from '../../agents/registry/type-version.ts';
 import { asTarget } from '../../agents/registry/version-order.ts';
 import { blobsType } from '../../core/model/flows/blob-shards.ts';
-import { nodeCodeOf } from '../../core/model/flows/node-code.ts';
 import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
 import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';
 import { removalAppliers } from '../../core/state-machine/access/removal-apply.ts';

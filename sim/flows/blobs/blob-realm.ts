@@ -1,6 +1,6 @@
-import type { ShardLimits } from '../../../node/flows/blobs/protocol.ts';
-import type { Shard } from '../../../node/flows/blobs/shard.ts';
-import type { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
+import type { ShardLimits } from '../../../node/features/blobs/protocol.ts';
+import type { Shard } from '../../../node/features/blobs/shard.ts';
+import type { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

@@ -1,9 +1,9 @@
 import { commandTaskId } from '../../../node/agents/model/task-id.ts';
 import { shardName, shardsMax } from '../../../node/core/model/flows/blob-shards.ts';
-import { partBytes } from '../../../node/flows/blobs/parts.ts';
-import { type BlobPlace, refOf, type WantedBlob } from '../../../node/flows/blobs/protocol.ts';
-import type { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
-import { sourceOf } from '../../../node/flows/model/manifest.ts';
+import { partBytes } from '../../../node/features/blobs/parts.ts';
+import { type BlobPlace, refOf, type WantedBlob } from '../../../node/features/blobs/protocol.ts';
+import type { ShardClient } from '../../../node/features/blobs/shard-client.ts';
+import { sourceOf } from '../../../node/features/flows/model/manifest.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { toBytes } from '../../../node/lib/text.ts';

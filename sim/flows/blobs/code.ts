@@ -1,9 +1,9 @@
-import type { Ask } from '../../../node/flows/blobs/ask.ts';
-import type { CollectorPorts } from '../../../node/flows/blobs/collector.ts';
-import type { ShardLimits } from '../../../node/flows/blobs/protocol.ts';
-import { allReferences } from '../../../node/flows/blobs/references.ts';
-import { Shard } from '../../../node/flows/blobs/shard.ts';
-import { ShardClient } from '../../../node/flows/blobs/shard-client.ts';
+import type { Ask } from '../../../node/features/blobs/ask.ts';
+import type { CollectorPorts } from '../../../node/features/blobs/collector.ts';
+import type { ShardLimits } from '../../../node/features/blobs/protocol.ts';
+import { allReferences } from '../../../node/features/blobs/references.ts';
+import { Shard } from '../../../node/features/blobs/shard.ts';
+import { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { ConclaveError } from '../../../node/kernel/model/errors.ts';
 

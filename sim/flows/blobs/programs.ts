@@ -1,8 +1,8 @@
 import type { StateChange } from '../../../node/agents/model/state-change.ts';
 import { blobsType } from '../../../node/core/model/flows/blob-shards.ts';
-import type { Shard } from '../../../node/flows/blobs/shard.ts';
-import { ShardState } from '../../../node/flows/blobs/shard-state.ts';
-import type { Answers } from '../../../node/flows/model/requests.ts';
+import type { Shard } from '../../../node/features/blobs/shard.ts';
+import { ShardState } from '../../../node/features/blobs/shard-state.ts';
+import type { Answers } from '../../../node/features/flows/model/requests.ts';
 import { joined, noBytes } from '../../../node/lib/bytes.ts';
 import { fromBytes, reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import type { Answer, Program, ProgramHost, Running } from '../../engine/program.ts';

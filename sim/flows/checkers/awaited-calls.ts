@@ -1,4 +1,4 @@
-import { windDown } from '../../../node/core/model/flows/node-code.ts';
+import { windDown } from '../../../node/agents/model/node-code.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 

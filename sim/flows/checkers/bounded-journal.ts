@@ -1,5 +1,5 @@
-import type { JournalLimits } from '../../../node/flows/journal/journal.ts';
-import type { Run } from '../../../node/flows/journal/run.ts';
+import type { JournalLimits } from '../../../node/features/flows/journal/journal.ts';
+import type { Run } from '../../../node/features/flows/journal/run.ts';
 import { Violation } from '../../engine/checker.ts';
 import { journalOf } from '../../oracle/journal-of.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';

@@ -1,4 +1,4 @@
-import { flowLimits } from '../../../node/flows/model/limits.ts';
+import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 

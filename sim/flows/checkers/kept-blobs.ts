@@ -1,4 +1,4 @@
-import { type BlobPlace, refOf, type WantedBlob } from '../../../node/flows/blobs/protocol.ts';
+import { type BlobPlace, refOf, type WantedBlob } from '../../../node/features/blobs/protocol.ts';
 import { Violation } from '../../engine/checker.ts';
 
 /** No simulated clock is faster, and a shard measures the age of a blob by its host's clock. */

@@ -1,5 +1,5 @@
-import { Views } from '../../../node/flows/journal/views.ts';
-import type { Answers } from '../../../node/flows/model/requests.ts';
+import { Views } from '../../../node/features/flows/journal/views.ts';
+import type { Answers } from '../../../node/features/flows/model/requests.ts';
 import { Violation } from '../../engine/checker.ts';
 import { journalOf } from '../../oracle/journal-of.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';

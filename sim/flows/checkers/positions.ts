@@ -1,4 +1,4 @@
-import type { RunEvent } from '../../../node/flows/model/views.ts';
+import type { RunEvent } from '../../../node/features/flows/model/views.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 

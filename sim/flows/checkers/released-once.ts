@@ -1,4 +1,4 @@
-import type { RunDetail } from '../../../node/flows/model/views.ts';
+import type { RunDetail } from '../../../node/features/flows/model/views.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 import { type Action, cancelledByUser, type HoldAction } from '../script.ts';

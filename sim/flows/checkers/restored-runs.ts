@@ -1,5 +1,5 @@
-import { isStep, type Run } from '../../../node/flows/journal/run.ts';
-import type { RunDetail } from '../../../node/flows/model/views.ts';
+import { isStep, type Run } from '../../../node/features/flows/journal/run.ts';
+import type { RunDetail } from '../../../node/features/flows/model/views.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { FactOf, FlowChecker } from '../facts.ts';
 

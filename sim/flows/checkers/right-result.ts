@@ -1,4 +1,4 @@
-import type { RunDetail } from '../../../node/flows/model/views.ts';
+import type { RunDetail } from '../../../node/features/flows/model/views.ts';
 import { Violation } from '../../engine/checker.ts';
 import { eventValueOf, type FactOf, type FlowChecker, marksIn } from '../facts.ts';
 import { type Action, brokenName, exhaustedOptions } from '../script.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Assignment } from '../../../node/agents/hosting/assignment.ts';
 import { WindDown } from '../../../node/agents/hosting/wind-down.ts';
-import { windDown as limits, nodeCodeSource } from '../../../node/core/model/flows/node-code.ts';
+import { windDown as limits, nodeCodeSource } from '../../../node/agents/model/node-code.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 

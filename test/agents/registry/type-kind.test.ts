@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nodeCodeSource } from '../../../node/core/model/flows/node-code.ts';
+import { nodeCodeSource } from '../../../node/agents/model/node-code.ts';
 import { whyImmovable } from '../../../node/features/sites/log/movable.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 import { Log } from './rollout-log.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { afterRunsKey, type RunsView } from '../../../node/cli/top/runs-view.ts';
-import type { ApprovalAnswer } from '../../../node/http/json/run-json.ts';
+import type { ApprovalAnswer } from '../../../node/features/flows/http/run-json.ts';
 
 const rowsOf = (...ids: string[]) => ids.map((id) => ({ approval: { id } as ApprovalAnswer }));
 const press = (view: RunsView, name: string, rows = rowsOf('a', 'b')) => afterRunsKey(view, { name }, rows);

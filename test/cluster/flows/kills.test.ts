@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { FleetNode } from '../../../docker/fleet.ts';
-import { rankedFor } from '../../../node/flows/model/directory.ts';
+import { rankedFor } from '../../../node/features/flows/model/directory.ts';
 import { connect } from '../../../sdk/client/browser.ts';
 import type { Client } from '../../../sdk/client/client.ts';
 import { findPython } from '../../python.ts';

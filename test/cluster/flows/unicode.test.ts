@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type MockProvider, startMockProvider } from '../../../examples/mock-provider/provider.ts';
 import { connect } from '../../../node/cli/library/connect.ts';
 import type { OutputJson } from '../../../node/http/json/inspection-json.ts';
-import { python, withPackage } from '../../flows/python/python-cluster.ts';
+import { python, withPackage } from '../../features/flows/python/python-cluster.ts';
 import { anyText, cut, cutSizes, lineOf } from '../../unicode.ts';
 import { Testbed } from '../harness/testbed.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { resultIn } from '../../../node/core/model/flows/blob-references.ts';
+import { resultIn } from '../../../node/agents/model/blob-references.ts';
 import { outcomeFromSite } from '../../../node/features/sites/site-answers.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';

@@ -1,7 +1,7 @@
 import type { Mutant } from '../mutant.ts';
 
 const area = 'flows';
-const [journal, hosting] = ['node/flows/journal', 'node/flows/hosting'];
+const [journal, hosting] = ['node/features/flows/journal', 'node/features/flows/hosting'];
 
 /** Defects of the journal and of the executor. The swarm of flows runs them. */
 export const flows: readonly Mutant[] = [

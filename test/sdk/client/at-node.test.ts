@@ -4,9 +4,9 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { connect, RunFailed } from '../../../node/cli/library/connect.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { atNode } from '../../cli/run.ts';
+import { DeployedFlows } from '../../features/flows/http/deployed-flows.ts';
+import { hostFlows } from '../../features/flows/http/flow-node.ts';
 import { makeToken } from '../../http/fake-node.ts';
-import { DeployedFlows } from '../../http/flows/deployed-flows.ts';
-import { hostFlows } from '../../http/flows/flow-node.ts';
 
 const here = atNode();
 afterEach(() => void vi.unstubAllEnvs());

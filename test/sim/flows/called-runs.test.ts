@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Journal } from '../../../node/flows/journal/journal.ts';
+import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import { calmPlan, type Plan } from '../../../sim/faults/plan.ts';
 import { drawFlowsPlan } from '../../../sim/flows/plan.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Journal } from '../../../node/flows/journal/journal.ts';
-import type { RunRecord } from '../../../node/flows/journal/records.ts';
+import { Journal } from '../../../node/features/flows/journal/journal.ts';
+import type { RunRecord } from '../../../node/features/flows/journal/records.ts';
 import { calmPlan, type FlowSettings, type Plan } from '../../../sim/faults/plan.ts';
 import { drawFlowsPlan } from '../../../sim/flows/plan.ts';
 import { Simulation } from '../../../sim/run/simulation.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { CommandResult } from '../../../node/flows/model/requests.ts';
-import type { RunDetail } from '../../../node/flows/model/views.ts';
+import type { CommandResult } from '../../../node/features/flows/model/requests.ts';
+import type { RunDetail } from '../../../node/features/flows/model/views.ts';
 import { ExplainedEnds } from '../../../sim/flows/checkers/explained-ends.ts';
 
 const end = (checker: ExplainedEnds, detail: Partial<RunDetail>) => () =>

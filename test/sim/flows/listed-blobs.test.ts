@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Views } from '../../../node/flows/journal/views.ts';
+import { Views } from '../../../node/features/flows/journal/views.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { ListedBlobs } from '../../../sim/flows/checkers/listed-blobs.ts';
 

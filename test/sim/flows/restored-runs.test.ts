@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Journal } from '../../../node/flows/journal/journal.ts';
+import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { RestoredRuns } from '../../../sim/flows/checkers/restored-runs.ts';
 

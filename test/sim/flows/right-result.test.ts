@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RunDetail } from '../../../node/flows/model/views.ts';
+import type { RunDetail } from '../../../node/features/flows/model/views.ts';
 import { RightResult } from '../../../sim/flows/checkers/right-result.ts';
 import type { Action } from '../../../sim/flows/script.ts';
 import { Scripts } from '../../../sim/flows/scripts.ts';

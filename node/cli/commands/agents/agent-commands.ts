@@ -1,6 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { Option } from 'commander';
+import { deployFlows, flowSettingsOf } from '../../../features/flows/cli/deploy-flows.ts';
+import { flowFolderOf } from '../../../features/flows/cli/flow-folder.ts';
 import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/intents.ts';
 import type { FullAgent } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
@@ -15,9 +17,7 @@ import {
 import { CommandRefused } from '../../output/command-error.ts';
 import { colors, print } from '../../output/output.ts';
 import { noteAgentFile } from '../../packaging/bundle.ts';
-import { flowFolderOf } from '../../packaging/flow-folder.ts';
 import { Deletion, forced, yesOption } from '../deletion.ts';
-import { deployFlows, flowSettingsOf } from '../flows/deploy-flows.ts';
 import { agentsTable, agentText } from '../status.ts';
 import { registerUpgrade } from '../upgrade.ts';
 import { registerExplain } from './explain.ts';

@@ -3,9 +3,9 @@ import { pause } from '../../../../sdk/client/connection.ts';
 import type { Nodes } from '../../../../sdk/client/nodes.ts';
 import type { RunHandle } from '../../../../sdk/client/run-handle.ts';
 import type { Failure, RunEvent, RunInfo } from '../../../../sdk/client/wire.ts';
+import { delayText } from '../../../features/flows/cli/run-text.ts';
 import type { OutputJson } from '../../../http/json/inspection-json.ts';
 import { pathOf } from '../../client/agent-path.ts';
-import { delayText } from '../../output/run-text.ts';
 import type { DevScreen } from './dev-screen.ts';
 
 const pollMs = 200;

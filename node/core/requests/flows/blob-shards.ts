@@ -1,3 +1,4 @@
+import { nodeCodeSource } from '../../../agents/model/node-code.ts';
 import { kindOf } from '../../../agents/model/task-id.ts';
 import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
 import type { Operation } from '../../../kernel/interface/operation.ts';
@@ -7,7 +8,6 @@ import { limits } from '../../../kernel/model/settings.ts';
 import { whyNoRoomForAgent } from '../../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { blobsType, shardOf } from '../../model/flows/blob-shards.ts';
-import { nodeCodeSource } from '../../model/flows/node-code.ts';
 
 /**
  * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the

@@ -1,7 +1,7 @@
+import { blobOfSource, hashIn, largeCodeOf } from '../../../agents/model/blob-references.ts';
 import { codeIn } from '../../../agents/placement/type-room.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
-import { blobOfSource, hashIn, largeCodeOf } from '../../model/flows/blob-references.ts';
 
 /** The blobs that the kept versions of all types refer to. */
 export const codeBlobs = ({ types }: ClusterState): string[] =>

@@ -1,5 +1,5 @@
+import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import { inboxType } from '../../../core/hub/inbox-name.ts';
-import { nodeCodeOf } from '../../../core/model/flows/node-code.ts';
 import type {
   CreateRunner,
   OnReport,

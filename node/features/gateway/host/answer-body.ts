@@ -4,7 +4,8 @@ import { text as readText } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
 import { constants, createDeflateRaw, createInflateRaw, deflateRaw } from 'node:zlib';
-import { type BlobRef, type Blobs, textOf, type Value, valueOf } from '../../../flows/model/value.ts';
+import type { BlobRef, Blobs } from '../../blobs/protocol.ts';
+import { textOf, type Value, valueOf } from '../../flows/model/value.ts';
 import { JsonOutline } from './json-outline.ts';
 import { Refusal } from './replies.ts';
 

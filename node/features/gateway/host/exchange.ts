@@ -1,11 +1,12 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ModelCall } from '../../../flows/model/model-call.ts';
-import type { Usage } from '../../../flows/model/usage.ts';
-import type { Blobs, Value } from '../../../flows/model/value.ts';
 import { interrupted } from '../../../kernel/interface/span.ts';
 import { type Fields, isWhole } from '../../../lib/plain-json.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
+import type { Blobs } from '../../blobs/protocol.ts';
+import type { ModelCall } from '../../flows/model/model-call.ts';
+import type { Usage } from '../../flows/model/usage.ts';
+import type { Value } from '../../flows/model/value.ts';
 import type { ModelOutcome } from '../../observability/host/spans.ts';
 import { Admission, type AdmissionInit, budgetExceeded } from './admission.ts';
 import { type Answer, type AnswerBody, readAnswerBody, readPieces, sendContent, storeAnswer } from './answer-body.ts';

@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { BeginModelCall } from '../../../flows/model/model-call.ts';
-import type { Blobs } from '../../../flows/model/value.ts';
 import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
+import type { Blobs } from '../../blobs/protocol.ts';
+import type { BeginModelCall } from '../../flows/model/model-call.ts';
 import { hasLimits } from '../loans.ts';
 import type { Provider, UsageBatch, UsageRow } from '../schemas.ts';
 import { defaultProvider, gatewayAddressNames, rowsOfBatchMax, usageRowsMax } from '../settings.ts';

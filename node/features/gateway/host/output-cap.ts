@@ -1,5 +1,5 @@
-import { usualOutputMax } from '../../../flows/model/demand.ts';
 import type { Fields } from '../../../lib/plain-json.ts';
+import { usualOutputMax } from '../../flows/model/demand.ts';
 import type { Provider } from '../schemas.ts';
 import type { ModelRequest } from './model-request.ts';
 import { listingOf } from './prices.ts';

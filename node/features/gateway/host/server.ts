@@ -3,12 +3,13 @@ import { createHash, createHmac, randomBytes, randomUUID, timingSafeEqual } from
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { StepHeader } from '../../../flows/model/executor-protocol.ts';
-import type { BeginModelCall, ModelCall } from '../../../flows/model/model-call.ts';
-import type { Usage } from '../../../flows/model/usage.ts';
-import type { Blobs, Value } from '../../../flows/model/value.ts';
 import { type Fields, isObject } from '../../../lib/plain-json.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
+import type { Blobs } from '../../blobs/protocol.ts';
+import type { StepHeader } from '../../flows/model/executor-protocol.ts';
+import type { BeginModelCall, ModelCall } from '../../flows/model/model-call.ts';
+import type { Usage } from '../../flows/model/usage.ts';
+import type { Value } from '../../flows/model/value.ts';
 import type { StartModelSpan } from '../../observability/host/spans.ts';
 import type { Provider } from '../schemas.ts';
 import { StoredSizes } from './admission.ts';

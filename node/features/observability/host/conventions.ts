@@ -1,9 +1,9 @@
 // Every name of a span or an attribute. Those without "conclave." follow the semantic conventions of OpenTelemetry 1.44
 // for HTTP and for messaging, and those of 1.41 for generative AI. All but HTTP are in development and may change.
 import { type Attributes, SpanKind } from '@opentelemetry/api';
-import type { FinishedOperation, FinishedRun } from '../../../flows/model/run-tracer.ts';
-import type { Usage } from '../../../flows/model/usage.ts';
 import type { SpanWork } from '../../../kernel/interface/span.ts';
+import type { FinishedOperation, FinishedRun } from '../../flows/model/run-tracer.ts';
+import type { Usage } from '../../flows/model/usage.ts';
 
 export interface SpanDescription {
   name: string;

@@ -1,9 +1,9 @@
+import { needsBlobs } from '../../../agents/model/blob-references.ts';
+import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import { isPaused } from '../../../agents/registry/pauses.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import { isInbox } from '../../../core/hub/inbox-name.ts';
-import { needsBlobs } from '../../../core/model/flows/blob-references.ts';
 import { isOfBlobs } from '../../../core/model/flows/blob-shards.ts';
-import { nodeCodeOf } from '../../../core/model/flows/node-code.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 
 export const ofGroup = (group: string): string =>

@@ -1,1 +1,1 @@
-"""Calls the functions of flows as a node orders: node/flows/model/executor-protocol.ts."""
+"""Calls the functions of flows as a node orders: node/features/flows/model/executor-protocol.ts."""

@@ -1,5 +1,5 @@
+import { nodeCodeOf } from '../../../../node/agents/model/node-code.ts';
 import { isOfBlobs } from '../../../../node/core/model/flows/blob-shards.ts';
-import { nodeCodeOf } from '../../../../node/core/model/flows/node-code.ts';
 import { moveOfOrigin } from '../../../../node/features/sites/model/move.ts';
 import type { Effect, EffectOf } from '../../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';

@@ -7,7 +7,7 @@ import { provideModels } from '../../../../node/cli/commands/dev/dev-models.ts';
 import { DevScreen } from '../../../../node/cli/commands/dev/dev-screen.ts';
 import { provideTools } from '../../../../node/cli/commands/dev/dev-tools.ts';
 import { FolderWatch } from '../../../../node/cli/commands/dev/folder-watch.ts';
-import { variablesOf } from '../../../../node/cli/packaging/flow-folder.ts';
+import { variablesOf } from '../../../../node/features/flows/cli/flow-folder.ts';
 import { scripted } from '../../../sdk/client/scripted.ts';
 import { Printed } from '../../run.ts';
 

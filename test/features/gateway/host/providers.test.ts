@@ -3,7 +3,7 @@ import { createOpenAI } from '@ai-sdk/openai';
 import { streamText } from 'ai';
 import { describe, expect, test } from 'vitest';
 import { errors } from '../../../../node/kernel/model/errors.ts';
-import { MemoryBlobs } from '../../../flows/blobs/memory-blobs.ts';
+import { MemoryBlobs } from '../../blobs/memory-blobs.ts';
 import {
   before,
   chunk,

@@ -2,17 +2,17 @@ import { generateKeyPair } from '@libp2p/crypto/keys';
 import OpenAI from 'openai';
 import { onTestFinished } from 'vitest';
 import { type MockOptions, startMockProvider } from '../../../../examples/mock-provider/provider.ts';
+import type { CallDemand, ModelCall, Verdict } from '../../../../node/features/flows/model/model-call.ts';
+import type { Usage } from '../../../../node/features/flows/model/usage.ts';
+import type { Value } from '../../../../node/features/flows/model/value.ts';
 import { NodeGateway, type NodeGatewayInit } from '../../../../node/features/gateway/host/node-gateway.ts';
 import type { Provider } from '../../../../node/features/gateway/schemas.ts';
-import type { CallDemand, ModelCall, Verdict } from '../../../../node/flows/model/model-call.ts';
-import type { Usage } from '../../../../node/flows/model/usage.ts';
-import type { Value } from '../../../../node/flows/model/value.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState, type Member } from '../../../../node/kernel/state/cluster-state.ts';
 import type { Command, Draft } from '../../../../node/kernel/state/command.ts';
 import { modules } from '../../../../node/modules.ts';
-import { MemoryBlobs } from '../../../flows/blobs/memory-blobs.ts';
+import { MemoryBlobs } from '../../blobs/memory-blobs.ts';
 
 export function decide(state: ClusterState, draft: Draft): void {
   const applied = apply(state, { ...draft, atMs: 1_000 } as Command, ++state.index);

@@ -11,7 +11,7 @@ import { expect, test } from 'vitest';
 import { ChosenIds, RunSpans } from '../../../../node/features/observability/host/run-spans.ts';
 import { modelSpansOf } from '../../../../node/features/observability/host/spans.ts';
 import { flow } from '../../../../sdk/flow/flow.ts';
-import { SmallCluster } from '../../../flows/small-cluster.ts';
+import { SmallCluster } from '../../flows/small-cluster.ts';
 import { openStage } from '../../gateway/host/stage.ts';
 
 const request = { traceId: 'ab'.repeat(16), spanId: 'cd'.repeat(8) };

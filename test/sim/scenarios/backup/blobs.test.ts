@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { sourceIn } from '../../../../node/core/model/flows/blob-references.ts';
+import { sourceIn } from '../../../../node/agents/model/blob-references.ts';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { putPrefix } from '../../../../node/flows/blobs/protocol.ts';
+import { putPrefix } from '../../../../node/features/blobs/protocol.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';

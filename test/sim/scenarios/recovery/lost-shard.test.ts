@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { putPrefix } from '../../../../node/flows/blobs/protocol.ts';
+import { putPrefix } from '../../../../node/features/blobs/protocol.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { counter } from '../../../../sim/agents/counter.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

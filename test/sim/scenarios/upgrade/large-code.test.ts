@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { sourceIn } from '../../../../node/core/model/flows/blob-references.ts';
+import { sourceIn } from '../../../../node/agents/model/blob-references.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

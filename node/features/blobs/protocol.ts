@@ -1,0 +1,81 @@
+import { commandTaskId } from '../../agents/model/task-id.ts';
+import { shardsMax } from '../../core/model/flows/blob-shards.ts';
+import { limits } from '../../kernel/model/settings.ts';
+
+/** Names a blob. The same bytes may have several references, but each ends with their SHA-256 in hexadecimal. */
+export type BlobRef = string;
+
+export const blobRefPattern = /^[a-z0-9.:-]{0,40}[0-9a-f]{64}$/;
+
+/** Bytes that are kept by their hash beside the log, on as many disks as the state of an agent. */
+export interface Blobs {
+  /** Resolves when the bytes are durable. A blob stays for an hour, and then as long as something refers to it. */
+  put(bytes: Uint8Array): Promise<BlobRef>;
+  get(blob: BlobRef): Promise<Uint8Array>;
+}
+
+/** What a deployment needs as well. */
+export interface BlobStore extends Blobs {
+  /** Keeps a blob for another hour, so that a new reference is in time. Rejects with `blobUnknown` if it is gone. */
+  hold(blob: BlobRef): Promise<void>;
+}
+
+export const blobLimits = {
+  blobBytesMax: limits.blobBytesMax,
+  shardBytesMax: limits.stateBytesMax,
+  blobsOfShardMax: 8_192,
+  /** A blob up to this size does not wait for the parts of larger ones. */
+  smallBytesMax: 16 * 1024,
+  /** A blob stays for this long after its last use by a writer, whether anything refers to it or not. */
+  keptMs: 3_600_000,
+  sweepEveryMs: 600_000,
+} as const;
+
+/** The limits that tests and the simulator lower. */
+export type ShardLimits = Record<'shardBytesMax' | 'blobsOfShardMax' | 'keptMs' | 'sweepEveryMs', number>;
+
+/** The ids of a shard's tasks begin with one of these. Neither clients nor agents can choose such an id. */
+export const putPrefix = commandTaskId('put:');
+export const removePrefix = commandTaskId('remove:');
+
+/** The result of the task that stores a part. `full`: the shard has not taken the part. */
+export type PutResult = 'whole' | 'partial' | 'full';
+
+export type ShardQuery =
+  /** The answer is a `Holding`. The hour of a blob that the shard has begins again. */
+  | { kind: 'hold'; hash: string; size: number }
+  /**
+   * The answer is the record of this part; empty unless the shard has the whole blob. With 0 `parts` it is the record of a
+   * small blob, or only the header of a larger one.
+   */
+  | { kind: 'read'; hash: string; index: number; parts: 0 | 1 };
+
+/** `room`: the shard would take the blob, or the rest of it. */
+export type Holding = 'whole' | 'room' | 'full';
+
+export interface BlobPlace {
+  shard: number;
+  hash: string;
+}
+
+export type WantedBlob = Pick<BlobPlace, 'hash'> & Partial<BlobPlace>;
+
+export const refOf = ({ shard, hash }: BlobPlace): BlobRef => `${shard}:${hash}`;
+
+/** The reverse of `refOf`. A hash alone is a reference too, to whichever shard has it. Undefined for any other text. */
+export function placeOf(blob: BlobRef): WantedBlob | undefined {
+  if (/^[0-9a-f]{64}$/.test(blob)) return { hash: blob };
+  const [, shard, hash] = /^(0|[1-9]\d?):([0-9a-f]{64})$/.exec(blob) ?? [];
+  return hash !== undefined && Number(shard) < shardsMax ? { shard: Number(shard), hash } : undefined;
+}
+
+/** Asks an agent whose state refers to blobs for its references, in ascending order from `after`. */
+export interface ReferencesQuery {
+  kind: 'blobs';
+  after: BlobRef;
+}
+
+export interface ReferencesPage {
+  blobs: BlobRef[];
+  isLast: boolean;
+}

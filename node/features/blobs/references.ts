@@ -1,0 +1,31 @@
+import { fromBytes } from '../../lib/text.ts';
+import { type Ask, resultOf } from './ask.ts';
+import type { BlobRef, ReferencesPage, ReferencesQuery } from './protocol.ts';
+
+const ttlMs = 10_000;
+/** More references than a journal of the largest size has room for. */
+const pagesMax = 100;
+
+/**
+ * The blobs that types and journals refer to. Rejects if the leader or a flow agent is silent. Types come first, since
+ * a run takes the reference to its code from its type.
+ */
+export async function allReferences(ask: Ask): Promise<BlobRef[]> {
+  const consistency = 'linearizable';
+  const found = [await resultOf(ask, { type: 'codeBlobs', consistency })];
+  const types = await resultOf(ask, { type: 'nodeCodeTypes', code: 'flows', consistency });
+  for (const { id } of types.flatMap(({ agents }) => agents)) found.push(await referencesOf(ask, id));
+  return found.flat();
+}
+
+async function referencesOf(ask: Ask, agent: string): Promise<BlobRef[]> {
+  const pages: BlobRef[][] = [];
+  while (pages.length < pagesMax) {
+    const question = JSON.stringify({ kind: 'blobs', after: pages.at(-1)?.at(-1) ?? '' } satisfies ReferencesQuery);
+    const answer = await resultOf(ask, { type: 'query', agent, question, ttlMs });
+    const { blobs, isLast } = JSON.parse(fromBytes(answer)) as ReferencesPage;
+    pages.push(blobs);
+    if (isLast) return pages.flat();
+  }
+  throw new RangeError(`${agent} lists references without end`);
+}

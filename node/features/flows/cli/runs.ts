@@ -1,0 +1,182 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { Client } from '../../../cli/client/client.ts';
+import type { Session } from '../../../cli/client/session.ts';
+import { parseTask } from '../../../cli/commands/agents/task-commands.ts';
+import { whole } from '../../../cli/options/whole-number.ts';
+import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
+import { colors, print, tableOf, terminalWidth } from '../../../cli/output/output.ts';
+import { printable } from '../../../cli/output/printable.ts';
+import { clipped } from '../../../cli/output/terminal-text.ts';
+import type { RunChartAnswer } from '../http/run-chart-json.ts';
+import type { RunAnswer, RunDetailAnswer, RunsAnswer } from '../http/run-json.ts';
+import { type RunStatus, runStatuses } from '../model/views.ts';
+import { followRun } from './follow-run.ts';
+import { runPath } from './run-path.ts';
+import {
+  chartLines,
+  costText,
+  momentText,
+  runHeadline,
+  runNote,
+  runSpanMs,
+  spanText,
+  statusTones,
+  valueText,
+} from './run-text.ts';
+
+interface RunsOptions {
+  status?: string;
+  all?: boolean;
+  limit: number;
+  follow?: boolean;
+  cancel?: boolean;
+  kill?: boolean;
+  retry?: boolean;
+  event?: string;
+}
+
+const examples = `
+In the chart, █ is a step, ━ a call, ┈ a wait, and ~ a shortened stretch.
+
+Examples:
+  conclave runs --status running,waiting
+  conclave runs research q-17
+  conclave runs research q-17 --retry --follow
+  conclave runs research q-17 --event 'paid={"amount":5}'`;
+
+const valueLengthMax = 300;
+
+function statuses(text: string): string {
+  if (text.split(',').every((one) => runStatuses.includes(one as RunStatus))) return text;
+  throw new InvalidArgumentError(`Give one or more of ${runStatuses.join(',')}.`);
+}
+
+/** Ends the command with a failure after it has printed a list that is not whole, so that no script takes it for whole. */
+export function failIfIncomplete(silent: readonly string[]): void {
+  if (silent.length === 0) return;
+  const message = `The list is incomplete: ${silent.join(', ')} did not answer in time. Run the command again.`;
+  throw new CommandRefused(message, { isAnswered: true });
+}
+
+const runRow = (run: RunAnswer): string[] => [
+  run.id,
+  run.flow,
+  colors[statusTones[run.status]](run.status),
+  momentText(run.started_at),
+  spanText(runSpanMs(run, Date.now())),
+  costText(run.usage) || '-',
+  clipped(runNote(run), 40),
+];
+
+async function listRuns(
+  session: Session,
+  client: Client,
+  flow: string | undefined,
+  { status, all, limit }: RunsOptions,
+) {
+  // The runs of a flow that only others call would never be listed otherwise.
+  const root = String(!all && flow === undefined);
+  const query = new URLSearchParams({ limit: String(limit), root, ...(flow && { flow }), ...(status && { status }) });
+  const answer = await client.api<RunsAnswer>('GET', `/runs?${query}&partial=true`);
+  print(session.console, session.globals.json, answer, () => {
+    if (answer.runs.length === 0 && answer.silent_agents.length > 0)
+      return 'The agents that answered have no such runs.';
+    if (answer.runs.length === 0) return `There are no ${(flow ?? status) ? 'such ' : ''}runs.`;
+    const table = tableOf(['run', 'flow', 'status', 'started (UTC)', 'took', 'cost', 'at'], answer.runs.map(runRow));
+    return answer.next === null ? table : `${table}\nThese are the newest; --limit shows more.`;
+  });
+  failIfIncomplete(answer.silent_agents);
+}
+
+function runText(chart: RunChartAnswer, { input, result }: RunDetailAnswer): string {
+  const { started_at: at, started_by: by, parent, agent, error, rows } = chart;
+  const questions = rows.filter(({ approval, state }) => approval !== null && state === 'waiting');
+  return [
+    colors.bold(runHeadline(chart)),
+    `started ${momentText(at)} UTC by ${parent ? `the run ${parent.run}` : printable(by ?? '')}, kept by ${agent}`,
+    `input: ${valueText(input, valueLengthMax)}`,
+    ...(rows.length === 0 ? [] : ['', ...chartLines(chart, terminalWidth()), '']),
+    ...(chart.complete ? [] : ['Some steps are left out: the oldest, or those of called runs.']),
+    ...questions.map(
+      ({ name, approval }) => `${printable(name)} "conclave approve ${approval}" or "conclave reject" answers.`,
+    ),
+    ...(error === null ? [] : [colors.red(printable(`${error.name}: ${error.message}`))]),
+    ...(chart.status === 'succeeded' ? [`result: ${valueText(result, valueLengthMax)}`] : []),
+  ].join('\n');
+}
+
+async function showRun(session: Session, client: Client, path: string): Promise<void> {
+  const { json } = session.globals;
+  // The chart is read first, so that a run which it shows as succeeded has its result.
+  const chart = json ? undefined : await client.api<RunChartAnswer>('GET', `${path}/chart`);
+  const run = await client.api<RunDetailAnswer>('GET', path);
+  print(session.console, json, run, () => runText(chart as RunChartAnswer, run));
+}
+
+/** Carries out `--cancel`, `--retry` or `--event`. Returns the run, and what has happened to it. */
+async function change(client: Client, path: string, { cancel, kill, retry, event }: RunsOptions) {
+  const post = (part: string, body?: object) => client.api<RunAnswer>('POST', path + part, body);
+  if (cancel) {
+    const run = await post('/cancel', { ...(kill && { kill }) });
+    if (run.status === 'cancelling')
+      return { run, done: 'is still cleaning up. --follow waits for that, and --cancel --kill ends it' };
+    return {
+      run,
+      done:
+        run.status === 'failed' ? `has failed in its clean-up: ${printable(run.error?.message ?? '')}` : 'is cancelled',
+    };
+  }
+  if (retry) {
+    const { ended_at: endedAt } = await client.api<RunAnswer>('GET', `${path}?values=false`);
+    const done = endedAt === null ? 'has not ended since its last retry' : 'goes on after its kept steps';
+    return { run: await post('/retry', { ...(endedAt && { ended_at: endedAt }) }), done };
+  }
+  if (event === undefined) return undefined;
+  const [, name = '', value] = /^([^=]*)(?:=(.*))?$/s.exec(event) ?? [];
+  if (name === '') throw new UsageError('The event has no name. Nothing was sent. Write --event name or name=json.');
+  const body = { ...(value !== undefined && { value: parseTask(value, 'value of the event') }) };
+  return { run: await post(`/events/${encodeURIComponent(name)}`, body), done: `has the event ${printable(name)}` };
+}
+
+function runs(session: Session, flow: string | undefined, id: string | undefined, options: RunsOptions) {
+  return session.withClient(async (client, { json }) => {
+    if (options.kill && !options.cancel) throw new UsageError('--kill needs --cancel. Nothing was changed.');
+    if (flow === undefined || id === undefined) {
+      const given = (['follow', 'cancel', 'retry', 'event'] as const).find((name) => options[name] !== undefined);
+      if (given === undefined) return listRuns(session, client, flow, options);
+      throw new UsageError(
+        `--${given} is about one run. Nothing was changed. Write "conclave runs <flow> <id> --${given}".`,
+      );
+    }
+    const changed = await change(client, runPath(flow, id), options);
+    if (options.follow) return followRun(session, client, flow, id, { listsEvents: true, onlyFollows: !changed });
+    if (changed === undefined) return showRun(session, client, runPath(flow, id));
+    print(session.console, json, changed.run, () => `The run ${id} ${changed.done}.`);
+  });
+}
+
+/** Registers `conclave runs`. */
+export function registerRuns(program: Command, session: Session): void {
+  program
+    .command('runs')
+    .argument('[flow]')
+    .argument('[id]')
+    .description('list runs, or show one with its steps on a time chart')
+    .option('--status <a,b>', `only these of ${runStatuses.join(', ')}`, statuses)
+    .option('--all', 'also the runs that other runs called')
+    .option('--limit <n>', 'number of runs, from the newest', whole(1, 1_000), 30)
+    .option('--follow', "print the run's stream from its beginning, and its result; with --json, each event")
+    .addOption(
+      new Option('--cancel', 'cancel the run, and those that it called; their code may clean up').conflicts([
+        'retry',
+        'event',
+      ]),
+    )
+    .option('--kill', 'with --cancel: end them at once, and run none of their code')
+    .addOption(new Option('--retry', 'let a failed or cancelled run go on after its kept steps').conflicts('event'))
+    .option('--event <name[=json]>', 'send the run an event')
+    .addHelpText('after', examples)
+    .action((flow: string | undefined, id: string | undefined, options: RunsOptions) =>
+      runs(session, flow, id, options),
+    );
+}

@@ -1,0 +1,341 @@
+import type { NodeAgent, NodeAgentStep } from '../../../agents/hosting/node-agent.ts';
+import { windDown } from '../../../agents/model/node-code.ts';
+import {
+  agentsIn,
+  commandTaskId,
+  isFlush,
+  kindOf,
+  type MessageName,
+  type TaskKind,
+} from '../../../agents/model/task-id.ts';
+import type { TimerSetting } from '../../../agents/tasks/agent-outputs.ts';
+import { isId } from '../../../kernel/interface/operation-check.ts';
+import { ConclaveError, errors, toErrorBody } from '../../../kernel/model/errors.ts';
+import { fromBytes, toBytes } from '../../../lib/text.ts';
+import { recordsToMigrate } from '../../../migrations/journal.ts';
+import { recoverBudget } from '../journal/budget.ts';
+import { obey } from '../journal/commands.ts';
+import { Journal, type JournalInit } from '../journal/journal.ts';
+import { codeOf, fireDue, reviewBudget } from '../journal/lifecycle.ts';
+import {
+  type Envelope,
+  isEnvelope,
+  linkedAgents,
+  onReply,
+  pingLostCalls,
+  type Reply,
+  receive,
+  takeMessages,
+} from '../journal/links.ts';
+import { peerOf, type Run } from '../journal/run.ts';
+import { Schedules } from '../journal/schedules.ts';
+import { Views } from '../journal/views.ts';
+import type { Manifest } from '../model/manifest.ts';
+import type { ModelCall } from '../model/model-call.ts';
+import { type Answers, approvalIdOf, type Command, type CommandResult, type Query } from '../model/requests.ts';
+import { whyRounded } from '../model/value.ts';
+import { Callees, loadOfFullAgent } from './callees.ts';
+import { Executions, type ExecutionTimes, executionTimes } from './executions.ts';
+import { Flushes } from './flushes.ts';
+import { Followers } from './followers.ts';
+import { ModelCalls } from './model-calls.ts';
+import type { FlowPorts } from './ports.ts';
+import { RunTraces } from './run-traces.ts';
+import { StartFence } from './start-fence.ts';
+
+export interface FlowAgentInit extends Omit<JournalInit, 'nowMs' | 'newTrace'> {
+  /** The version that new runs get. */
+  manifest: Manifest;
+  ports: FlowPorts;
+  times?: ExecutionTimes | undefined;
+}
+
+const cleanPrefix = commandTaskId('clean:');
+const lookEveryMs = 5_000;
+
+/**
+ * A flow agent on its host. Its state is the journal of its runs, and its tasks are commands of users, notes of other
+ * runs, its timer, and its own flushes. None of them waits for users' code, which runs in executors.
+ */
+export class FlowAgent implements NodeAgent {
+  readonly #manifest: Manifest;
+  readonly #ports: FlowPorts;
+  readonly #journal: Journal;
+  readonly #flushes: Flushes;
+  readonly #callees: Callees;
+  readonly #executions: Executions;
+  readonly #modelCalls: ModelCalls;
+  readonly #views: Views;
+  readonly #followers: Followers;
+  readonly #schedules: Schedules;
+  readonly #fence: StartFence;
+  readonly #traces: RunTraces | undefined;
+  /** The time of the agent's timer; undefined if this instance has not set it, or it has fired. */
+  #timerMs: number | undefined;
+  /** The ends of runs that this instance or an earlier one has seen, so that each failure is printed once. */
+  readonly #seenEnds = new WeakSet<object>();
+  #agentsSeen = '';
+  #isCleaning = false;
+  #isStopped = false;
+  #cancelLook: (() => void) | undefined;
+
+  constructor({ manifest, ports, times = executionTimes, ...init }: FlowAgentInit) {
+    const { tracer } = ports;
+    const newTrace = tracer && ((run: string) => tracer.newTrace({ agent: init.agent, run }));
+    const journal = new Journal({ ...init, nowMs: ports.nowMs, newTrace });
+    const flushes = new Flushes(init.agent, ports);
+    const callees = new Callees(journal, ports);
+    const settle = (isUrgent: boolean): void => this.#settle(isUrgent);
+    this.#manifest = manifest;
+    this.#ports = ports;
+    this.#journal = journal;
+    this.#flushes = flushes;
+    this.#callees = callees;
+    this.#fence = new StartFence(init, ports);
+    this.#traces = tracer && new RunTraces(init.type, tracer, flushes);
+    this.#executions = new Executions({ journal, flushes, callees, ports, times, settle });
+    this.#modelCalls = new ModelCalls({
+      journal,
+      flushes,
+      executions: this.#executions,
+      ports,
+      settle: () => settle(true),
+    });
+    this.#views = new Views(journal, (run) => this.#executions.activityOf(run));
+    this.#followers = new Followers(journal, this.#views, flushes, ports);
+    const agents = () => ports.types().find(({ type }) => type === init.type)?.agents ?? [];
+    const isOldest = () => agents()[0]?.id === init.agent;
+    const isClosed = () => agents().some(({ id, isClosed }) => id === init.agent && isClosed);
+    this.#schedules = new Schedules(journal, manifest, { isOldest, isClosed, print: ports.print });
+  }
+
+  restore(bytes: Uint8Array): void {
+    this.#journal.restore(bytes);
+  }
+
+  start(isPaused = false): void {
+    this.#journal.endRestore();
+    if (isPaused) return;
+    this.#journal.asked.length = 0;
+    for (const { end } of this.#journal.runs.values()) if (end !== undefined) this.#seenEnds.add(end);
+    for (const run of this.#journal.runs.values()) this.#traces?.skip(run);
+    for (const run of this.#journal.runs.values()) {
+      recoverBudget(this.#journal, run);
+      for (const record of recordsToMigrate(run)) this.#journal.write(run, record);
+      reviewBudget(this.#journal, run);
+    }
+    this.#review();
+    // The first step sets the timer and sends the notes that wait.
+    this.#flushes.request();
+  }
+
+  run(task: string, payload: Uint8Array): NodeAgentStep {
+    const journal = this.#journal;
+    if (task.startsWith(cleanPrefix)) return { result: null, change: journal.log.clean() };
+    const kind = kindOf(task);
+    const outcome = isFlush(kind) ? null : this.#handle(task, kind, fromBytes(payload));
+    if (outcome instanceof ConclaveError) return { result: null, change: undefined, refusal: outcome.message };
+    this.#schedules.fire();
+    this.#review();
+    const send = takeMessages(journal);
+    journal.changed.clear();
+    const result = isFlush(kind) ? this.#flushes.onStep(task) : outcome;
+    const change = journal.log.take();
+    return { result, change, send, timers: this.#nextTimer() };
+  }
+
+  stepped(): void {
+    const journal = this.#journal;
+    this.#followers.answerReady();
+    if (journal.log.isWritten) journal.forgetOld();
+    if (journal.log.needsCleaning) this.#clean();
+    if (this.#hasLinkedRuns) this.#cancelLook ??= this.#ports.later(lookEveryMs, () => this.#lookForLostCalls());
+  }
+
+  query(question: string, answer: (bytes: Uint8Array) => void): void {
+    if (question === windDown.question) return this.#modelCalls.windDown(() => answer(toBytes('null')));
+    const query = JSON.parse(question) as Query;
+    if (query.kind === 'summary' && query.newest !== undefined) this.#fence.raise(query.newest);
+    this.#followers.ask(query, answer);
+  }
+
+  /** For metrics, which may show what is not durable yet. */
+  counts(): Answers['counts'] & { type: string } {
+    return { ...(this.#views.answer({ kind: 'counts' }) as Answers['counts']), type: this.#journal.type };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelLook?.();
+    this.#flushes.stop();
+    this.#followers.stop();
+    this.#executions.stop('The agent is moved, upgraded or deleted. The step is tried again where the agent goes on.');
+    this.#modelCalls.stop();
+  }
+
+  // ---- tasks ----
+
+  /** Tasks are told apart by their ids, which no client can choose. */
+  #handle(task: string, kind: TaskKind, text: string): unknown {
+    const journal = this.#journal;
+    if (kind.type === 'command') return this.#obey(JSON.parse(text) as Command);
+    if (kind.type === 'timer') {
+      this.#timerMs = undefined;
+      fireDue(journal);
+      return null;
+    }
+    // The link has sent the notes of a dead-lettered message again.
+    if (kind.type === 'lateAnswer') return null;
+    if (kind.type === 'reply') return this.#onReply(JSON.parse(text) as Reply);
+    if (kind.type === 'message') {
+      const message: unknown = JSON.parse(text);
+      if (isEnvelope(message)) return this.#receive(kind, message);
+    }
+    const reason = whyRounded(this.#manifest.code.runtime, text);
+    if (reason !== undefined) return errors.bodyMalformed({ reason });
+    const flow = this.#manifest.flows[0]?.name ?? '';
+    const run = isId(task) ? task : codeOf(task);
+    const started = obey(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
+    return started instanceof ConclaveError ? started : { flow, run };
+  }
+
+  #obey(command: Command): CommandResult {
+    if (command.kind === 'start' && command.newest !== undefined && !this.#journal.runs.has(command.run)) {
+      const fenced = this.#fence.check(command.newest);
+      if (fenced !== undefined) return { ok: false, error: toErrorBody(fenced.error), newest: fenced.newest };
+    }
+    const obeyed = obey(this.#journal, this.#manifest, command);
+    if (obeyed instanceof ConclaveError) return { ok: false, error: toErrorBody(obeyed) };
+    this.#review();
+    return { ok: true, run: this.#views.summary(obeyed.run), isNew: obeyed.isNew };
+  }
+
+  /**
+   * Notes name the code of a run, so an ordinary agent that passes a client's JSON on must not send any. A flow agent that
+   * this node does not know yet sends them again.
+   */
+  #receive(name: MessageName, envelope: Envelope): object {
+    const [sender = ''] = agentsIn(name.sender).agents;
+    if (!this.#ports.types().some(({ agents }) => agents.some(({ id }) => id === sender)))
+      return errors.bodyMalformed({ reason: 'only an agent with flows can send "conclave.notes"' });
+    const journal = this.#journal;
+    const receipt = receive(journal, sender, envelope);
+    // Runs that wait are no load, and refused calls end at once, so a full agent would look like the idlest one.
+    const isFull = journal.unfinishedBytes > journal.limits.unfinishedBytesMax;
+    return { receipt, busy: this.#executions.busy + (isFull ? loadOfFullAgent : 0) };
+  }
+
+  #onReply(reply: Reply): null {
+    const link = onReply(this.#journal, reply);
+    if (link !== undefined && reply.ok) this.#callees.onReport(peerOf(link)?.agent ?? '', reply.result.busy);
+    return null;
+  }
+
+  /** The agent has one timer, for the earliest of its times. One that fires for nothing does no harm. */
+  #nextTimer(): TimerSetting[] {
+    const atMs = Math.ceil(Math.min(this.#journal.nextDueMs(), this.#schedules.nextMs));
+    if (atMs >= (this.#timerMs ?? Number.POSITIVE_INFINITY)) return [];
+    this.#timerMs = atMs;
+    return [{ name: 'due', atMs, task: null }];
+  }
+
+  #clean(): void {
+    if (this.#isCleaning) return;
+    this.#isCleaning = true;
+    const task = `${cleanPrefix}${this.#ports.unique()}`;
+    this.#ports.ask(
+      { type: 'task', agent: this.#journal.agent, task, payload: toBytes('null'), ttlMs: 30_000 },
+      ({ ok }) => {
+        this.#isCleaning = false;
+        if (ok && !this.#isStopped && this.#journal.log.needsCleaning) this.#clean();
+      },
+    );
+  }
+
+  // ---- changes ----
+
+  /** Lets executors and followers know of the runs that have changed. That may change further runs. */
+  #review(): void {
+    const { changed } = this.#journal;
+    do {
+      for (const run of changed) {
+        changed.delete(run);
+        this.#modelCalls.review(run);
+        this.#executions.review(run);
+        this.#followers.onChanged(run.id);
+        this.#traces?.review(run);
+        this.#printFailure(run);
+      }
+      this.#executions.beginQueued();
+    } while (changed.size > 0);
+    for (const code of this.#journal.asked.splice(0)) this.#tellApproval(code);
+  }
+
+  #tellApproval(code: string): void {
+    const { asked } = this.#ports;
+    const { run, operation } = this.#journal.approvals.get(code) ?? {};
+    if (asked === undefined || run === undefined || operation?.closed?.isInterrupted) return;
+    const approval = approvalIdOf(run.agent, code);
+    this.#flushes.whenDurable(() => asked({ approval, flow: run.start.flow, run: run.id }));
+  }
+
+  #printFailure(run: Run): void {
+    const { end } = run;
+    if (end === undefined || this.#seenEnds.has(end)) return;
+    this.#seenEnds.add(end);
+    const { print } = this.#ports;
+    if (end.status === 'failed') print(`The run ${run.id} of ${run.start.flow} has failed: ${end.error?.message}`);
+  }
+
+  #settle(isUrgent: boolean): void {
+    this.#review();
+    if (this.#journal.log.isWritten) return;
+    if (isUrgent) this.#flushes.request();
+    else this.#flushes.requestSoon();
+  }
+
+  get #hasLinkedRuns(): boolean {
+    const { called, callsAt, reserving } = this.#journal;
+    return called.size + callsAt.size + reserving.size > 0;
+  }
+
+  #lookForLostCalls(): void {
+    const entries = this.#ports.types().flatMap((type) => type.agents);
+    const agents = new Set(entries.map(({ id, created }) => `${id} ${created}`));
+    // An agent that was created and deleted since the last look has left the list as it was.
+    const ids = new Set(entries.map(({ id }) => id));
+    const missing = new Set(linkedAgents(this.#journal).filter((id) => !ids.has(id)));
+    const seen = [...agents, ...missing].join();
+    const exists = (agent: string, created?: number): boolean =>
+      created ? agents.has(`${agent} ${created}`) : ids.has(agent);
+    if (seen !== this.#agentsSeen) pingLostCalls(this.#journal, exists);
+    this.#agentsSeen = seen;
+    this.#cancelLook = this.#hasLinkedRuns ? this.#ports.later(lookEveryMs, () => this.#lookForLostCalls()) : undefined;
+    this.#settle(true);
+  }
+
+  // ---- calls of models ----
+
+  /**
+   * Calls `done` when `beginModelCall` can judge a request with this header. An executor begins a new step at once, so the
+   * step's request may overtake the report of the step, above all while an earlier report waits for its blob.
+   */
+  whenStepKnown(header: string, done: () => void): void {
+    const [number, key = ''] = header.split('/');
+    const execution = this.#executions.get(Number(number));
+    if (execution === undefined) done();
+    else execution.whenOpened(key, done);
+  }
+
+  /** See `BeginModelCall`. */
+  beginModelCall(header: string, request: string): ModelCall | 'over' {
+    const [number, key = '', tries] = header.split('/');
+    const execution = this.#executions.get(Number(number));
+    const working = execution?.tries.get(key);
+    // The code of a failed try may go on. Its requests would count as further ones of the present try, and be paid again.
+    const isPresent = working !== undefined && Number(tries) === working.step.tries;
+    return execution && isPresent && !execution.run.isInterrupted
+      ? this.#modelCalls.begin(execution.run, working, request)
+      : 'over';
+  }
+}

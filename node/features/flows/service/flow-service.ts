@@ -1,0 +1,329 @@
+import { commandTaskId } from '../../../agents/model/task-id.ts';
+import type { RunNote } from '../../../core/model/flows/run-note.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../../kernel/interface/operation.ts';
+import { isId } from '../../../kernel/interface/operation-check.ts';
+import { ConclaveError, type ErrorBody, errors, statusOf } from '../../../kernel/model/errors.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../../lib/text.ts';
+import type { Blobs } from '../../blobs/protocol.ts';
+import {
+  Directory,
+  type FlowAgentEntry,
+  type FlowType,
+  type FoundFlow,
+  findFlow,
+  mayBeOlder,
+  newestOf,
+  rankedFor,
+} from '../model/directory.ts';
+import { flowLimits } from '../model/limits.ts';
+import {
+  type Answers,
+  type ApprovalFilter,
+  type Command,
+  type CommandResult,
+  cancelledBy,
+  type Query,
+  type RunFilter,
+  readApprovalId,
+} from '../model/requests.ts';
+import { textOf, type Value, valueOf, whyRounded } from '../model/value.ts';
+import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from '../model/views.ts';
+import { merged } from './merged.ts';
+import { answerNote, cancelNote, retryNote } from './run-notes.ts';
+
+export interface FlowServiceInit {
+  ask(operation: Operation): Promise<Outcome>;
+  blobs: Blobs;
+  /** Returns an alphanumeric id that is unique in the cluster. */
+  unique(): string;
+  pause(ms: number): Promise<void>;
+  /** The only type that the user may see. */
+  onlyType?: string | undefined;
+}
+
+export interface Changed {
+  run: RunSummary;
+  /** False if the request had taken effect before. */
+  isNew: boolean;
+}
+
+/** `silent`: the agents that did not answer in time, so that their items are missing. */
+export interface Listed<T> {
+  items: T[];
+  silent: string[];
+}
+
+/** `hasMore`: further items may follow the last one. */
+export type Page<T> = Listed<T> & { hasMore: boolean };
+
+type Start = Extract<Command, { kind: 'start' }>;
+type StartOptions = Pick<Start, 'by' | 'labels' | 'traceparent'> & { id?: string };
+export type TypeFilter = (type: FlowType) => boolean;
+
+const ttlMs = 30_000;
+/** A list does not wait long for an agent that is being recovered. */
+/** Longer than a step may ignore its signal after a cancellation, and shorter than clients wait for an answer. */
+const cleanupWaitMs = 8_000;
+const listTtlMs = 3_000;
+/** Queries that wait for news leave the rest of a node's room to other requests, such as the one that ends their run. */
+const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
+
+const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(code, statusOf(code), message, details);
+
+function changedBy(result: CommandResult): Changed {
+  if (!result.ok) throw errorOf(result.error);
+  return { run: result.run, isNew: result.isNew };
+}
+
+/**
+ * What an entry node does for the users of flows: it finds the agent of a run, and asks it. The HTTP API, A2A and MCP
+ * all use this. Every method rejects with a `ConclaveError`. Users' values are JSON text.
+ */
+export class FlowService {
+  readonly #init: FlowServiceInit;
+  readonly #directory: Directory;
+  readonly #longPolls: { count: number };
+
+  constructor(init: FlowServiceInit, directory = new Directory(), longPolls = { count: 0 }) {
+    this.#init = init;
+    this.#directory = directory;
+    this.#longPolls = longPolls;
+  }
+
+  /** The service for one request, which has a trace and a user of its own. It shares the manifests that were read. */
+  forRequest(ask: FlowServiceInit['ask'], onlyType: string | undefined): FlowService {
+    return new FlowService({ ...this.#init, ask, onlyType }, this.#directory, this.#longPolls);
+  }
+
+  /** The deployed types, as this node knows them or, with `consistency`, as the leader does. */
+  async types(consistency?: 'leader'): Promise<FlowType[]> {
+    const types = await this.#ask({ type: 'nodeCodeTypes', code: 'flows', ...(consistency && { consistency }) });
+    const { onlyType } = this.#init;
+    return this.#directory.read(types).filter(({ type }) => type === (onlyType ?? type));
+  }
+
+  async find(name: string): Promise<FoundFlow> {
+    const here = findFlow(await this.types(), name);
+    // This node may not have heard of a deployment yet.
+    const found = here instanceof ConclaveError ? findFlow(await this.types('leader'), name) : here;
+    if (found instanceof ConclaveError) throw found;
+    return found;
+  }
+
+  /** Starts a run, unless the type has one with this id. */
+  async start(name: string, input: string, { id, ...options }: StartOptions): Promise<Changed> {
+    const found = await this.find(name);
+    const run = id ?? this.#init.unique();
+    const start = {
+      kind: 'start',
+      run,
+      flow: found.flow.name,
+      input: await this.#valueOf(input, found),
+      ...options,
+    } as const;
+    if (id === undefined) return changedBy(await this.#send(rankedFor(run, found.agents)[0]?.id ?? '', start));
+    const result = await this.#startOnce(found.agents, { ...start, newest: newestOf(found.agents) });
+    if (result.ok || result.newest === undefined) return changedBy(result);
+    // This node lags. The leader's list has the agent that was missing, unless that was deleted again.
+    const agents = (await this.types('leader')).find(({ type }) => type === found.type)?.agents;
+    if (agents === undefined) throw errors.flowUnknown({ flow: name });
+    return changedBy(await this.#startOnce(agents, { ...start, newest: Math.max(result.newest, newestOf(agents)) }));
+  }
+
+  /** An id that a user chose may have gone to an older agent, before the preferred one existed. */
+  async #startOnce(agents: readonly FlowAgentEntry[], start: Start): Promise<CommandResult> {
+    const [first, ...others] = rankedFor(start.run, agents);
+    const older = first === undefined ? [] : others.filter((other) => mayBeOlder(other, first));
+    const known = await this.#firstWith(start.run, older, newestOf(agents));
+    return this.#send(known?.agent ?? first?.id ?? '', start);
+  }
+
+  /** Finds the agent that has a run. Only a run that none of the known agents has needs the leader. */
+  async locate(name: string, run: string): Promise<RunSummary & RunAddress> {
+    const { type, agents, copies = [] } = await this.find(name);
+    const ranked = rankedFor(run, agents);
+    const found =
+      isId(run) &&
+      ((await this.#firstWith(run, ranked.slice(0, 1))) ??
+        (await this.#firstWith(run, ranked.slice(1))) ??
+        (await this.#firstWith(run, await this.#agentsBeyond(type, agents))) ??
+        (await this.#firstWith(run, copies)));
+    if (!found) throw errors.runUnknown({ flow: name, run });
+    return { ...found, run };
+  }
+
+  /** The agents of a type that the leader knows, and that this node has not heard of yet. */
+  async #agentsBeyond(type: string, known: readonly FlowAgentEntry[]): Promise<FlowAgentEntry[]> {
+    const agents = (await this.types('leader')).find((one) => one.type === type)?.agents ?? [];
+    const ids = new Set(known.map(({ id }) => id));
+    return agents.filter(({ id }) => !ids.has(id));
+  }
+
+  /** With `waitMs`, the answer waits that long for the end of the run. */
+  async detail({ agent, run }: RunAddress, waitMs = 0): Promise<RunDetail> {
+    const ask = async (waitMs: number): Promise<RunDetail> =>
+      (await this.query(agent, { kind: 'run', run, waitMs })) ?? this.#gone(agent, run);
+    return this.#longPoll(ask, waitMs, ({ endedMs }) => endedMs !== undefined);
+  }
+
+  /** The events behind a position. The answer waits up to `waitMs` for one. */
+  async events({ agent, run }: RunAddress, after: number, waitMs: number): Promise<EventPage> {
+    const ask = async (waitMs: number): Promise<EventPage> =>
+      (await this.query(agent, { kind: 'events', run, after, waitMs })) ?? this.#gone(agent, run);
+    return this.#longPoll(ask, waitMs, ({ isOver, events }) => isOver || events.length > 0);
+  }
+
+  /** A reader who finds no room waits here and not at the agent, and gets news late. A refusal would make clients give up. */
+  async #longPoll<T>(ask: (waitMs: number) => Promise<T>, waitMs: number, isNews: (answer: T) => boolean): Promise<T> {
+    if (waitMs === 0) return ask(0);
+    if (this.#longPolls.count < longPollsMax) {
+      this.#longPolls.count += 1;
+      return ask(waitMs).finally(() => (this.#longPolls.count -= 1));
+    }
+    const answer = await ask(0);
+    if (isNews(answer)) return answer;
+    await this.#init.pause(Math.min(waitMs, flowLimits.queryWaitMsMax));
+    return ask(0);
+  }
+
+  /** The runs of all types that pass, from the newest. */
+  async runs(filter: RunFilter, limit: number, passes?: TypeFilter): Promise<Page<RunSummary>> {
+    const { items, silent } = await this.askAll({ kind: 'runs', filter, limit: limit + 1 }, passes);
+    return { ...merged(items, (a, b) => b.startedMs - a.startedMs || (a.id < b.id ? 1 : -1), limit), silent };
+  }
+
+  /** The open approvals, from the oldest. */
+  async approvals(limit: number, passes?: TypeFilter, filter: ApprovalFilter = {}): Promise<Page<ApprovalView>> {
+    const { items, silent } = await this.askAll({ kind: 'approvals', limit: limit + 1, filter }, passes);
+    return { ...merged(items, (a, b) => a.askedMs - b.askedMs, limit), silent };
+  }
+
+  /** The type whose run asks for an approval. */
+  async typeOfApproval(approval: string): Promise<FlowType> {
+    const { agent } = readApprovalId(approval);
+    const hasAgent = ({ agents }: FlowType): boolean => agents.some(({ id }) => id === agent);
+    const type = (await this.types()).find(hasAgent) ?? (await this.types('leader')).find(hasAgent);
+    if (type === undefined) throw errors.approvalUnknown({ approval });
+    return type;
+  }
+
+  async answer(
+    approval: string,
+    answer: { approved: boolean; by: string; comment?: string; request?: string },
+  ): Promise<Changed> {
+    await this.typeOfApproval(approval);
+    const { agent } = readApprovalId(approval);
+    const note = (run: RunSummary): Promise<void> => this.#note(answerNote(run, approval, answer.approved, answer.by));
+    const changed = await this.#command(agent, { kind: 'answer', approval, ...answer }).catch(
+      async (error: unknown) => {
+        // The earlier request may have ended with `auditMissing`, which asks for this one.
+        const run = error instanceof ConclaveError ? error.details['alikeIn'] : undefined;
+        if (typeof run === 'string') await note(await this.detail({ agent, run }));
+        throw error;
+      },
+    );
+    await note(changed.run);
+    return changed;
+  }
+
+  /** Sends an event to a run. Of several with the same `id`, the first counts. */
+  async signal({ agent, run }: RunAddress, name: string, value: string, id = this.#init.unique()): Promise<Changed> {
+    const type = (await this.types()).find(({ agents }) => agents.some((each) => each.id === agent));
+    return this.#command(agent, { kind: 'signal', run, name, id, value: await this.#valueOf(value, type) });
+  }
+
+  /** Waits some seconds for the run's clean-up, so that most answers show the end. `kills`: the run gets no clean-up. */
+  async cancel({ agent, run }: RunAddress, by: string, kills = false): Promise<Changed> {
+    const changed = await this.#command(agent, { kind: 'cancel', run, by, kills });
+    // Another user, or the run that called this one, may have been first.
+    const isOwn = [changed.run.cancelReason, changed.run.error?.message].includes(cancelledBy(by, kills));
+    if (changed.isNew || isOwn) await this.#note(cancelNote(changed.run, by, kills));
+    if (changed.run.endedMs !== undefined) return changed;
+    // The cancellation has taken effect, whether or not the agent answers again.
+    return { ...changed, run: await this.detail({ agent, run }, cleanupWaitMs).catch(() => changed.run) };
+  }
+
+  /** Lets a run that failed or was cancelled go on behind its kept steps. */
+  async retry({ agent, run, endedMs = 0 }: RunSummary & RunAddress, by = 'an operator'): Promise<Changed> {
+    const changed = await this.#command(agent, { kind: 'retry', run, endedMs });
+    await this.#note(retryNote(changed.run, by));
+    return changed;
+  }
+
+  /** The JSON text of a value. */
+  async text(value: Value): Promise<string> {
+    return (await textOf(value, this.#init.blobs)) || 'null';
+  }
+
+  async query<Q extends Query>(agent: string, query: Q, withinMs = ttlMs): Promise<Answers[Q['kind']]> {
+    const waitMs = Math.min(('waitMs' in query && query.waitMs) || 0, flowLimits.queryWaitMsMax);
+    const answer = await this.#ask({ type: 'query', agent, question: JSON.stringify(query), ttlMs: withinMs + waitMs });
+    return JSON.parse(fromBytes(answer)) as Answers[Q['kind']];
+  }
+
+  /** Asks every agent of the types that pass. */
+  async askAll<Q extends Query>(query: Q, passes: TypeFilter = () => true): Promise<Listed<Answers[Q['kind']]>> {
+    const types = (await this.types()).filter(passes);
+    const copies = query.kind === 'approvals' ? [] : types.flatMap((type) => type.copies ?? []);
+    const agents = [...types.flatMap((type) => type.agents), ...copies].map(({ id }) => id);
+    const answers = await Promise.allSettled(agents.map((agent) => this.query(agent, query, listTtlMs)));
+    return {
+      items: answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])),
+      silent: agents.filter((_, at) => answers[at]?.status === 'rejected'),
+    };
+  }
+
+  /** Resolves as soon as one of the agents has the run, so that an agent which is down delays only its own runs. */
+  #firstWith(run: string, agents: readonly { id: string }[], newest?: number): Promise<RunSummary | undefined> {
+    return new Promise((resolve, reject) => {
+      const asked = agents.map(async ({ id }) => {
+        const summary = await this.query(id, { kind: 'summary', run, ...(newest !== undefined && { newest }) });
+        if (summary !== null) resolve(summary);
+      });
+      void Promise.allSettled(asked).then((answers) => {
+        const failed = answers.find((answer) => answer.status === 'rejected' && answer.reason.code !== 'agentUnknown');
+        return failed?.status === 'rejected' ? reject(failed.reason) : resolve(undefined);
+      });
+    });
+  }
+
+  #gone(agent: string, run: string): never {
+    throw errors.runUnknown({ flow: agent, run });
+  }
+
+  #valueOf(text: string, receiver: FlowType | undefined): Promise<Value> {
+    const { valueBytesMax } = flowLimits;
+    if (text.length * 3 > valueBytesMax && toBytes(text).byteLength > valueBytesMax) {
+      throw errors.bodyMalformed({ reason: `a value has at most ${valueBytesMax} bytes of JSON` });
+    }
+    const reason = receiver && whyRounded(receiver.manifest.code.runtime, text);
+    if (reason !== undefined) throw errors.bodyMalformed({ reason });
+    return valueOf(text, this.#init.blobs);
+  }
+
+  async #command(agent: string, command: Command): Promise<Changed> {
+    return changedBy(await this.#send(agent, command));
+  }
+
+  async #send(agent: string, command: Command): Promise<CommandResult> {
+    const task = commandTaskId(this.#init.unique());
+    const { value } = await this.#ask({ type: 'task', agent, task, payload: toBytes(JSON.stringify(command)), ttlMs });
+    return JSON.parse(fromBytes(value)) as CommandResult;
+  }
+
+  /**
+   * Writes a change into the audit trail before the user gets an answer. A repeated request sends its note again, since
+   * the first entry node may have died in between.
+   */
+  async #note(note: RunNote): Promise<void> {
+    const { ok } = await this.#init.ask({ type: 'noteRun', note });
+    if (!ok) throw errors.auditMissing({ run: note.details.run });
+  }
+
+  async #ask<T extends OperationType>(operation: OperationOf<T> & { type: T }): Promise<Results[T]> {
+    const outcome = (await this.#init.ask(operation)) as Outcome<T>;
+    if (!outcome.ok) throw errorOf(outcome.error);
+    return outcome.result;
+  }
+}

@@ -1,0 +1,81 @@
+import { randomUUID } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { blobsType } from '../../../node/core/model/flows/blob-shards.ts';
+import { blobLimits } from '../../../node/features/blobs/protocol.ts';
+import { Shard } from '../../../node/features/blobs/shard.ts';
+import type { ShardRoom } from '../../../node/features/blobs/shard-state.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { errors, refusal } from '../../../node/kernel/model/errors.ts';
+import { joined, noBytes } from '../../../node/lib/bytes.ts';
+import { toBytes } from '../../../node/lib/text.ts';
+
+/** Shards without a cluster. Their states are the bytes that their changes make, and time moves by hand. */
+export class ShardStage {
+  readonly states = new Map<string, Uint8Array>();
+  readonly shards = new Map<string, Shard>();
+  readonly asked: Operation[] = [];
+  /** Returns the outcome of an operation that is not to reach its shard. */
+  intercept: (operation: Operation) => Promise<Outcome | undefined> | Outcome | undefined = () => undefined;
+  references = async (): Promise<string[]> => [];
+  room: ShardRoom = blobLimits;
+  #nowMs = 0;
+  readonly #timers = new Set<() => void>();
+
+  readonly ask = async (operation: Operation): Promise<Outcome> => {
+    this.asked.push(operation);
+    return (await this.intercept(operation)) ?? (this.#perform(operation) as Outcome);
+  };
+
+  #perform(operation: Operation) {
+    if (operation.type === 'query') {
+      let outcome: unknown = refusal(errors.agentUnknown(operation));
+      this.shards.get(operation.agent)?.query(operation.question, (result) => (outcome = { ok: true, result }));
+      return outcome;
+    }
+    if (operation.type !== 'task') {
+      return { ok: true, result: [{ type: blobsType, agents: [...this.shards.keys()].map((id) => ({ id })) }] };
+    }
+    const { agent, task, payload } = operation;
+    const { result, change } = (this.shards.get(agent) ?? this.restart(agent)).run(task, payload);
+    if (change !== undefined) {
+      const state = this.states.get(agent) ?? noBytes;
+      if (change.previousLength !== state.byteLength) throw new RangeError('a change of another state');
+      const [before, after] = [state.subarray(0, change.offset), state.subarray(change.offset + change.removed)];
+      this.states.set(agent, joined([before, change.inserted, after]));
+    }
+    return { ok: true, result: { value: toBytes(JSON.stringify(result)) } };
+  }
+
+  /** Starts a shard from its state, in pieces that end within headers and within parts. */
+  restart(agent: string): Shard {
+    this.shards.get(agent)?.stop();
+    const ports = {
+      monotonicMs: () => this.#nowMs,
+      later: (_: number, run: () => void) => {
+        this.#timers.add(run);
+        return () => void this.#timers.delete(run);
+      },
+      unique: randomUUID,
+      ask: this.ask,
+      references: () => this.references(),
+    };
+    const shard = new Shard(agent, ports, this.room);
+    const state = this.states.get(agent) ?? noBytes;
+    for (let at = 0, size = 7; at < state.byteLength; at += size, size = (size * 31) % 9_973) {
+      shard.restore(state.subarray(at, at + size));
+    }
+    shard.start();
+    this.shards.set(agent, shard);
+    return shard;
+  }
+
+  async sweep(times = 1): Promise<void> {
+    for (let done = 0; done < times; done++) {
+      this.#nowMs += blobLimits.sweepEveryMs;
+      const due = [...this.#timers];
+      this.#timers.clear();
+      for (const run of due) run();
+      while (this.#timers.size < due.length) await nextTurn();
+    }
+  }
+}

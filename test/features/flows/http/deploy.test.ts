@@ -1,0 +1,123 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import { errors } from '../../../../node/kernel/model/errors.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
+import { Served } from '../../../http/served.ts';
+import { DeployedFlows } from './deployed-flows.ts';
+
+const served = new Served('/api/v1/flows');
+let cluster: DeployedFlows;
+beforeEach(() => void (cluster = new DeployedFlows(served.node)));
+
+async function put(code: string, more: object = {}, { runtime = 'node', query = '' } = {}) {
+  const blob = await served.node.blobs.put(toBytes(code));
+  const body = { code: { blob, runtime }, flows: [{ name: 'main' }], ...more };
+  return (await served.send('PUT', `/research${query}`, body)).json();
+}
+
+const agents = ['research-1', 'research-2', 'research-3'];
+
+describe('deploying flows', () => {
+  it('a new type gets a group of three, and the same request changes nothing', async () => {
+    expect(await put('a')).toEqual({ type: 'research', version: 1, changed: true, agents });
+    expect(await put('a')).toEqual({ type: 'research', version: 1, changed: false, agents });
+    expect(served.node.asked.filter(({ type }) => type === 'setGroup')).toHaveLength(1);
+  });
+
+  it.each([
+    { earlier: 'kept', answer: { version: 1, changed: false } },
+    { earlier: 'lost', answer: { version: 2, changed: true } },
+  ])(
+    'another reference to the same bytes is a new version only if the earlier blob is lost: $earlier',
+    async (example) => {
+      await put('a');
+      const [, hash] = /"blob":"[^"]*(\w{64})"/.exec(cluster.source ?? '') ?? [];
+      cluster.source = cluster.source?.replace(`0:${hash}`, `elsewhere:${hash}`);
+      expect(cluster.source).toContain('elsewhere:');
+      if (example.earlier === 'kept') served.node.blobs.stored.set(`elsewhere:${hash}`, toBytes('a'));
+      expect(await put('a')).toMatchObject(example.answer);
+    },
+  );
+
+  it('new code is an upgrade, and keeps the size and the placement', async () => {
+    await put('a', { replicas: 5, capabilities: ['gpu'], holders: 1 });
+    expect(await put('b')).toMatchObject({ version: 2, changed: true });
+    expect(cluster.group).toMatchObject({ replicas: 5, capabilities: ['gpu'], holders: 1 });
+  });
+
+  it('an upgrade that was rolled back is an error with the reason', async () => {
+    await put('a');
+    cluster.rolloutEnd = { since: 9, from: 1, to: 2, outcome: 'rolledBack', reason: 'it did not start', stays: [] };
+    expect((await put('b')).error).toMatchObject({
+      code: 'flowsNotReady',
+      message: expect.stringContaining('it did not start'),
+    });
+  });
+
+  it('a leader that is lost after the group was created does not make the deployment a refusal', async () => {
+    const { answers } = served.node;
+    const { agentType } = answers;
+    answers.agentType = (asked) => (cluster.group ? errors.leaderUnknown({}) : (agentType?.(asked) as never));
+    const { error } = await put('a');
+    expect(error).toMatchObject({ code: 'flowsNotReady', message: expect.stringContaining('cannot reach a leader') });
+    expect(error.message).not.toContain('Nothing was changed');
+  });
+
+  it('a refusal of the code says that nothing was changed only if the group is as it was', async () => {
+    await put('a');
+    served.node.answers.upgrade = () => errors.versionsTooMany({ type: 'research', max: 8 });
+    expect((await put('b', { replicas: 1 })).error.code).toBe('flowsNotReady');
+    expect(cluster.group?.replicas).toBe(1);
+    expect((await put('b', { replicas: 1 })).error.code).toBe('versionsTooMany');
+  });
+
+  it('Python needs a capability and no interpreter, and stays Python', async () => {
+    await put('a', {}, { runtime: 'python3' });
+    expect(cluster.group?.capabilities).toEqual(['interpreter:python3']);
+    expect(cluster.group).not.toHaveProperty('interpreter');
+    expect((await put('b')).error.message).toContain('run in python3');
+  });
+
+  it.each([
+    [{ flows: [] }, '1 to 64 flows'],
+    [{ flows: [{ name: 'a', schedule: { cron: 'daily', input: '' } }] }, 'the schedule of the flow "a"'],
+    [{ flows: [{ name: 'a', schedule: { cron: '0 7 * * *', timeZone: 'Mars/Base', input: '' } }] }, 'the schedule'],
+    [{ code: { blob: 'f'.repeat(64), runtime: 'node' } }, 'no blob'],
+    [{ replicas: 0 }, 'replicas'],
+  ])('%j is refused before anything is changed', async (more, text) => {
+    expect((await put('a', more)).error.message).toContain(text);
+    expect(cluster.source).toBeUndefined();
+  });
+
+  it('a type of ordinary agents is neither replaced nor deleted', async () => {
+    cluster.source = 'export default {}';
+    expect((await put('a')).error.message).toContain('has ordinary agents');
+    expect((await served.send('DELETE', '/research')).json().error.code).toBe('flowUnknown');
+  });
+
+  it('fewer replicas pass the guard of deletions before any code changes', async () => {
+    await put('a');
+    const { answers } = served.node;
+    const { setGroup } = answers;
+    answers.setGroup = (asked) =>
+      asked.force ? (setGroup?.(asked) as never) : errors.workUnfinished({ lost: 'a run' });
+    expect((await put('b', { replicas: 1 })).error.code).toBe('workUnfinished');
+    expect(cluster.version).toBe(1);
+    expect((await put('a', { replicas: 1 }, { query: '?force=true' })).agents).toHaveLength(1);
+  });
+
+  it('a deletion that fails after the group is gone is no refusal', async () => {
+    await put('a');
+    const { answers } = served.node;
+    const beside = [{ id: 'beside', created: 1, host: 'n1' }];
+    answers.nodeCodeTypes = () => [{ type: 'research', source: cluster.source ?? '', agents: beside }];
+    answers.delete = () => errors.leaderUnknown({});
+    const remove = async () => (await served.send('DELETE', '/research')).json().error.code;
+    expect([await remove(), cluster.group, await remove()]).toEqual(['outcomeUnknown', undefined, 'leaderUnknown']);
+  });
+
+  it('the deletion of a type asks the guard about all its agents, and passes the confirmation on', async () => {
+    await put('a');
+    expect((await served.send('DELETE', '/research?force=true')).json()).toEqual({ type: 'research', agents });
+    expect(served.node.asked.at(-1)).toMatchObject({ type: 'deleteGroup', along: agents, force: true });
+  });
+});

@@ -1,0 +1,161 @@
+import { setTimeout } from 'node:timers/promises';
+import { expect, test } from 'vitest';
+import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
+import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { nodeCodeTypes } from '../../../node/core/requests/flows/node-code-types.ts';
+import { declarationsOf } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { flowLimits } from '../../../node/features/flows/model/limits.ts';
+import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
+import { apply } from '../../../node/kernel/state/apply.ts';
+import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import type { Command } from '../../../node/kernel/state/command.ts';
+import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
+import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
+import { joined, noBytes } from '../../../node/lib/bytes.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { OpenedBackup } from '../../../node/restore/opened-backup.ts';
+import { flow } from '../../../sdk/flow/flow.ts';
+import { sampleRecords } from '../../backup/sample.ts';
+import { SmallCluster } from './small-cluster.ts';
+
+function commit(state: ClusterState, draft: object): void {
+  state.index += 1;
+  expect(apply(state, { ...draft, atMs: 0 } as Command, state.index)).toMatchObject({ ok: true });
+}
+
+/** The replicated state of a new cluster with the agents of a backup. */
+function restored(old: ClusterState): ClusterState {
+  const state = new ClusterState();
+  const source = { id: `backup-${old.index}`, cluster: 'old', index: old.index, takenMs: 0 };
+  commit(state, { kind: 'indexRaise', above: old.index + 1_000 });
+  commit(state, { kind: 'restoreBegin', source });
+  for (const declaration of declarationsOf({ source, state: old, steps: new Map(), missing: new Set() }))
+    commit(state, { ...declaration, kind: 'agentsRestore' });
+  return state;
+}
+
+test.each([1, 12])('an id starts one run after %i restores, although agents were added before', async (restores) => {
+  const cluster = new SmallCluster();
+  let runs = 0;
+  const work = flow('work', (run) => run.step('count', () => ++runs));
+  let state = new ClusterState();
+  const ask = async (operation: Operation): Promise<Outcome> =>
+    operation.type === 'nodeCodeTypes' ? { ok: true, result: nodeCodeTypes(state, 'flows') } : cluster.ask(operation);
+  const service = cluster.service.forRequest(ask, undefined);
+  const ids = Array.from({ length: 8 }, (_, number) => `id-${number}`);
+  const startAll = async (): Promise<void> => {
+    for (const id of ids) {
+      const { run } = await cluster.settle(service.start('work', '1', { id, by: 'test' }));
+      await cluster.end({ agent: run.agent, run: id });
+    }
+  };
+  cluster.deploy('work', [work], 5);
+  const listed = (await cluster.ask({ type: 'nodeCodeTypes', code: 'flows' })) as Outcome<'nodeCodeTypes'>;
+  const source = listed.ok ? listed.result[0]?.source : undefined;
+  const spec = { agentType: 'work', source, strategy: 'least_loaded', capabilities: [], holders: 3 };
+  for (const count of [1, 4]) {
+    commit(state, { ...spec, kind: 'agentsCreate', base: 'work', count });
+    await startAll();
+  }
+  expect(runs).toBe(ids.length);
+  for (let times = 0; times < restores; times++) state = restored(state);
+  await startAll();
+  expect(runs).toBe(ids.length);
+});
+
+/** Takes a backup of the first agent of a type. Returns the journal that `restore --agent … --as` gives to an agent. */
+async function backUp(cluster: SmallCluster, type: string): Promise<(as: string) => Uint8Array> {
+  const agent = `${type}-1`;
+  const listed = (await cluster.ask({ type: 'nodeCodeTypes', code: 'flows' })) as Outcome<'nodeCodeTypes'>;
+  const source = listed.ok ? listed.result.find((each) => each.type === type)?.source : undefined;
+  const state = new ClusterState();
+  const spec = { agentType: type, source, strategy: 'least_loaded', capabilities: [], holders: 3 };
+  commit(state, { ...spec, kind: 'agentsCreate', base: type, count: 2 });
+  async function* records() {
+    for (const record of sampleRecords([joined([cluster.agents.get(agent)!.bytes, encodeMailbox(emptyMailbox)])])) {
+      if (record.kind === 'cluster') yield { ...record, bytes: encodeState(state) };
+      else if (record.kind === 'agent') yield { ...record, agent: { ...record.agent, name: agent }, results: noBytes };
+      else yield record;
+    }
+  }
+  const backup = await OpenedBackup.read(records(), agent);
+  return (as) => {
+    const { state: bytes } = Checkpoint.decode(backup.oneAgent(agent, as).checkpoint);
+    return bytes.subarray(0, decodeMailbox(bytes).length);
+  };
+}
+
+/** A run makes 60 calls at once. The backup has 48 of them under way, which is the limit, and the others wait. */
+async function backUpAmidCalls() {
+  const cluster = new SmallCluster();
+  const done: number[] = [];
+  const parent = flow('parent', (run, numbers: number[]) => Promise.all(numbers.map((n) => run.call('child', n))));
+  cluster.deploy('child', [flow('child', (run, n: number) => run.step('work', () => done.push(n) && n))]);
+  cluster.deploy('parent', [parent]);
+  const numbers = Array.from({ length: 60 }, (_, n) => n);
+  const child = cluster.agents.get('child-1')!;
+  const stalled: (() => void)[] = [];
+  child.undurable = Object.assign([], { push: (keep: () => void) => stalled.push(keep) });
+  const run = await cluster.start('parent', numbers);
+  await cluster.pass(1_000);
+  const journal = cluster.agents.get('parent-1')!.bytes;
+  const journalFor = await backUp(cluster, 'parent');
+  child.undurable = stalled;
+  expect(await cluster.end(run)).toEqual(numbers);
+  const restoreCopy = (): void => {
+    cluster.deploy('parent', [parent], 2);
+    cluster.agents.get('parent-2')!.bytes = journalFor('parent-2');
+    cluster.crash('parent-2');
+  };
+  return { cluster, done, journal, journalFor, restoreCopy };
+}
+
+test('a copy of an agent whose messages were under way can call other flows', async () => {
+  const { cluster, restoreCopy } = await backUpAmidCalls();
+  restoreCopy();
+  const start = { kind: 'start', run: 'new', flow: 'parent', input: '[100]', by: 'test' };
+  const payload = toBytes(JSON.stringify(start));
+  await cluster.settle(
+    cluster.ask({ type: 'task', agent: 'parent-2', task: commandTaskId('new'), payload, ttlMs: 1_000 }),
+  );
+  await cluster.pass(60_000);
+  expect(await cluster.detail({ agent: 'parent-2', run: 'new' })).toMatchObject({ result: '[100]' });
+});
+
+test('a copy fails the calls that were under way or not yet sent, and starts none of them again', async () => {
+  const { cluster, done, restoreCopy } = await backUpAmidCalls();
+  // The agent that was called forgets its runs, so a start that came again would begin a second one.
+  await cluster.pass(flowLimits.finishedKeptMs + 60_000);
+  restoreCopy();
+  await cluster.pass(60_000);
+  expect(done).toHaveLength(60);
+  expect(await cluster.detail({ agent: 'parent-2', run: 'r' })).toMatchObject({ error: { name: 'RunLost' } });
+});
+
+test('an agent under its own name keeps its journal, and a resumed restore of a copy sends the same bytes', async () => {
+  const { journal, journalFor } = await backUpAmidCalls();
+  expect(fromBytes(journalFor('parent-1'))).toBe(fromBytes(journal));
+  const first = fromBytes(journalFor('copy'));
+  await setTimeout(2);
+  expect(fromBytes(journalFor('copy'))).toBe(first);
+});
+
+test('a copy does not start the run of a call that the original was about to send again', async () => {
+  const cluster = new SmallCluster();
+  let times = 0;
+  const parent = flow('parent', (run) => run.call('child'));
+  cluster.deploy('child', [flow('child', (run) => run.step('work', () => ++times))]);
+  cluster.deploy('parent', [parent]);
+  cluster.loses = () => true;
+  const run = await cluster.start('parent');
+  await cluster.pass(500);
+  const journalFor = await backUp(cluster, 'parent');
+  cluster.loses = () => false;
+  expect(await cluster.end(run)).toBe(1);
+  await cluster.pass(flowLimits.finishedKeptMs + 60_000);
+  cluster.deploy('parent', [parent], 2);
+  cluster.agents.get('parent-2')!.bytes = journalFor('parent-2');
+  cluster.crash('parent-2');
+  await cluster.pass(60_000);
+  expect(times).toBe(1);
+});
