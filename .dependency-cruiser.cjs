@@ -8,11 +8,11 @@ const outerPart = '(cli|host|http)[./]';
 const modules = `^node/features/[^/]+/(?!${outerPart})`;
 /** What every host may know. */
 const pure = [leaves, core, modules, '^node/modules\\.ts$'];
-const hostParts = '^node/(host/|config/|outgoing/|store/|backup/|recover/|restore/|features/[^/]+/host[./])';
+const hostParts = '^node/(host/|config/|outgoing/|store/|features/[^/]+/host[./])';
 const httpParts = '^node/(http/|features/[^/]+/http[./])';
 const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
 /** Decide without a disk, so that the simulator runs them on its own disks. */
-const recoveryDecisions = '^node/recover/(advice|recovery-plan|survivor)\\.ts$';
+const recoveryDecisions = '^node/features/backup/host/recover/(advice|recovery-plan|survivor)\\.ts$';
 const pureMigrations = '^node/migrations/[^/]+\\.ts$';
 const readersOfStoredData = [
   '^node/kernel/log/(decisions|installation)\\.ts$',
@@ -43,7 +43,6 @@ const orders = {
     'agents/placement',
     'agents/branches',
     'agents/controllers',
-    'core/backup',
     'kernel/rpc|agents/requests|core/requests',
   ],
   'node/features/flows': ['model', 'journal', 'hosting', 'service'],
@@ -76,7 +75,6 @@ const orders = {
     'keys',
     'threads',
     'worker-process',
-    'backup',
   ],
   timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'runs', 'sites', 'what-if', 'cluster', 'api-document'],
@@ -175,12 +173,17 @@ const rules = [
     '^sdk/flow/',
     '^docker/engine-api\\.ts$',
   ]),
-  only('routes-know-no-other-host', '', httpParts, [...pure, httpParts, '^(node/(store|backup)|sdk/flow)/']),
+  only('routes-know-no-other-host', '', httpParts, [
+    ...pure,
+    httpParts,
+    '^(node/store|sdk/flow)/',
+    '^node/features/backup/host/service\\.ts$',
+  ]),
   only('simulator-knows-no-other-host', '', '^sim/', [
     ...pure,
     pureMigrations,
     recoveryDecisions,
-    '^(sim|node/store|node/backup|sdk/flow|timeline)/',
+    '^(sim|node/store|sdk/flow|timeline)/',
   ]),
   only('recovery-decides-without-disk', '', recoveryDecisions, [...pure, pureMigrations, recoveryDecisions]),
   only('store-knows-core-only', 'The host and the simulator check records with the same code.', '^node/store/', [
@@ -201,7 +204,7 @@ const rules = [
     ...pure,
     cliParts,
     httpParts,
-    '^(docker|node/(backup|recover|restore)|sdk|sim)/',
+    '^(docker|node/features/backup/host/(file|stores|recover|restore)|sdk|sim)/',
   ]),
   never(
     'outside-takes-types-only',
@@ -210,7 +213,7 @@ const rules = [
     {
       path: [
         core,
-        '^node/(features/[^/]+/(?!(cli|host|http)[./])|modules\\.ts$|recover/|restore/)',
+        '^node/(features/[^/]+/(?!(cli|host|http)[./])|modules\\.ts$|features/backup/host/(recover|restore)/)',
         '^sim/',
         httpParts,
       ],

@@ -14,6 +14,7 @@ import { readInvitation } from './config/invitation-settings.ts';
 import { readKeyFiles } from './config/key-settings.ts';
 import { extraStopMs, stopSettingsOf } from './config/stop-settings.ts';
 import { loadStrategies } from './config/strategy-modules.ts';
+import { BackupsOnDemand } from './features/backup/host/on-demand.ts';
 import { performWithBlobs } from './features/blobs/host/blob-requests.ts';
 import { BlobRunner } from './features/blobs/host/blob-runner.ts';
 import { createBlobs } from './features/blobs/host/blobs.ts';
@@ -30,7 +31,6 @@ import { RegistrantCalls } from './features/registrants/host/registrant-calls.ts
 import { createRemoteRunner } from './features/registrants/host/remote-runner.ts';
 import { tokens } from './features/tokens/module.ts';
 import { openCertificate } from './host/api-certificate.ts';
-import { BackupsOnDemand } from './host/backup/on-demand.ts';
 import { Confinement } from './host/confinement/confinement.ts';
 import { unconfined } from './host/confinement/mechanisms.ts';
 import { createContainerRunner } from './host/containers/container-runner.ts';

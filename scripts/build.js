@@ -150,7 +150,7 @@ function bundles() {
     },
     {
       ...program,
-      entryPoints: ['node/host/backup/node-backups.ts'],
+      entryPoints: ['node/features/backup/host/node-backups.ts'],
       outfile: 'dist/backup.mjs',
       ...compact,
     },
@@ -224,8 +224,8 @@ function bundles() {
       entryPoints: [
         { in: 'sim/main.ts', out: 'sim' },
         { in: 'node/http/routes/all-routes.ts', out: 'api' },
-        { in: 'node/restore/main.ts', out: 'restore' },
-        { in: 'node/recover/main.ts', out: 'recover' },
+        { in: 'node/features/backup/host/restore/main.ts', out: 'restore' },
+        { in: 'node/features/backup/host/recover/main.ts', out: 'recover' },
       ],
       outdir: 'dist',
       outExtension: { '.js': '.mjs' },

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { backupFormat } from '../node/backup/frames.ts';
+import { backupFormat } from '../node/features/backup/host/file/frames.ts';
 import { linkProtocol } from '../node/features/sites/host/protocol.ts';
 import { siteFrameVersion } from '../node/features/sites/link/frames.ts';
 import { protocolVersion } from '../node/host/json-rpc/process-protocol.ts';

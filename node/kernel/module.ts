@@ -2,7 +2,7 @@ import type { Decision } from '../../strategies/strategy.ts';
 import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
 import type { Hosting } from '../agents/hosting/hosting.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
-import type { Restores } from '../core/requests/backup/restores.ts';
+import type { Restores } from '../features/backup/restore/restores.ts';
 import type { Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';

@@ -1,8 +1,8 @@
 import { nodeCodeOf, nodeCodeSource } from '../agents/model/node-code.ts';
 import { hasCode } from '../agents/model/type-capability.ts';
 import { pruned } from '../agents/registry/type-version.ts';
-import type { RestoredKeys } from '../core/model/backup/restore.ts';
-import { restoreKeys } from '../core/state-machine/backup/cluster-restore-apply.ts';
+import { restoreKeys } from '../features/backup/restore/cluster-restore-apply.ts';
+import type { RestoredKeys } from '../features/backup/restore/restore.ts';
 import { textForHome } from '../features/sites/model/limits.ts';
 import { errors, toErrorBody } from '../kernel/model/errors.ts';
 import type { Slice, Table } from '../kernel/registry.ts';

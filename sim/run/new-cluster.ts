@@ -1,5 +1,5 @@
 import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
-import { lacksCheckpoint } from '../../node/core/state-machine/backup/restore-plan.ts';
+import { lacksCheckpoint } from '../../node/features/backup/restore/restore-plan.ts';
 import type { Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../node/kernel/model/errors.ts';
 import type { Checkpoint, NodeId } from '../../node/kernel/wire/message.ts';

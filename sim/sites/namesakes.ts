@@ -1,4 +1,4 @@
-import { declarationOf } from '../../node/core/state-machine/backup/restore-plan.ts';
+import { declarationOf } from '../../node/features/backup/restore/restore-plan.ts';
 import { Checkpoint } from '../../node/kernel/wire/messages.ts';
 import { toBytes } from '../../node/lib/text.ts';
 import type { IntentOnce } from '../checkers/anytime/sites/intent-once.ts';

@@ -1,3 +1,4 @@
+import { clearAbandonedRestore } from '../../features/backup/restore/abandoned-restore.ts';
 import { LeaseController } from '../../features/registrants/leases.ts';
 import { type Controller, PerTerm } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
@@ -17,7 +18,6 @@ import { RegistrantPlacer } from '../placement/registrant-placer.ts';
 import type { StartConditions } from '../placement/start-turns.ts';
 import { Together } from '../placement/together.ts';
 import type { Holder } from '../replication/holder.ts';
-import { clearAbandonedRestore } from './abandoned-restore.ts';
 import { AgentDeletion } from './agent-deletion.ts';
 import { BrokenLinks } from './broken-links.ts';
 import { ClusterStability } from './cluster-stability.ts';

@@ -1,4 +1,4 @@
-import type { TypeRoom } from '../../core/model/backup/restore.ts';
+import type { TypeRoom } from '../../features/backup/restore/restore.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { typesMaxOf } from '../../kernel/state/cluster-limits.ts';
 import type { Draft } from '../../kernel/state/command.ts';

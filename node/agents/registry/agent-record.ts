@@ -1,6 +1,5 @@
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { Arrival, Origin } from '../../core/model/backup/restore.ts';
-import type { Pause } from '../../core/model/backup/restored-agent.ts';
+import type { Arrival, Origin } from '../../features/backup/restore/restore.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { AgentSpec } from '../model/agent-spec.ts';
@@ -9,6 +8,7 @@ import type { CrashLoop } from '../model/crash-loop.ts';
 import type { GroupMark } from '../model/group.ts';
 import type { LastMove, Migration, MigrationEnd } from '../model/migration.ts';
 import type { RemoteSpec } from '../model/remote-spec.ts';
+import type { Pause } from '../model/restored-agent.ts';
 import type { Upgrade } from '../model/rollout.ts';
 
 /** Where an agent runs: its host, its epoch and its holders. */

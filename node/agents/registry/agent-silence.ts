@@ -1,6 +1,6 @@
 import { inboxType, isInbox } from '../../core/hub/inbox-name.ts';
 import { blobsType, isOfBlobs } from '../../core/model/flows/blob-shards.ts';
-import { unfinishedRestore } from '../../core/state-machine/backup/restore-apply.ts';
+import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';

@@ -1,4 +1,4 @@
-import type { TypeRoom } from '../../core/model/backup/restore.ts';
+import type { TypeRoom } from '../../features/backup/restore/restore.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';

@@ -1,5 +1,5 @@
 import { inboxOf, isInbox, isOrphan } from '../../core/hub/inbox-name.ts';
-import { agentsRestoring } from '../../core/state-machine/backup/restore-apply.ts';
+import { agentsRestoring } from '../../features/backup/restore/restore-apply.ts';
 import type { SiteStatus } from '../../features/sites/model/account.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';

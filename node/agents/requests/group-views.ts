@@ -1,5 +1,5 @@
 import { withKeptSource } from '../../core/requests/flows/code-blobs.ts';
-import { unfinishedRestore } from '../../core/state-machine/backup/restore-apply.ts';
+import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import type { OperationOf, Results } from '../../kernel/interface/operation.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { GroupRecord, GroupView } from '../model/group.ts';

@@ -1,12 +1,12 @@
 import { Type } from 'typebox';
 import { invitationLimits } from '../../core/model/access/invitation.ts';
-import { restoreLimits } from '../../core/model/backup/restore.ts';
 import type { AgentView } from '../../kernel/interface/operation.ts';
-import type { RestoreStatus } from '../../kernel/interface/restore-operations.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { flag, Id, optional, text, textUpTo, typed, whole } from '../../kernel/schema.ts';
 import type { Fields } from '../../lib/plain-json.ts';
+import type { RestoreStatus } from '../backup/operations.ts';
+import { restoreLimits } from '../backup/restore/restore.ts';
 import type { Receipt } from './model/account.ts';
 import type { HomeView } from './model/home.ts';
 import type { IntentView } from './model/intent.ts';

@@ -10,12 +10,12 @@ import {
   isId,
   isIndex,
 } from '../../kernel/interface/operation-check.ts';
-import { checkCode, checkRestoredAgent } from '../../kernel/interface/restored-checks.ts';
 import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
 import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
 import { isObject } from '../../lib/plain-json.ts';
+import { checkCode, checkRestoredAgent } from '../backup/restore/restored-checks.ts';
 import type { RestoredTie } from './log/ties.ts';
 import { type Account, type SiteCall, siteAgentStatuses } from './model/account.ts';
 import { type Allowance, runtimes } from './model/allowance.ts';

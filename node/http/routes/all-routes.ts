@@ -1,6 +1,8 @@
 import { Type } from 'typebox';
 import { invitationRoutes } from '../../features/access/http.ts';
 import { accountRoutes } from '../../features/accounts/http.ts';
+import { restoreRoutes } from '../../features/backup/http/restore-routes.ts';
+import { backupRoutes } from '../../features/backup/http.ts';
 import { blobRoutes } from '../../features/blobs/http.ts';
 import { approvalRoutes } from '../../features/flows/http/approval-routes.ts';
 import { flowDeployRoutes } from '../../features/flows/http/deploy-routes.ts';
@@ -19,8 +21,6 @@ import { auditRoutes } from './access/audit-routes.ts';
 import { keyRoutes } from './access/key-routes.ts';
 import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
-import { backupRoutes } from './backup/backup-routes.ts';
-import { restoreRoutes } from './backup/restore-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
 import { groupRoutes } from './group-routes.ts';

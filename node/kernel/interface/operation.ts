@@ -19,8 +19,9 @@ import type { TypeView } from '../../agents/model/rollout.ts';
 import type { AuditFilter, AuditPage } from '../../core/model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';
 import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
-import type { CutOperation, CutResults } from '../../core/model/backup/cut.ts';
-import type { ScheduleOperation, ScheduleResults } from '../../core/model/backup/schedule.ts';
+import type { CutOperation, CutResults } from '../../features/backup/cut/cut.ts';
+import type { RestoreOperation, RestoreResults } from '../../features/backup/operations.ts';
+import type { ScheduleOperation, ScheduleResults } from '../../features/backup/schedule.ts';
 import type { RegistrantOperation, RegistrantResults } from '../../features/registrants/operations.ts';
 import type { RegistrantState } from '../../features/registrants/registrant.ts';
 import type { HomeLine } from '../../features/sites/model/home.ts';
@@ -39,7 +40,6 @@ import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
 import type { FlowOperation, FlowResults } from './flow-operations.ts';
-import type { RestoreOperation, RestoreResults } from './restore-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {

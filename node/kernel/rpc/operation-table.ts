@@ -9,7 +9,6 @@ import { checkQuery, type Queries } from '../../agents/requests/code-queries.ts'
 import { compareCode, groupView, groupViews } from '../../agents/requests/group-views.ts';
 import { reportWork } from '../../agents/requests/unfinished-work.ts';
 import type { Views } from '../../agents/requests/views.ts';
-import type { Backups } from '../../core/backup/backups.ts';
 import { isInbox } from '../../core/hub/inbox-name.ts';
 import {
   invitationKey,
@@ -19,13 +18,15 @@ import {
   withdrawInvitation,
 } from '../../core/requests/access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from '../../core/requests/access/keys.ts';
-import { backupChecks } from '../../core/requests/backup/backup-checks.ts';
-import { recordBackup, scheduleOf, setBackupSchedule } from '../../core/requests/backup/backup-schedule.ts';
-import type { Restores } from '../../core/requests/backup/restores.ts';
 import { createShard } from '../../core/requests/flows/blob-shards.ts';
 import { codeBlobs } from '../../core/requests/flows/code-blobs.ts';
 import { checkNodeCodeTypes, nodeCodeTypes } from '../../core/requests/flows/node-code-types.ts';
 import { checkRunNote, noteRun } from '../../core/requests/flows/run-notes.ts';
+import { backupChecks } from '../../features/backup/backup-checks.ts';
+import { recordBackup, scheduleOf, setBackupSchedule } from '../../features/backup/backup-schedule.ts';
+import type { Backups } from '../../features/backup/cut/backups.ts';
+import { restoreChecks } from '../../features/backup/operations.ts';
+import type { Restores } from '../../features/backup/restore/restores.ts';
 import { registrantChecks } from '../../features/registrants/operations.ts';
 import { moveChecks } from '../../features/sites/move-operations.ts';
 import { siteAgentExplanation, siteAgentView } from '../../features/sites/site-agent-views.ts';
@@ -47,7 +48,6 @@ import type {
 } from '../interface/operation.ts';
 import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
-import { restoreChecks } from '../interface/restore-operations.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';

@@ -47,10 +47,10 @@ import { blobsType } from '../../core/model/flows/blob-shards.ts';
 import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
 import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';
 import { removalAppliers } from '../../core/state-machine/access/removal-apply.ts';
-import { clusterRestoreAppliers } from '../../core/state-machine/backup/cluster-restore-apply.ts';
-import { pauseAppliers } from '../../core/state-machine/backup/pause-apply.ts';
-import { restoreAppliers } from '../../core/state-machine/backup/restore-apply.ts';
-import { backupAppliers } from '../../core/state-machine/backup-apply.ts';
+import { backupAppliers } from '../../features/backup/backup-apply.ts';
+import { clusterRestoreAppliers } from '../../features/backup/restore/cluster-restore-apply.ts';
+import { pauseAppliers } from '../../features/backup/restore/pause-apply.ts';
+import { restoreAppliers } from '../../features/backup/restore/restore-apply.ts';
 import { registrantAppliers } from '../../features/registrants/apply.ts';
 import {
   evicting,

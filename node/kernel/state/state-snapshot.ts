@@ -4,8 +4,8 @@ import type { PlannedMove } from '../../agents/model/plan.ts';
 import type { Upgrade } from '../../agents/model/rollout.ts';
 import { AgentTable } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import type { ScheduledBackups } from '../../core/model/backup/schedule.ts';
 import type { StoredTrail } from '../../core/state-machine/access/audit-trail.ts';
+import type { ScheduledBackups } from '../../features/backup/schedule.ts';
 import type { StoredRegistrants } from '../../features/registrants/table.ts';
 import type { SiteMove } from '../../features/sites/model/move.ts';
 import type { StoredHome } from '../../features/sites/state/home-state.ts';
@@ -18,8 +18,14 @@ import type { Drain } from '../model/drain.ts';
 import { type ClusterKeys, noKeys } from '../model/keys.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { StoredAdmissions } from './admissions.ts';
-import type { AgentRecord, DeletedAgent, Member, TypeRecord, Voter } from './cluster-state.ts';
-import { ClusterState } from './cluster-state.ts';
+import {
+  type AgentRecord,
+  ClusterState,
+  type DeletedAgent,
+  type Member,
+  type TypeRecord,
+  type Voter,
+} from './cluster-state.ts';
 import type { StoredResult } from './retried-commands.ts';
 
 /** The first field of the head. Raise it with a step in `node/migrations/snapshots.ts` when the layout changes. */

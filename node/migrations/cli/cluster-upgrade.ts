@@ -11,7 +11,6 @@ import { lackedBy, withGiven } from '../../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import { protocolVersion } from '../../cli/client/greeting.ts';
-import { takeBackup } from '../../cli/commands/backup/take-backup.ts';
 import { isExposedInPlain, withHttps } from '../../cli/commands/https.ts';
 import { checkAgentVariables, timeoutMsDefault } from '../../cli/local-cluster/bring-up.ts';
 import { accessHome } from '../../cli/local-cluster/home-access.ts';
@@ -24,6 +23,7 @@ import { chooseTarget, type Target, type Upgraded, type UpgradeOptions } from '.
 import { type Change, type Goal, Roll, RollStopped } from '../../cli/rolling/roll.ts';
 import { watch } from '../../cli/rolling/watch.ts';
 import { isOut, type Status, wellnessCheck, whyNotThere } from '../../cli/rolling/wellness.ts';
+import { takeBackup } from '../../features/backup/cli/take-backup.ts';
 
 /** Parts of the estimated downtime, s, on two busy cores. `stop` includes the election after the start. */
 const downtimeS = { stop: 10, perProcess: 2, perContainer: 5, perAgent: 0.02 };

@@ -1,5 +1,5 @@
-import { indexAfterBackup } from '../../../node/core/model/backup/restore.ts';
-import { declarationOf, savedStepOf, withoutMessages } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { indexAfterBackup } from '../../../node/features/backup/restore/restore.ts';
+import { declarationOf, savedStepOf, withoutMessages } from '../../../node/features/backup/restore/restore-plan.ts';
 import type { Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../../node/kernel/model/errors.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';

@@ -1,10 +1,10 @@
-import { type RestoreTarget, restoreLimits } from '../../../node/core/model/backup/restore.ts';
+import { type RestoreTarget, restoreLimits } from '../../../node/features/backup/restore/restore.ts';
 import {
   type BackupIndex,
   type Declaration,
   declarationsOf,
   recordBatches,
-} from '../../../node/core/state-machine/backup/restore-plan.ts';
+} from '../../../node/features/backup/restore/restore-plan.ts';
 import { isVariable } from '../../../node/features/gateway/state.ts';
 import { tieBatches } from '../../../node/features/sites/log/ties.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';

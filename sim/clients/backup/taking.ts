@@ -1,5 +1,5 @@
-import { resultsRangeIn } from '../../../node/core/backup/checkpoint-bytes.ts';
-import type { Cut } from '../../../node/core/model/backup/cut.ts';
+import { resultsRangeIn } from '../../../node/features/backup/cut/checkpoint-bytes.ts';
+import type { Cut } from '../../../node/features/backup/cut/cut.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';

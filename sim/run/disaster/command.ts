@@ -1,7 +1,7 @@
+import { adviseOn, type Inspection } from '../../../node/features/backup/host/recover/advice.ts';
+import { planRecovery, type Recovery } from '../../../node/features/backup/host/recover/recovery-plan.ts';
+import { readSurvivor, type StoredSurvivor } from '../../../node/features/backup/host/recover/survivor.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { adviseOn, type Inspection } from '../../../node/recover/advice.ts';
-import { planRecovery, type Recovery } from '../../../node/recover/recovery-plan.ts';
-import { readSurvivor, type StoredSurvivor } from '../../../node/recover/survivor.ts';
 import type { World } from '../../world/world.ts';
 
 /** The id of a node serves as the name of its data directory. */

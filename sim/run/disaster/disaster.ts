@@ -1,10 +1,10 @@
 import { noWayBack } from '../../../node/agents/model/version-change.ts';
+import type { Inspection } from '../../../node/features/backup/host/recover/advice.ts';
 import type { OperationOf, OperationType, Results } from '../../../node/kernel/interface/operation.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import { timeoutProfiles } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { toBytes } from '../../../node/lib/text.ts';
-import type { Inspection } from '../../../node/recover/advice.ts';
 import { sourceOf } from '../../agents/counter-code.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { ElectedByMajority } from '../../checkers/anytime/elected-by-majority.ts';

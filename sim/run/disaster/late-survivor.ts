@@ -1,6 +1,6 @@
+import type { Inspection } from '../../../node/features/backup/host/recover/advice.ts';
+import { RecoverRefused, type Survivor } from '../../../node/features/backup/host/recover/survivor.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import type { Inspection } from '../../../node/recover/advice.ts';
-import { RecoverRefused, type Survivor } from '../../../node/recover/survivor.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { World } from '../../world/world.ts';

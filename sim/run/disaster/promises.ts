@@ -1,10 +1,10 @@
 import { isBranch } from '../../../node/agents/model/branch.ts';
 import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { restore, stateOnDisk } from '../../../node/agents/replication/restored.ts';
+import { stateAfter } from '../../../node/features/backup/host/recover/survivor.ts';
 import type { EffectOf, Report } from '../../../node/kernel/interface/effect.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { stateAfter } from '../../../node/recover/survivor.ts';
 import type { CounterState } from '../../agents/counter.ts';
 import { countsIn } from '../../checkers/anytime/backup/sound-backup.ts';
 import { type Checker, type Observer, Violation } from '../../engine/checker.ts';

@@ -1,7 +1,7 @@
 import { restore } from '../../../node/agents/replication/restored.ts';
+import { stateAfter } from '../../../node/features/backup/host/recover/survivor.ts';
 import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { stateAfter } from '../../../node/recover/survivor.ts';
 import { addressIndexOf } from '../../engine/addresses.ts';
 import type { Random } from '../../engine/random.ts';
 import { letLag } from '../../faults/disaster.ts';

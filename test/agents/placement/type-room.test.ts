@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { needsRoom } from '../../../node/agents/placement/type-room.ts';
-import type { TypeRoom } from '../../../node/core/model/backup/restore.ts';
-import { restoreAppliers } from '../../../node/core/state-machine/backup/restore-apply.ts';
+import type { TypeRoom } from '../../../node/features/backup/restore/restore.ts';
+import { restoreAppliers } from '../../../node/features/backup/restore/restore-apply.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';

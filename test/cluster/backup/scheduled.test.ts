@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { isOnPath } from '../../../bench/on-path.ts';
-import type { BackupsAnswer, ScheduleAnswer } from '../../../node/http/routes/backup/backup-routes.ts';
-import { credentials } from '../../backup/s3-server.ts';
+import type { BackupsAnswer, ScheduleAnswer } from '../../../node/features/backup/http.ts';
+import { credentials } from '../../features/backup/s3-server.ts';
 import { leaderOf, Testbed } from '../harness/testbed.ts';
 import { startWeed } from './weed.ts';
 

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
 import { expect, vi } from 'vitest';
-import { credentials } from '../../backup/s3-server.ts';
+import { credentials } from '../../features/backup/s3-server.ts';
 import { freePorts } from '../../ports.ts';
 
 /** Starts SeaweedFS on loopback as an S3 store with the bucket `backups`, which demands `credentials`. */

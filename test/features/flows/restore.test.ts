@@ -3,7 +3,8 @@ import { expect, test } from 'vitest';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { commandTaskId } from '../../../node/agents/model/task-id.ts';
 import { nodeCodeTypes } from '../../../node/core/requests/flows/node-code-types.ts';
-import { declarationsOf } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { OpenedBackup } from '../../../node/features/backup/host/restore/opened-backup.ts';
+import { declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
@@ -13,9 +14,8 @@ import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import { joined, noBytes } from '../../../node/lib/bytes.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
-import { OpenedBackup } from '../../../node/restore/opened-backup.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
-import { sampleRecords } from '../../backup/sample.ts';
+import { sampleRecords } from '../backup/sample.ts';
 import { SmallCluster } from './small-cluster.ts';
 
 function commit(state: ClusterState, draft: object): void {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import type { RestoredRecord } from '../../../node/core/model/backup/restore.ts';
-import { recordBatches } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import type { RestoredRecord } from '../../../node/features/backup/restore/restore.ts';
+import { recordBatches } from '../../../node/features/backup/restore/restore-plan.ts';
 import { gatewayOf } from '../../../node/features/gateway/state.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { Operations } from '../../../node/kernel/rpc/operation-table.ts';

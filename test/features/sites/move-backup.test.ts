@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { AgentRecord } from '../../../node/agents/registry/agent-record.ts';
-import { declarationsOf } from '../../../node/core/state-machine/backup/restore-plan.ts';
+import { declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import { needs, Pair, type Side } from './pair.ts';
 
 const step = { epoch: 5, sequence: 1 };

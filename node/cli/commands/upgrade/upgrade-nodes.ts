@@ -1,12 +1,12 @@
 import { type Command, Option } from 'commander';
 import type { PullPolicy } from '../../../../docker/base-image.ts';
 import { FleetError } from '../../../../docker/fleet.ts';
+import { passphraseOption } from '../../../features/backup/cli/passphrase.ts';
 import { type Migrated, migrateCluster, needsMigration, planText } from '../../../migrations/cli/cluster-upgrade.ts';
 import type { Globals, Session } from '../../client/session.ts';
 import { openFleet } from '../../local-cluster/fleet.ts';
 import { ownDistDirectory } from '../../local-cluster/package-directory.ts';
 import { allowPauseOption, pullOption, upTimeoutS } from '../../options/fleet-options.ts';
-import { passphraseOption } from '../../options/passphrase.ts';
 import { UsageError } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
 import { type Console, exitCodes, print } from '../../output/output.ts';

@@ -1,10 +1,10 @@
 import { type NodeCode, nodeCodeOf, nodeCodes } from '../../../agents/model/node-code.ts';
 import { isAnswering } from '../../../agents/registry/agent-silence.ts';
 import { isInert } from '../../../agents/registry/pauses.ts';
+import { type Origin, restoreLimits } from '../../../features/backup/restore/restore.ts';
 import type { NodeCodeType } from '../../../kernel/interface/flow-operations.ts';
 import { type Check, checkConsistency } from '../../../kernel/interface/operation-check.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { type Origin, restoreLimits } from '../../model/backup/restore.ts';
 
 export const checkNodeCodeTypes: Check = (f) => (nodeCodes.includes(f.code as NodeCode) ? checkConsistency(f) : 'code');
 

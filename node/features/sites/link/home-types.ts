@@ -1,11 +1,11 @@
 import { hasCode } from '../../../agents/model/type-capability.ts';
 import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/type-room.ts';
 import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
-import type { TypeRoom } from '../../../core/model/backup/restore.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import { refuse } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
+import type { TypeRoom } from '../../backup/restore/restore.ts';
 import { applyOrder } from '../log/order-apply.ts';
 
 type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;

@@ -1,9 +1,9 @@
-import { restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
 import type { Operation } from '../../../kernel/interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
-import { restoreChecks } from '../../../kernel/interface/restore-operations.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Fields } from '../../../lib/plain-json.ts';
+import { restoreChecks } from '../../backup/operations.ts';
+import { restoredCodeOf } from '../../backup/restore/restored-agents.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/move-orders.ts';
 import { type Mover, originOf } from '../model/move.ts';

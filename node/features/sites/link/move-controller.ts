@@ -1,8 +1,6 @@
 import { isSameCode } from '../../../agents/model/type-capability.ts';
 import type { TypeCode } from '../../../agents/model/version-change.ts';
 import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
-import { skippedIndexMax } from '../../../core/model/backup/restore.ts';
-import { restoredAgentOf, restoredCodeOf } from '../../../core/state-machine/backup/restored-agents.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
@@ -10,6 +8,8 @@ import type { ErrorBody, ErrorCode } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 import { isObject } from '../../../lib/plain-json.ts';
+import { skippedIndexMax } from '../../backup/restore/restore.ts';
+import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restored-agents.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';
 import { intentsOf } from '../log/site-apply.ts';
 import type { IntentView } from '../model/intent.ts';

@@ -1,8 +1,8 @@
-import { restoreLimits } from '../../../core/model/backup/restore.ts';
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
 import { type ErrorBody, errors, refusal } from '../../../kernel/model/errors.ts';
 import { type Fields, isWhole } from '../../../lib/plain-json.ts';
+import { restoreLimits } from '../../backup/restore/restore.ts';
 import type { SiteCall } from '../model/account.ts';
 import { type CheckpointPiece, moveLimits, originOf, type SiteMove } from '../model/move.ts';
 import type { Ask } from './call-scope.ts';

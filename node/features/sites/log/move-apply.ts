@@ -1,9 +1,9 @@
 import { versionOf } from '../../../agents/registry/type-version.ts';
-import { restoredAgentOf } from '../../../core/state-machine/backup/restored-agents.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import type { EventCode } from '../../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { restoredAgentOf } from '../../backup/restore/restored-agents.ts';
 import { siteLimits } from '../model/limits.ts';
 import { hasEnded, isUndecided, type MoveCommand, type MovePhase, moveLimits, type SiteMove } from '../model/move.ts';
 import type { Site } from '../model/site.ts';

@@ -1,9 +1,9 @@
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
-import { hasKeys } from '../../../core/state-machine/backup/backup-head.ts';
-import { type BackupIndex, inBatches } from '../../../core/state-machine/backup/restore-plan.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { hasKeys } from '../../backup/cut/backup-head.ts';
+import { type BackupIndex, inBatches } from '../../backup/restore/restore-plan.ts';
 import type { Home } from '../model/home.ts';
 import type { PendingIntent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';

@@ -1,5 +1,5 @@
 import type { StepName } from '../../../agents/model/branch.ts';
-import type { RestoredAgent, RestoredCode } from '../../../core/model/backup/restored-agent.ts';
+import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
 
 export const moveLimits = {
   /** Moves that have not ended, and ended ones that are remembered. */

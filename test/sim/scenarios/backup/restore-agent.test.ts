@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Raft } from '../../../../consensus/raft.ts';
 import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
-import type { Declaration } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import type { Declaration } from '../../../../node/features/backup/restore/restore-plan.ts';
 import type { AgentView, Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';

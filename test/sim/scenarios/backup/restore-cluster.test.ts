@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { indexAfterBackup, skippedIndexMax } from '../../../../node/core/model/backup/restore.ts';
-import { declarationOf, declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { indexAfterBackup, skippedIndexMax } from '../../../../node/features/backup/restore/restore.ts';
+import { declarationOf, declarationsOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import { gatewayOf } from '../../../../node/features/gateway/state.ts';
 import { kv } from '../../../../node/features/kv/module.ts';
 import { type RestoredTie, tieBatches } from '../../../../node/features/sites/log/ties.ts';

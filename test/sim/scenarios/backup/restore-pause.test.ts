@@ -1,10 +1,6 @@
 import { assert, describe, expect, test } from 'vitest';
-import {
-  accessBatches,
-  declarationOf,
-  recordBatches,
-} from '../../../../node/core/state-machine/backup/restore-plan.ts';
 import { accounts } from '../../../../node/features/accounts/module.ts';
+import { accessBatches, declarationOf, recordBatches } from '../../../../node/features/backup/restore/restore-plan.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import type { AgentRecord } from '../../../../node/kernel/state/cluster-state.ts';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
-import { declarationsOf } from '../../../../node/core/state-machine/backup/restore-plan.ts';
+import { declarationsOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { readSurvivor, redeployedOf } from '../../../../node/features/backup/host/recover/survivor.ts';
 import { noBytes } from '../../../../node/lib/bytes.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { readSurvivor, redeployedOf } from '../../../../node/recover/survivor.ts';
 import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { interruptCatchUp } from '../../../../sim/faults/disaster.ts';
 import { inspect, recover } from '../../../../sim/run/disaster/command.ts';

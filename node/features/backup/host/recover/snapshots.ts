@@ -1,0 +1,149 @@
+import { entryKinds } from '../../../../../consensus/entry.ts';
+import { kindOf } from '../../../../agents/model/task-id.ts';
+import { taskLimits } from '../../../../agents/model/task-limits.ts';
+import { type Restored, type RestoredHolder, restore, stateOnDisk } from '../../../../agents/replication/restored.ts';
+import { StoredResults } from '../../../../agents/replication/stored-results.ts';
+import { publicKeysFile } from '../../../../host/network/key-files.ts';
+import { defaultSettings } from '../../../../kernel/model/settings.ts';
+import type { AgentRecord, ClusterState } from '../../../../kernel/state/cluster-state.ts';
+import { decodeCommand } from '../../../../kernel/state/command.ts';
+import { encodeState } from '../../../../kernel/state/state-snapshot.ts';
+import { Checkpoint } from '../../../../kernel/wire/messages.ts';
+import { noBytes } from '../../../../lib/bytes.ts';
+import { modules } from '../../../../modules.ts';
+import { backupHead } from '../../cut/backup-head.ts';
+import { contentsOf } from '../../cut/chosen-steps.ts';
+import type { BackupRecord } from '../file/records.ts';
+import { openSurvivor } from './data-directory.ts';
+import { byLog, isOfSuccessor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
+
+/** What the snapshots have of an agent that has run. Everything after `step` is gone. */
+export interface SalvagedAgent {
+  name: string;
+  /** Undefined when no snapshot has a state of the agent. */
+  step:
+    | {
+        epoch: number;
+        sequence: number;
+        /** Name of the node whose snapshot has the step. */
+        node: string;
+        /** Id of the last task of a client that the step includes, if its result is still kept. */
+        lastTask: string | undefined;
+        /** Whether the log knows a later epoch: then the step is older than the log. */
+        isBehindLog: boolean;
+        /** Whether the step is that of a later agent of the same name, which the log does not know. */
+        isRedeployed: boolean;
+      }
+    | undefined;
+}
+
+export interface Salvage {
+  cluster: string;
+  /** The newest log: the name of its node, and the time of its last entry, ms since 1970. Later decisions are gone. */
+  log: { node: string; index: number; lastMs: number | undefined };
+  /** Names of the members of which no directory was given. Their snapshots may have later steps. */
+  absent: string[];
+  agents: SalvagedAgent[];
+  /** The records of a backup with all of this. `hasLinkKeys`: only for a file that will be encrypted. */
+  records(release: string, hasLinkKeys: boolean): Generator<BackupRecord>;
+}
+
+interface Replica extends RestoredHolder {
+  node: string;
+}
+
+/**
+ * Reads the data directories of a cluster whose machines were restored from snapshots of different times, and takes the
+ * newest log and the newest step of each agent, wherever they are. The nodes themselves cannot go on from these disks:
+ * each has forgotten promises on which the others rely. A restore makes a new cluster, with higher epochs than the old one
+ * gave out after the snapshots. Throws like `openSurvivor`; changes no stored data.
+ */
+export async function salvage(directories: readonly string[]): Promise<Salvage> {
+  const replicas = new Map<string, Replica>();
+  const survivors: Survivor[] = [];
+  let newest: { survivor: Survivor; state: ClusterState; lastMs: number | undefined } | undefined;
+  // One store at a time, so that only the best of each agent stays in memory.
+  for (const directory of directories) {
+    const { survivor, store, records } = await openSurvivor(directory);
+    await store.close();
+    refuseStranger(survivor, survivors[0]);
+    survivors.push(survivor);
+    const { log, holders } = restore(records);
+    if (newest === undefined || byLog(survivor, newest.survivor) < 0)
+      newest = { survivor, state: stateAfter(log), lastMs: lastMsOf(log) };
+    for (const [agent, held] of holders)
+      if (isNewer(held, replicas.get(agent))) replicas.set(agent, { ...held, node: survivor.name });
+  }
+  if (newest === undefined) throw new RecoverRefused('No directory was given. Nothing was changed.');
+  const { survivor, state, lastMs } = newest;
+  const found = [...state.agents.values()].flatMap((agent) => {
+    const replica = replicas.get(agent.id);
+    // An older step is that of a deleted agent of the same name. A restore stores a state in the epoch of the creation.
+    const own = replica !== undefined && replica.record.epoch >= agent.created ? replica : undefined;
+    const hadState = agent.active !== undefined || agent.arrival?.step !== undefined;
+    return own === undefined && !hadState ? [] : [{ agent, replica: own }];
+  });
+  const isAbsent = (node: string): boolean => !survivors.some((given) => given.node === node);
+  const absent = state.alive().filter(({ node }) => isAbsent(node));
+  const index = survivors.reduce((most, { epoch }) => Math.max(most, epoch), state.index);
+  const { cluster } = survivor;
+  return {
+    cluster,
+    log: { node: survivor.name, index: state.index, lastMs },
+    absent: absent.map(({ profile }) => profile.name),
+    agents: found.map(({ agent, replica }) => ({ name: agent.id, step: replica && stepOf(agent, replica) })),
+    *records(release, hasLinkKeys) {
+      const { logVersion } = state;
+      const contents = contentsOf(state);
+      // A log that was just compacted has no entry with a time.
+      const takenMs = lastMs ?? state.audit.reports.at(-1)?.atMs ?? 0;
+      yield { kind: 'header', header: { cluster, index, logVersion, takenMs, release, contents } };
+      // Key files are not part of a data directory. The state has the signing keys only after their first rotation.
+      const tokenPublicKeysPem = publicKeysFile(state.keys.signing.map(({ key }) => key));
+      yield { kind: 'keys', keys: { tokenPublicKeysPem } };
+      yield { kind: 'cluster', bytes: encodeState(state, backupHead(hasLinkKeys)) };
+      for (const { agent, replica } of found) if (replica !== undefined) yield* recordsOf(agent, replica);
+      const lost = found.filter(({ replica }) => replica === undefined);
+      yield { kind: 'trailer', missing: lost.map(({ agent }) => ({ name: agent.id, reason: 'no snapshot has it' })) };
+    },
+  };
+}
+
+function lastMsOf({ entries }: Restored['log']): number | undefined {
+  const last = entries.at(-1);
+  return last?.kind === entryKinds.command ? decodeCommand(last.data, modules).atMs : last?.atMs;
+}
+
+function refuseStranger({ directory, cluster }: Survivor, first: Survivor | undefined): void {
+  if (cluster !== '' && cluster === (first?.cluster ?? cluster)) return;
+  const whose = cluster === '' ? 'no cluster' : `cluster ${cluster}, and ${first?.directory} to ${first?.cluster}`;
+  throw new RecoverRefused(`${directory} belongs to ${whose}. Nothing was changed. Leave it out.`);
+}
+
+function isNewer({ record }: RestoredHolder, than: RestoredHolder | undefined): boolean {
+  const { epoch, sequence } = than?.record ?? { epoch: 0, sequence: 0 };
+  return record.epoch > epoch || (record.epoch === epoch && record.sequence > sequence);
+}
+
+const resultsOf = (agent: string, { record, results }: Replica) =>
+  new StoredResults(agent, taskLimits, record.table, results).all();
+
+function stepOf(agent: AgentRecord, replica: Replica): SalvagedAgent['step'] {
+  const { epoch, sequence } = replica.record;
+  // The ids of messages, timers and merges begin with a tilde.
+  const ofClients = resultsOf(agent.id, replica).filter(({ task }) => task !== '' && kindOf(task).type === 'client');
+  const lastTask = ofClients.toSorted((a, b) => a.sequence - b.sequence).at(-1)?.task;
+  const isBehindLog = epoch < (agent.active?.epoch ?? 0);
+  const isRedeployed = isOfSuccessor(replica.record, agent.created);
+  return { epoch, sequence, node: replica.node, lastTask, isBehindLog, isRedeployed };
+}
+
+function* recordsOf({ id: name, created }: AgentRecord, replica: Replica): Generator<BackupRecord> {
+  const { epoch, sequence, checksum } = replica.record;
+  const { state } = stateOnDisk(name, defaultSettings, replica);
+  if (state.checksum !== checksum)
+    throw new RecoverRefused(`The state of ${name} on ${replica.node} is damaged. Leave that directory out.`);
+  const results = Checkpoint.encode({ epoch, sequence, state: noBytes, results: resultsOf(name, replica) });
+  yield { kind: 'agent', agent: { name, created, epoch, sequence, stateBytes: state.length, checksum }, results };
+  yield { kind: 'state', bytes: state.bytes() };
+}

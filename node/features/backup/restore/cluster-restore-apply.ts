@@ -1,0 +1,187 @@
+import { auditLimits } from '../../../core/model/access/audit.ts';
+import { withFileKeys } from '../../../core/state-machine/access/key-apply.ts';
+import type { ModuleRecord } from '../../../kernel/declared.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { retiredKeysMax, signingKeysMax } from '../../../kernel/model/keys.ts';
+import { limits } from '../../../kernel/model/settings.ts';
+import type { BackedUpModule } from '../../../kernel/registry.ts';
+import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { CommandOf } from '../../../kernel/state/command.ts';
+import { applyTimeoutsSet } from '../../../kernel/state/timeouts-apply.ts';
+import type { Brought, RestoredKeys, RestoredRecord } from './restore.ts';
+import { arrived, awaitsState, isHeld } from './restore-apply.ts';
+import { typeWithCode } from './restored-code.ts';
+
+const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
+const notUnderWay = (id: string): Applied => refuse(`no restore of ${id} is under way`);
+
+export const firstKindOf = ({ records }: BackedUpModule): string => String(records.keys().next().value);
+
+/** The number of records that a backup has of a module. */
+export const countOf = (state: ClusterState, module: BackedUpModule): number =>
+  [...module.backup.save(state.of(module))].length;
+
+/**
+ * What a restore would mix with the backup, in words; undefined if the cluster is empty. Types and the slices that are
+ * merged do not count: an operator may need a token to restore at all.
+ */
+export function contentsOf(state: ClusterState): string | undefined {
+  const { agents, deletedAgents, groups, restore, modules } = state;
+  const counts: Record<string, number> = { agent: agents.size + deletedAgents.size, group: groups.size };
+  for (const module of modules.backedUp)
+    if (module.backup.merge === undefined) counts[module.backup.noun ?? firstKindOf(module)] = countOf(state, module);
+  const some = Object.entries(counts).filter(([, count]) => count > 0);
+  const text = some.map(([noun, count]) => `${count} ${noun}${count === 1 ? '' : 's'}`).join(', ');
+  return text || (restore?.isPaused ? 'a paused restore' : undefined);
+}
+
+type Restorer<K> = (
+  state: ClusterState,
+  record: Extract<RestoredRecord, { kind: K }>,
+  index: number,
+) => ConclaveError | undefined | void;
+
+const full = (what: string): ConclaveError => errors.restoreRefused({ reason: `there is no room for more ${what}` });
+
+/** Each may be repeated. What this cluster has under the same name stays. */
+const restorers: { [K in Exclude<RestoredRecord, ModuleRecord>['kind']]: Restorer<K> } = {
+  code(state, { code, numbers }, index) {
+    const found = typeWithCode(state, code, index);
+    if (found instanceof Error) return found;
+    const { lastVersion, previous } = state.types.has(code.type) ? found.type : (numbers ?? {});
+    state.types.set(code.type, { ...found.type, ...(lastVersion && { lastVersion }), ...(previous && { previous }) });
+    return undefined;
+  },
+  group({ groups }, { group }) {
+    if (groups.has(group.group)) return undefined;
+    return groups.size < limits.groupsMax ? void groups.set(group.group, group) : full('groups');
+  },
+  request: (state, { request, contentHash, agents }) => state.rememberRequest({ request, contentHash }, agents),
+  change: ({ trail }, { change }) => trail.add(change, auditLimits.entriesOfKindMax),
+  rebalance(state, { suspended }) {
+    state.rebalance ??= { suspended, askedAt: 0 };
+  },
+  timeouts: (state, { profile }) => void applyTimeoutsSet(state, { kind: 'timeoutsSet', profile, atMs: 0 }),
+};
+
+/** The old keys become older generations of the signing key. The network key is never restored. */
+export function restoreKeys(
+  state: ClusterState,
+  { verifying, retired }: RestoredKeys,
+  inUse: string[],
+  atMs: number,
+): void {
+  const { keys } = state;
+  const own = withFileKeys(keys, inUse);
+  const isNew = (key: string): boolean => !keys.retired.includes(key) && own.every((one) => one.key !== key);
+  const revision = keys.revision + 1;
+  const old = verifying.filter(isNew).map((key) => ({ key, revision, madeMs: atMs }));
+  const gone = retired.filter(isNew);
+  if (old.length + gone.length === 0) return;
+  const signing = [...old, ...own].slice(-2 * signingKeysMax).map((key, at) => ({ ...key, generation: at + 1 }));
+  state.keys = { ...keys, revision, signing, retired: [...keys.retired, ...gone].slice(0, retiredKeysMax) };
+}
+
+const namesIn = (state: ClusterState): Brought => ({
+  types: [...state.types.keys()],
+  keys: state.keys.signing.map(({ key }) => key),
+  ...Object.fromEntries(
+    state.modules.backedUp.flatMap((module) => {
+      const names = module.backup.merge?.names(state.of(module));
+      return names === undefined ? [] : [[module.name, names]];
+    }),
+  ),
+});
+
+const nothingBrought = (state: ClusterState): Brought =>
+  Object.fromEntries(Object.keys(namesIn(state)).map((kind) => [kind, []])) as never;
+
+/** Adds records to the cluster. While the restore can be abandoned, it notes the names that are new. */
+function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKeys: readonly string[] = []) {
+  const before = namesIn(state);
+  const error = add();
+  const { restore } = state;
+  if (!restore?.isPaused) return error;
+  const brought = { ...nothingBrought(state), ...restore.brought };
+  for (const [kind, names] of Object.entries(namesIn(state))) {
+    const known = new Set([...(before[kind] ?? []), ...(kind === 'keys' ? ownKeys : [])]);
+    brought[kind] = [...(brought[kind] ?? []), ...names.filter((name) => !known.has(name))];
+  }
+  state.restore = { ...restore, brought };
+  return error;
+}
+
+function restoreAll(state: ClusterState, records: readonly RestoredRecord[], index: number): ConclaveError | undefined {
+  for (const record of records) {
+    const module = state.modules.ofRecord(record.kind);
+    const error = module
+      ? module.backup.restore(state.of(module), record)
+      : restorers[record.kind as keyof typeof restorers](state, record as never, index);
+    if (error) return error;
+  }
+  return undefined;
+}
+
+/** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
+export const clusterRestoreAppliers = {
+  restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
+    const { id, cluster, takenMs } = source;
+    const { restore } = state;
+    const isResumed = isHeld(state, id);
+    const problem = isResumed ? undefined : whyNotBegin(state);
+    if (problem !== undefined) return { ok: false, error: problem };
+    if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
+    const batches = isResumed ? (restore?.batches ?? 0) : 0;
+    const brought = (isResumed && restore?.brought) || nothingBrought(state);
+    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, isPaused: true, brought };
+    const text = `the restore of ${id} ${isResumed ? 'is resumed' : 'begins'}; its agents wait for the end`;
+    return accepted('restoreBegun', text, { id, from: cluster, takenMs });
+  },
+
+  restoreRecords(state: ClusterState, { id, batch, records }: CommandOf<'restoreRecords'>, index: number): Applied {
+    const { restore } = state;
+    if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
+    if (batch > restore.batches) return refuse(`batch ${restore.batches} of the records has to come first`);
+    const error = bring(state, () => restoreAll(state, batch === restore.batches ? records : [], index));
+    if (error) return { ok: false, error };
+    state.restore = { ...restore, ...state.restore, batches: Math.max(restore.batches, batch + 1) };
+    return accepted('recordsRestored', `${records.length} records of ${id} are restored`, { id, batch });
+  },
+
+  restoreAccess(state: ClusterState, command: CommandOf<'restoreAccess'>, index: number): Applied {
+    const { id, records, keys, inUse, atMs } = command;
+    const { restore } = state;
+    if (restore?.id !== id || !restore.isDone || restore.isAbandoned)
+      return refuse(`the cluster is not restored from ${id}`);
+    const add = () => restoreAll(state, records, index) ?? (keys && void restoreKeys(state, keys, inUse, atMs));
+    const error = bring(state, add, inUse);
+    if (error) return { ok: false, error };
+    return accepted('accessRestored', `tokens and accounts of ${id} count in this cluster`, { id });
+  },
+
+  restoreEnd(state: ClusterState, { id }: CommandOf<'restoreEnd'>): Applied {
+    const { restore } = state;
+    if (restore?.id === id && restore.isDone) return unreported;
+    if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
+    const agents = [...state.agents.values()].filter(({ origin, arrival }) => origin?.id === id && arrival);
+    const waiting = agents.find((agent) => awaitsState(state, agent));
+    if (waiting !== undefined) return refuse(`the checkpoint of ${waiting.id} is missing`);
+    for (const agent of agents) state.changeAgent(agent, arrived);
+    state.restore = { ...restore, isDone: true };
+    const { cluster: from, takenMs } = restore;
+    const text = `the cluster is restored from ${id}, with ${agents.length} agents${restore.isPaused ? ', and paused' : ''}`;
+    return accepted('clusterRestored', text, { id, from, takenMs, agents: agents.length });
+  },
+};
+
+/** Why no other restore of a whole cluster can begin; undefined if one can. */
+export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
+  const contents = contentsOf(state);
+  if (contents === undefined) return undefined;
+  const { restore } = state;
+  return errors.clusterNotEmpty({
+    contents,
+    ...((restore?.isDone === false || restore?.isPaused) && { restoring: restore.id }),
+  });
+}

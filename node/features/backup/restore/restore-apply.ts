@@ -1,0 +1,171 @@
+import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
+import { firstVersion } from '../../../agents/model/mailbox.ts';
+import { remoteSpecOf } from '../../../agents/model/remote-spec.ts';
+import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { spareTypes } from '../../../agents/registry/type-version.ts';
+import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import { agentsMaxOf, roomForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { CommandOf } from '../../../kernel/state/command.ts';
+import { nameOf } from '../../../kernel/state/member-name.ts';
+import { type AgentsRestoration, type RestoredAgent, skippedIndexMax } from './restore.ts';
+import { typeWithCode } from './restored-code.ts';
+
+/** Kind of the event about new records of restored agents. */
+export const agentsRestoring = 'agentsRestoring';
+
+const namesToldMax = 8;
+
+/** Whether the agent belongs to the restore of a whole cluster that is not finished. */
+export const isHeld = ({ restore }: ClusterState, id: string | undefined): boolean =>
+  restore?.isDone === false && restore.id === id && !restore.isAbandoned;
+
+/** The restore of a whole cluster that is not finished, in words that say how to finish it; undefined if there is none. */
+export function unfinishedRestore(state: ClusterState): string | undefined {
+  const { restore } = state;
+  if (restore?.isAbandoned) return whyClusterPaused(state);
+  return restore?.isDone === false
+    ? `the restore of ${restore.id} is not finished (if it was interrupted, run "conclave restore" with its file again)`
+    : undefined;
+}
+
+/**
+ * Whether the agent's checkpoint is needed. The holders of an agent that waits for the end of a restore may have been
+ * lost meanwhile.
+ */
+export const awaitsState = (state: ClusterState, agent: AgentRecord): boolean =>
+  agent.arrival?.step !== undefined &&
+  (agent.active === undefined || !hasRecoveryQuorum(agent, (node) => state.isAlive(node)));
+
+type Restoring = CommandOf<'agentsRestore'>;
+
+/** The agents of the command that it has not created before. */
+export function newAgentsOf(state: ClusterState, { id, agents, replaces }: AgentsRestoration) {
+  return agents.filter(({ name }) => {
+    const known = state.agents.get(name);
+    return known?.origin?.id !== id || known.created === replaces;
+  });
+}
+
+/** The first name of a new agent that another agent has, which is not to be replaced. */
+export function takenName(state: ClusterState, restoration: AgentsRestoration): string | undefined {
+  const { replaces = -1 } = restoration;
+  // An agent that moves home has its name already.
+  const isTaken = ({ name, marks }: RestoredAgent): boolean =>
+    marks?.sealedFor === undefined ? state.isNameTaken(name) : state.hasRecord(name);
+  const agents = newAgentsOf(state, restoration);
+  return agents.find((agent) => isTaken(agent) && state.agents.get(agent.name)?.created !== replaces)?.name;
+}
+
+/** Why the new agents of a restoration cannot be created, whatever their type; undefined when they can. */
+export function whyNotRestore(
+  state: ClusterState,
+  command: AgentsRestoration,
+  agents: RestoredAgent[],
+): ConclaveError | undefined {
+  const paused = isHeld(state, command.id) ? undefined : whyClusterPaused(state);
+  if (paused !== undefined) return errors.clusterPaused({ reason: paused });
+  const taken = takenName(state, command);
+  if (taken !== undefined) return errors.agentExists({ agent: taken });
+  if (agents.length > roomForAgents(state)) return errors.agentsTooMany({ agentsMax: agentsMaxOf(state) });
+  if (new Set(agents.map(({ name }) => name)).size < agents.length)
+    return errors.restoreRefused({ reason: 'an agent is named twice' });
+  const empty = agents.find(({ step }) => step === undefined);
+  if (empty === undefined || isHeld(state, command.id)) return undefined;
+  return errors.restoreRefused({ reason: `${empty.name} has no checkpoint` });
+}
+
+function recordOf(state: ClusterState, command: Restoring, agent: RestoredAgent, version: number): AgentRecord {
+  const { id, code } = command;
+  const { name, step, formerly, remote, marks } = agent;
+  const { agentType: type, holders: holdersWanted, ...spec } = agentSpecOf({ ...agent, agentType: code.type });
+  // An agent that replaces a member of a group takes its place there, and adopts the needs of the group.
+  const replaced = state.agents.get(name);
+  const inherited = replaced?.type === type ? replaced.group && { ...replaced.group, since: 0 } : undefined;
+  return {
+    ...marks,
+    ...spec,
+    id: name,
+    type,
+    holdersWanted,
+    created: state.index,
+    placement: undefined,
+    active: undefined,
+    reason: step === undefined ? waitsForRest : 'it waits for its checkpoint',
+    decision: undefined,
+    version: version === firstVersion ? undefined : version,
+    group: isHeld(state, id) ? marks?.group : inherited,
+    pause: marks?.pause ?? (command.pauses && !isHeld(state, id) ? 'original' : undefined),
+    remote: remote && remoteSpecOf(remote),
+    origin: { id, formerly },
+    arrival: { step, ...(version !== code.version && { renumbered: { from: code.version, to: version } }) },
+  };
+}
+
+const waitsForRest = 'it waits for the end of the restore';
+
+/** The changes by which an agent becomes one that the leader places. */
+export const arrived = { arrival: undefined, reason: 'deployed' } as const;
+
+/** Applies the commands that create agents from checkpoints. Deterministic, like `apply`. */
+export const restoreAppliers = {
+  indexRaise(state: ClusterState, { above, atMs }: CommandOf<'indexRaise'>, index: number): Applied {
+    if (above <= index) return refuse(`the log is beyond index ${above} already`);
+    if (above > skippedIndexMax(atMs)) return refuse(`the log does not skip to index ${above}`);
+    state.skipTo(above);
+    return accepted('indexRaised', `log indexes and epochs continue above ${above}`, { above, skipped: state.skipped });
+  },
+
+  typesForget(state: ClusterState, room: CommandOf<'typesForget'>): Applied {
+    const surplus = new Set([...state.types.keys(), ...room.wanted]).size - typesMaxOf(state);
+    const spare = spareTypes(state, room);
+    if (surplus <= 0 || spare.length < surplus) return unreported;
+    for (const type of spare.slice(0, surplus)) {
+      state.types.delete(type);
+      state.home.types.delete(type);
+    }
+    return unreported;
+  },
+
+  agentsRestore(state: ClusterState, command: Restoring, index: number): Applied {
+    const { id, above, code } = command;
+    const agents = newAgentsOf(state, command);
+    const names = agents.map(({ name }) => name);
+    if (agents.length === 0) return accepted(agentsRestoring, 'requested twice, restored once', { id, agents: names });
+    if (index <= above) return { ok: false, error: errors.restoreRefused({ reason: `epoch ${above} is too high` }) };
+    const found = whyNotRestore(state, command, agents) ?? typeWithCode(state, code, index);
+    if (found instanceof Error) return { ok: false, error: found };
+    const { type, version } = found;
+    state.types.set(type.type, type);
+    const replaced = names.filter((name) => state.agents.has(name));
+    // The checkpoints are stored in the epoch of the creation, which has to be above that of the deletions.
+    if (replaced.length > 0) state.skipTo(index + 1);
+    const records = agents.map((agent) => recordOf(state, command, agent, version));
+    for (const record of records) {
+      const before = state.agents.get(record.id);
+      if (before !== undefined) state.deleteAgent(before, index);
+      state.changeAgent(record, {});
+    }
+    const more = names.length > namesToldMax ? ` and ${names.length - namesToldMax} more` : '';
+    const instead = replaced.length > 0 ? `, in place of ${replaced.length} with the same name` : '';
+    const text = `${names.slice(0, namesToldMax).join(', ')}${more} to be restored from ${id}${instead}`;
+    const details = { id, agents: names, replaced, type: type.type, version, skipped: state.skipped };
+    return accepted(agentsRestoring, text, details, names);
+  },
+
+  agentArrive(state: ClusterState, { agent: id, created, holders }: CommandOf<'agentArrive'>): Applied {
+    const agent = state.agents.get(id);
+    const [host] = holders;
+    if (agent?.created !== created || host === undefined || !awaitsState(state, agent))
+      return refuse(`agent ${id} does not wait for its checkpoint`);
+    // The first placement recovers the state from these holders. No node has boot 0, so none takes itself for the host.
+    const active = { epoch: created, host, boot: 0, holders };
+    state.changeAgent(agent, { active, ...(isHeld(state, agent.origin?.id) ? { reason: waitsForRest } : arrived) });
+    const names = holders.map((node) => nameOf(state, node)).join(', ');
+    const { epoch, sequence } = agent.arrival?.step ?? {};
+    const text = `${id} has its state of step ${sequence} of epoch ${epoch} on ${names}`;
+    return accepted('agentRestored', text, { agent: id, epoch: created, holders, from: { epoch, sequence } }, [id]);
+  },
+};

@@ -1,0 +1,172 @@
+import type { StepName } from '../../../agents/model/branch.ts';
+import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
+import { capabilitiesAt, codeOf, versionOf } from '../../../agents/registry/type-version.ts';
+import { isLater } from '../../../agents/registry/version-order.ts';
+import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Checkpoint } from '../../../kernel/wire/message.ts';
+import { joined } from '../../../lib/bytes.ts';
+import { toJson } from '../../../lib/text.ts';
+import type { RestoreOperation } from '../operations.ts';
+import { type RestoredAgent, type RestoredRecord, type RestoreSource, restoreLimits } from './restore.ts';
+import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
+
+/** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
+const batchLengthMax = 128 * 1024;
+
+/** The step of a checkpoint, and the version of the agent's code that wrote it. */
+export interface SavedStep extends StepName {
+  version: number;
+}
+
+/** Throws if the checkpoint's state is malformed. */
+export const savedStepOf = ({ epoch, sequence, state }: Checkpoint): SavedStep => ({
+  epoch,
+  sequence,
+  version: decodeMailbox(state).version,
+});
+
+/** A backup without the checkpoints themselves. */
+export interface BackupIndex {
+  source: RestoreSource;
+  state: ClusterState;
+  /** The step of each agent that has a checkpoint. */
+  steps: ReadonlyMap<string, SavedStep>;
+  /** The agents whose checkpoints could not be read. */
+  missing: ReadonlySet<string>;
+}
+
+export type Declaration = Extract<RestoreOperation, { type: 'restoreAgents' }>;
+
+/** Whether an agent had a state that the backup lacks. Such an agent is not restored, because it would begin empty. */
+export const lacksCheckpoint = ({ steps, missing }: BackupIndex, { id, active, arrival }: AgentRecord): boolean =>
+  !steps.has(id) && (missing.has(id) || active !== undefined || arrival?.step !== undefined);
+
+const grantsAccess = ({ state }: BackupIndex, record: RestoredRecord): boolean =>
+  state.modules.ofRecord(record.kind)?.backup.merge?.grantsAccess?.(record) === true;
+
+/** The same backup always gives the same batches, so an interrupted restore can skip some by their number. */
+export const recordBatches = (backup: BackupIndex): RestoredRecord[][] =>
+  inBatches(recordsOf(backup)).map((batch) => batch.filter((record) => !grantsAccess(backup, record)));
+
+/** The accounts and valid tokens, which are restored only on request. */
+export const accessBatches = (backup: BackupIndex): RestoredRecord[][] =>
+  inBatches(recordsOf(backup).filter((record) => grantsAccess(backup, record)));
+
+function* moduleRecords(state: ClusterState, inHeader: boolean): Generator<RestoredRecord> {
+  for (const module of state.modules.backedUp) {
+    const { isInHeader = false, save } = module.backup;
+    if (isInHeader === inHeader) yield* save(state.of(module)) as Iterable<RestoredRecord>;
+  }
+}
+
+/** Whatever is about the machines of the old cluster stays behind: members, invitations, registrants, rollouts. */
+function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
+  const { state } = backup;
+  for (const record of state.types.values()) {
+    const { type, lastVersion, previous, others = [] } = record;
+    for (const { version } of [record, ...others]) {
+      const code = restoredCodeOf(state, { type, version });
+      if (code !== undefined) yield { kind: 'code', code, numbers: { lastVersion, previous } };
+    }
+  }
+  for (const group of state.groups.values()) {
+    // The group would replace an agent that is left out by an empty one of the same name.
+    const lost = state.agents.ofGroup(group.group).filter((agent) => lacksCheckpoint(backup, agent)).length;
+    if (!group.isLeaving) yield { kind: 'group', group: { ...group, replicas: Math.max(0, group.replicas - lost) } };
+  }
+  yield* moduleRecords(state, true);
+  for (const [request, remembered] of state.requests) yield { kind: 'request', request, ...remembered };
+  for (const [kind, rows] of state.trail.encode().kinds) {
+    for (const [index, atMs, text, requester] of rows)
+      yield { kind: 'change', change: { index, atMs, kind, text, requester } };
+  }
+  if (state.rebalance !== undefined) yield { kind: 'rebalance', suspended: state.rebalance.suspended };
+  if (state.timeouts !== undefined) yield { kind: 'timeouts', profile: state.timeouts.profile };
+  yield* moduleRecords(state, false);
+}
+
+/** The operations that create the agents of a whole backup. `restoreBegin` has raised the index already. */
+export function declarationsOf(backup: BackupIndex): Declaration[] {
+  const { source, state, steps } = backup;
+  const all = [...state.agents.values()].map((agent) => asRestored(backup, agent));
+  const agents = all.filter(
+    (agent) =>
+      !lacksCheckpoint(backup, agent) &&
+      !state.groups.get(agent.group?.name ?? '')?.isLeaving &&
+      // The spare copy of a move, whose agent is at a site.
+      state.sites.ofAgent(agent.id) === undefined,
+  );
+  // A restore ends the moves that this cluster was deciding. Other sealed copies may run on the other side.
+  const marksOf = ({ sealedFor, group, pause }: AgentRecord) =>
+    sealedFor !== undefined &&
+    !state.siteMoves.open.some(({ id }) => id === sealedFor) && { marks: { group, pause, sealedFor } };
+  // Agents that are still to be placed together are those of one command.
+  const gangOf = ({ id, together, created }: AgentRecord): number => (together && !steps.has(id) ? created : 0);
+  const alike = Map.groupBy(agents, (agent) => `${agent.type} ${versionOf(agent)} ${gangOf(agent)}`);
+  return [...alike.values()].flatMap((records) => {
+    const declared = records.map((record) => ({
+      ...restoredAgentOf(record, steps.get(record.id)),
+      ...marksOf(record),
+    }));
+    return inBatches(declared).map((batch) => declaration(backup, records[0] as AgentRecord, batch, source.id));
+  });
+}
+
+/** The operation that creates one agent of a backup under a name. */
+export function declarationOf(backup: BackupIndex, saved: AgentRecord, name: string): Declaration {
+  const record = asRestored(backup, saved);
+  const step = backup.steps.get(record.id);
+  const pause = name === record.id ? record.pause : 'copy';
+  const agent = { ...restoredAgentOf(record, step), name, marks: { pause } };
+  return declaration(backup, record, [agent], `${backup.source.id}:${record.created}`);
+}
+
+/**
+ * The checkpoint for a copy under another name. Pending messages stay with the original: a copy would tell their
+ * receivers that they are settled while the original still waits for the answers.
+ */
+export function withoutMessages(checkpoint: Checkpoint): Checkpoint {
+  const { length, mailbox, version } = decodeMailbox(checkpoint.state);
+  const end = encodeMailbox({ letters: [], timers: mailbox.timers }, version);
+  return { ...checkpoint, state: joined([checkpoint.state.subarray(0, length), end]) };
+}
+
+/**
+ * An agent is restored with the code that wrote its checkpoint, so that it arrives as if no upgrade or rollback had been under
+ * way. If the type has dropped that code, the agent gets later code, whose `migrate` converts the state.
+ */
+function asRestored({ state, steps }: BackupIndex, agent: AgentRecord): AgentRecord {
+  const type = state.types.get(agent.type);
+  const writer = steps.get(agent.id)?.version;
+  if (type === undefined || writer === undefined) return agent;
+  const candidates = isLater(type, writer, versionOf(agent)) ? [writer, agent.writtenBy] : [writer];
+  const version = candidates.find((one) => one !== undefined && codeOf(type, one) !== undefined);
+  return version === undefined ? agent : { ...agent, version, capabilities: capabilitiesAt(type, agent, version) };
+}
+
+function declaration(
+  { source, state }: BackupIndex,
+  like: AgentRecord,
+  agents: RestoredAgent[],
+  id: string,
+): Declaration {
+  const code = restoredCodeOf(state, like);
+  if (code === undefined) throw new Error(`the backup lacks the code of agent ${like.id}`);
+  return { type: 'restoreAgents', id, above: source.index, code, agents };
+}
+
+export function inBatches<T>(items: Iterable<T>): T[][] {
+  const batches: T[][] = [];
+  let length = 0;
+  for (const item of items) {
+    let batch = batches.at(-1);
+    const own = toJson(item).length;
+    if (batch === undefined || batch.length >= restoreLimits.recordsMax || length + own > batchLengthMax) {
+      batches.push((batch = []));
+      length = 0;
+    }
+    batch.push(item);
+    length += own;
+  }
+  return batches;
+}

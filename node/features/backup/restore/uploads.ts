@@ -1,0 +1,231 @@
+import { majorityOf } from '../../../../consensus/quorum.ts';
+import type { Holder } from '../../../agents/replication/holder.ts';
+import { Replication, type Source } from '../../../agents/replication/replication.ts';
+import type { Context } from '../../../kernel/interface/context.ts';
+import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { Decisions } from '../../../kernel/log/decisions.ts';
+import { errors, refusal } from '../../../kernel/model/errors.ts';
+import { isTransientRefusal } from '../../../kernel/state/applied.ts';
+import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
+import type { MessageOf, NodeId } from '../../../kernel/wire/message.ts';
+import { readCheckpoint } from './checkpoint.ts';
+import { restoreLimits } from './restore.ts';
+import { awaitsState } from './restore-apply.ts';
+
+/** A checkpoint of which nobody has sent a part or asked for this long is dropped, ms. */
+const idleMsMax = 30_000;
+/** The answer to a last part waits this long for the holders, ms. */
+const answerWithinMs = 1_000;
+
+interface Upload {
+  readonly agent: string;
+  readonly created: number;
+  readonly total: number;
+  /** The bytes so far, and then what they say. */
+  content: Uint8Array | Source;
+  next: number;
+  askedMs: number;
+  /** `retryMs`: when the holders that have not answered get the state again. */
+  copy?: { replication: Replication; holders: NodeId[]; sinceMs: number; retryMs: number; isFirst: boolean };
+  waiting?: Done<'restoreState'> | undefined;
+}
+
+/** What the leader's controllers say about holders. */
+interface HolderChoice {
+  /** Chooses holders for an agent without a host, if possible none of `unfit`. */
+  holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[];
+  isBeingRemoved(node: NodeId): boolean;
+}
+
+/**
+ * The checkpoints that the leader receives for restored agents. It copies each to holders, as a host would, in the epoch
+ * of the agent's creation. Every attempt of any leader has the same content, so attempts need no fence between them.
+ * Nothing here outlasts a leader: the sender then begins again.
+ */
+export class Uploads {
+  readonly #context: Context;
+  readonly #decisions: Decisions;
+  readonly #holder: Holder;
+  readonly #choice: HolderChoice;
+  readonly #uploads = new Map<string, Upload>();
+
+  constructor(context: Context, decisions: Decisions, holder: Holder, choice: HolderChoice) {
+    this.#context = context;
+    this.#decisions = decisions;
+    this.#holder = holder;
+    this.#choice = choice;
+  }
+
+  receive(part: Omit<OperationOf<'restoreState'>, 'type'>, done: Done<'restoreState'>): void {
+    const { offset, total, bytes } = part;
+    const { state } = this.#decisions;
+    const agent = state.agents.get(part.agent);
+    if (agent?.origin?.id !== part.id) return this.#refuseUnknown(part, done);
+    if (!awaitsState(state, agent)) return done({ ok: true, result: { next: total, isStored: true } });
+    const upload = this.#uploadOf(agent, total);
+    if (upload === undefined)
+      return done(refusal(errors.backlogFull({ what: 'checkpoints on their way', max: this.#uploads.size })));
+    upload.askedMs = this.#context.nowMs;
+    if (upload.content instanceof Uint8Array && offset === upload.next) {
+      upload.content.set(bytes, offset);
+      upload.next += bytes.byteLength;
+    }
+    if (upload.next < total) return done({ ok: true, result: { next: upload.next, isStored: false } });
+    if (upload.content instanceof Uint8Array) {
+      const source = readCheckpoint(upload.content, agent, this.#context.settings);
+      if (typeof source === 'string') {
+        this.#drop(upload);
+        return done(refusal(errors.restoreRefused({ reason: `the checkpoint of ${agent.id} ${source}` })));
+      }
+      upload.content = source;
+    }
+    this.#answer(upload);
+    upload.waiting = done;
+    this.#advance(upload);
+  }
+
+  /** Only a leader that a majority confirms knows that an agent is not being restored. */
+  #refuseUnknown({ agent, id }: { agent: string; id: string }, done: Done<never>): void {
+    this.#decisions.read((leads) => {
+      const isUnknown = leads && this.#decisions.state.agents.get(agent)?.origin?.id !== id;
+      const reason = `there is no agent ${agent} that is restored from ${id}`;
+      done(refusal(isUnknown ? errors.restoreRefused({ reason }) : errors.notLeader({ leader: '' })));
+    });
+  }
+
+  /** Undefined if there is no room for another one. */
+  #uploadOf({ id: agent, created }: AgentRecord, total: number): Upload | undefined {
+    const known = this.#uploads.get(agent);
+    if (known?.created === created && known.total === total) return known;
+    if (known !== undefined) this.#drop(known);
+    const bytes = this.#uploads.values().reduce((sum, other) => sum + other.total, total);
+    if (this.#uploads.size >= restoreLimits.uploadsMax || bytes > restoreLimits.uploadsBytesMax) return undefined;
+    const upload = { agent, created, total, content: new Uint8Array(total), next: 0, askedMs: 0 };
+    this.#uploads.set(agent, upload);
+    return upload;
+  }
+
+  /** Copies a complete checkpoint, and proposes the arrival once a majority of the holders has it. */
+  #advance(upload: Upload): void {
+    const { agent: id, created, content: source, copy } = upload;
+    const { state } = this.#decisions;
+    const agent = state.agents.get(id);
+    if (agent?.created !== created || !awaitsState(state, agent)) return this.#drop(upload);
+    // The holders of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
+    if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
+    if (copy !== undefined && copy.replication.durableSequence() >= 0) {
+      if (this.#decisions.isProposed('arrival', id)) return;
+      // Removals and drains do not know of this copy, so the arrival must not name their nodes.
+      if (copy.holders.some((node) => this.#choice.isBeingRemoved(node))) return;
+      const others = this.#insteadOfLeaving(agent, copy.holders);
+      if (others !== undefined) return this.#beginCopy(upload, source, others);
+      const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
+      return this.#decisions.proposeOnce('arrival', id, draft, (result) => {
+        if (!isTransientRefusal(result)) this.#drop(upload);
+      });
+    }
+    const { nowMs } = this.#context;
+    if (copy !== undefined && nowMs < copy.retryMs) return;
+    const unfit = copy && this.#unfitHolders(copy);
+    const holders = copy && unfit?.size === 0 ? copy.holders : this.#choice.holdersFor(agent, unfit ?? new Set());
+    if (copy !== undefined && !areBetter(holders, copy.holders)) {
+      copy.retryMs = this.#retryMsSince(copy.sinceMs);
+      return copy.replication.pump();
+    }
+    this.#beginCopy(upload, source, holders);
+  }
+
+  /** Other holders, if one of these has left, or is draining and can be replaced. */
+  #insteadOfLeaving(agent: AgentRecord, holders: readonly NodeId[]): NodeId[] | undefined {
+    const { state } = this.#decisions;
+    const isDraining = (node: NodeId): boolean => state.isDraining(node);
+    const hasLeft = holders.some((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
+    if (!hasLeft && !holders.some(isDraining)) return undefined;
+    const others = this.#choice.holdersFor(agent, new Set());
+    return hasLeft || !others.some(isDraining) ? others : undefined;
+  }
+
+  #beginCopy(upload: Upload, source: Source, holders: NodeId[]): void {
+    const { agent: id, created, copy } = upload;
+    const { nowMs } = this.#context;
+    copy?.replication.end();
+    const replication = new Replication({
+      context: this.#context,
+      holder: this.#holder,
+      agent: id,
+      epoch: created,
+      created,
+      holders,
+      source,
+      onProgress: () => this.#advance(upload),
+      onDeposed: () => this.#drop(upload),
+    });
+    upload.copy = { replication, holders, sinceMs: nowMs, retryMs: this.#retryMsSince(nowMs), isFirst: !copy };
+    replication.pump();
+  }
+
+  /** The pauses grow with the wait: whole states that are sent again would slow an overloaded holder down further. */
+  #retryMsSince(sinceMs: number): number {
+    const { nowMs, settings } = this.#context;
+    return nowMs + Math.min(2 * settings.holderRetryMs + nowMs - sinceMs, settings.copyIdleMs / 2);
+  }
+
+  /**
+   * The holders that have taken nothing for long, or have not even answered a heartbeat since the first copy began. Later
+   * copies get the whole grace period: on a slow line, heartbeats wait behind the state, whichever holder is chosen.
+   */
+  #unfitHolders({ replication, sinceMs, isFirst }: NonNullable<Upload['copy']>): Set<NodeId> {
+    const { self, nowMs, settings } = this.#context;
+    const progress = this.#decisions.raft.progress();
+    const isSilent = (node: NodeId): boolean =>
+      isFirst && node !== self && (progress.get(node)?.lastAckMs ?? nowMs) <= sinceMs;
+    const isLate = nowMs - sinceMs >= settings.holderGraceMs;
+    const steps = replication.holderSteps();
+    const unfit = steps.filter(
+      ({ node, known, isFull, ageMs }) =>
+        !known && (isSilent(node) || (isLate && (isFull || ageMs >= settings.holderGraceMs))),
+    );
+    // A holder that is still fetching a large state may complete the majority.
+    const isHopeless = 2 * unfit.length >= steps.length;
+    return new Set(isHopeless ? unfit.map(({ node }) => node) : []);
+  }
+
+  #answer(upload: Upload): void {
+    const { agent: id, created, total, waiting } = upload;
+    const { state } = this.#decisions;
+    const agent = state.agents.get(id);
+    const isStored = agent?.created === created && !awaitsState(state, agent);
+    upload.waiting = undefined;
+    waiting?.({ ok: true, result: { next: isStored || this.#uploads.get(id) === upload ? total : 0, isStored } });
+  }
+
+  #drop(upload: Upload): void {
+    if (this.#uploads.get(upload.agent) === upload) this.#uploads.delete(upload.agent);
+    upload.copy?.replication.end();
+    this.#answer(upload);
+  }
+
+  onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
+    this.#uploads.get(answer.agent)?.copy?.replication.onReplicated(from, answer);
+  }
+
+  /** Sends parts of a large checkpoint to a holder. Returns false if the request is about another state. */
+  onFetch(from: NodeId, request: MessageOf<'stateFetch'>): boolean {
+    const body = this.#uploads.get(request.agent)?.copy?.replication.onFetch(from, request);
+    if (body !== undefined) this.#context.out.sendUrgent(from, { type: 'statePieces', body });
+    return body !== undefined;
+  }
+
+  tick(): void {
+    for (const upload of this.#uploads.values()) {
+      const idleMs = this.#context.nowMs - upload.askedMs;
+      if (idleMs >= idleMsMax || !this.#decisions.mayLead()) this.#drop(upload);
+      else this.#advance(upload);
+      if (idleMs >= answerWithinMs) this.#answer(upload);
+    }
+  }
+}
+
+/** Whether to restart a copy with the chosen holders. A subset helps only if it is no majority of the present ones. */
+const areBetter = (chosen: readonly NodeId[], present: readonly NodeId[]): boolean =>
+  chosen.some((node) => !present.includes(node)) || chosen.length < majorityOf(present.length);

@@ -1,0 +1,188 @@
+import { once } from 'node:events';
+import { createReadStream, createWriteStream, readFileSync } from 'node:fs';
+import { mkdtemp, readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { Writable } from 'node:stream';
+import { describe, expect, it } from 'vitest';
+import { runCommandLine } from '../../../../node/cli/program.ts';
+import { readBackup } from '../../../../node/features/backup/host/file/reader.ts';
+import { summarizeBackup } from '../../../../node/features/backup/host/file/summary.ts';
+import { backupName } from '../../../../node/features/backup/host/stores/names.ts';
+import { errors } from '../../../../node/kernel/model/errors.ts';
+import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
+import { atNode, Printed } from '../../../cli/run.ts';
+import { makeToken } from '../../../http/fake-node.ts';
+import { cutOf } from '../cut.ts';
+import { listOf } from '../sample.ts';
+
+const here = atNode();
+const newFile = async (): Promise<string> => join(await mkdtemp(join(here.directory, 'out-')), 'file');
+const asked = (type: string) => here.node.asked.filter((operation) => operation.type === type);
+
+async function backupTo(out: Writable) {
+  const err = new Printed();
+  const code = await runCommandLine(['backup', '--admin', here.url, '--token', await makeToken()], { out, err });
+  return { code, err: err.text };
+}
+
+/** A cluster whose node with the second agent dies while the backup is read. */
+function loseSecondAgent(): void {
+  const cut = cutOf([Buffer.alloc(10), Buffer.alloc(10)]);
+  here.node.answers = {
+    ...cut,
+    backupPiece: (piece) =>
+      piece.agent === 'a1' ? errors.backupFailed({ reason: 'n2 has restarted' }) : cut.backupPiece(piece),
+  };
+}
+
+describe('conclave backup', () => {
+  it('writes states and results of any size to a file for its owner, and warns of its secrets', async () => {
+    const states = [4, 262_144, 700_001].map((bytes) => Buffer.alloc(bytes, `${bytes} `));
+    const results = [{ task: 't', sequence: 5, ok: true, value: new Uint8Array(300_000).fill(7), valueDropped: false }];
+    here.node.answers = cutOf(states, results);
+    const path = await newFile();
+    const out = createWriteStream(path, { mode: 0o644 });
+    await once(out, 'open');
+    expect(await backupTo(out)).toEqual({ code: 0, err: expect.stringMatching(/3 agents.*\n.*not encrypted/) });
+    expect(asked('backupBegin')).toMatchObject([{ hasLinkKeys: false }]);
+    out.close();
+    expect((await stat(path)).mode & 0o777).toBe(0o600);
+    const records = await listOf(readBackup(createReadStream(path)));
+    const parts = records.flatMap((record) => (record.kind === 'state' ? [record.bytes] : []));
+    expect(Buffer.concat(parts).equals(Buffer.concat(states))).toBe(true);
+    const [last] = records
+      .flatMap((record) => (record.kind === 'agent' ? Checkpoint.decode(record.results).results : []))
+      .slice(2);
+    expect(Buffer.compare(last?.value ?? Buffer.alloc(0), results[0]?.value as Uint8Array)).toBe(0);
+    await expect.poll(() => asked('backupEnd'), { timeout: 60_000 }).toHaveLength(1);
+  });
+
+  it('encrypts with a passphrase that the node never sees, and says what a partial backup lacks', async () => {
+    here.node.answers = cutOf([], [], [{ name: 'lost', reason: 'its holders n2, n3 are away' }]);
+    const [path, passphrase] = [await newFile(), await newFile()];
+    await writeFile(passphrase, 'hush hush\n');
+    const done = await here.conclave('backup', '--out', path, '--passphrase-file', passphrase, '--partial', '--json');
+    expect(done).toMatchObject({ code: 0, err: expect.stringMatching(/PARTIAL.*lost/) });
+    expect(done.json()).toMatchObject({ encrypted: true, missing: [{ name: 'lost' }] });
+    expect(asked('backupBegin')).toMatchObject([{ partial: true, hasLinkKeys: true }]);
+    await expect(summarizeBackup([readFileSync(path)])).rejects.toMatchObject({ problem: 'passphraseNeeded' });
+  });
+
+  it('takes none for a terminal, for what is no regular file, or beside JSON', async () => {
+    expect(await backupTo(Object.assign(new Printed(), { isTTY: true }))).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('terminal'),
+    });
+    expect((await here.conclave('backup', '--out', here.directory)).code).toBe(2);
+    expect((await here.conclave('backup', '--json')).code).toBe(2);
+    expect(asked('backupBegin')).toEqual([]);
+  });
+
+  it('names the agents that cannot be read, and writes nothing', async () => {
+    const agents = [{ name: 'lost', reason: 'its holders n2, n3 are away' }];
+    here.node.answers = { backupBegin: () => errors.agentsUnreadable({ agents, count: 1 }) };
+    expect(await here.conclave('backup')).toMatchObject({
+      code: 1,
+      out: '',
+      err: expect.stringMatching(/"lost".*--partial/),
+    });
+  });
+
+  it('leaves an earlier file as it is when it fails on the way', async () => {
+    loseSecondAgent();
+    const path = await newFile();
+    await writeFile(path, 'earlier');
+    const failed = await here.conclave('backup', '--out', path);
+    expect(failed).toMatchObject({ code: 1, err: expect.stringContaining('"a1" cannot be read: n2 has restarted') });
+    expect([await readdir(join(path, '..')), await readFile(path, 'utf8')]).toEqual([['file'], 'earlier']);
+  });
+
+  it('leaves a stream that says it was aborted, and an HTTP answer that breaks off', async () => {
+    loseSecondAgent();
+    const pieces: Buffer[] = [];
+    const out = new Writable({ write: (piece, _, done) => done(void pieces.push(piece)) });
+    expect((await backupTo(out)).code).toBe(1);
+    await expect(summarizeBackup(pieces)).rejects.toMatchObject({
+      problem: 'aborted',
+      message: expect.stringContaining('"a1"'),
+    });
+    const headers = { authorization: `Bearer ${await makeToken()}` };
+    const answer = fetch(`${here.url}/api/v1/cluster/backups`, { method: 'POST', headers });
+    await expect(answer.then((begun) => begun.arrayBuffer())).rejects.toThrow(/terminated|fetch failed/);
+  });
+
+  it('fails when its pipe is closed, and the node has read no further than the pipe took', async () => {
+    const cut = cutOf([Buffer.alloc(100_000)]);
+    const agents = Array(5_000).fill(cut.backupBegin().agents[0]);
+    here.node.answers = { ...cut, backupBegin: () => ({ ...cut.backupBegin(), agents }) };
+    const out = new Writable({ write: (_piece, _, done) => done(new Error('write EPIPE')) });
+    expect(await backupTo(out)).toMatchObject({ code: 1, err: expect.stringContaining('EPIPE') });
+    await expect.poll(() => asked('backupEnd'), { timeout: 60_000 }).toHaveLength(1);
+    expect(asked('backupPiece').length).toBeLessThan(agents.length / 5);
+  });
+});
+
+describe('the schedule of backups', () => {
+  it('is set after the node has tried the store, and is listed with the backups there', async () => {
+    const to = await newFile();
+    const set = await here.conclave(
+      'backup',
+      'schedule',
+      '--cron',
+      '30 2 * * *',
+      '--time-zone',
+      'Asia/Tokyo',
+      '--unsafe-unencrypted',
+      '--to',
+      to,
+    );
+    expect(set.out).toMatch(/30 2 \* \* \* \(Asia\/Tokyo\).*the newest 7.*in the clear.*T17:30:00Z/s);
+    expect(await readdir(to)).toEqual([]);
+    const [{ schedule }] = asked('setBackupSchedule') as [never];
+    const backups = { schedule, setMs: 0, doneThroughMs: 0, wholeMs: 0, failure: { atMs: 0, reason: 'disk full' } };
+    here.node.answers = { backupSchedule: () => ({ cluster: 'c1', backups }) };
+    const location = join(to, backupName('c1', 0, false));
+    await writeFile(location, 'bytes');
+    expect((await here.conclave('backup', 'list')).out).toMatch(/FAILED .*disk full.*conclave-c1-1970/s);
+    expect((await here.conclave('backup', 'list', to, '--json')).json()).toMatchObject({
+      backups: [{ location, bytes: 5 }],
+    });
+    expect((await here.conclave('backup', 'schedule', '--off')).out).toBe(
+      `The schedule has ended. Its backups stay in ${to}.\n`,
+    );
+    expect(asked('setBackupSchedule').at(-1)).toEqual({ type: 'setBackupSchedule' });
+  });
+
+  it('is not stored without encryption for "encrypt": false alone', async () => {
+    const answer = await fetch(`${here.url}/api/v1/cluster/backups/schedule`, {
+      method: 'PUT',
+      headers: { authorization: `Bearer ${await makeToken()}`, 'content-type': 'application/json' },
+      body: JSON.stringify({ every_ms: 60_000, to: here.directory, encrypt: false }),
+    });
+    expect([answer.status, await answer.text()]).toEqual([400, expect.stringContaining('unsafe_unencrypted')]);
+  });
+
+  it('says that "--off" changed nothing when there was no schedule', async () => {
+    here.node.answers = { backupSchedule: () => ({ cluster: 'c1' }) };
+    const ended = await here.conclave('backup', 'schedule', '--off');
+    expect([ended.code, ended.out]).toEqual([0, 'There was no schedule. Nothing was changed.\n']);
+  });
+
+  it.each([
+    [['--cron', '61 * * * *'], 'minute'],
+    [['--cron', '* * * * * *'], 'five|5'],
+    [['--cron', '0 0 30 2 *'], 'no time that will come'],
+    [['--cron', '0 0 * * *', '--time-zone', 'Mars/Olympus'], 'Mars/Olympus'],
+    [['--every', '1h', '--encrypt'], 'CONCLAVE_BACKUP_PASSPHRASE is not set'],
+    [['--every', '1h'], 'CONCLAVE_BACKUP_PASSPHRASE is not set.*--unsafe-unencrypted'],
+    [['--every', '1h', '--encrypt', '--unsafe-unencrypted'], 'cannot be used with'],
+    [['--every', '1h', '--unsafe-unencrypted', '--to', 'relative'], 'absolute path'],
+    [['--every', '1h', '--unsafe-unencrypted', '--to', 's3://bucket?endpoint=http://127.0.0.1:1'], 'AWS_ACCESS_KEY_ID'],
+    [['--every', '2s'], "'--every <duration>'.* from 5s to 366d"],
+    [['--keep', '3'], '--cron'],
+  ])('is refused with %j', async (options, reason) => {
+    const refused = await here.conclave('backup', 'schedule', '--to', here.directory, ...options);
+    expect(refused.err).toMatch(new RegExp(reason));
+    expect([refused.code > 0, asked('setBackupSchedule')]).toEqual([true, []]);
+  });
+});
