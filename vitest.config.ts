@@ -30,7 +30,7 @@ const programs = [
   'test/cli/commands/sim.test.ts',
   'test/web/{page-browser,time/time-view}.test.ts',
   'test/sim/report/report-browser.test.ts',
-  'test/sim/agents/agent-contract.test.ts',
+  'test/sim/workloads/guests/agent-contract.test.ts',
   'test/package.test.ts',
 ];
 /** They replace a module, which only works in a worker that has not loaded it yet. */
@@ -39,10 +39,10 @@ const mocking = ['test/docker/engine-choice.test.ts'];
 const isolated = [
   'test/sim/run/determinism.test.ts',
   'test/sim/**/short-lived-agents.test.ts',
-  'test/sim/agents/agent-module.test.ts',
+  'test/sim/workloads/guests/agent-module.test.ts',
 ];
 /** Whole clusters in the simulator. They run at a low priority, so they must not depend on real time. */
-const simulations = ['test/sim/{clients,faults,flows,marks,run,scenarios,sites}/**/*.test.ts'];
+const simulations = ['test/sim/{faults,marks,run,scenarios}/**/*.test.ts', 'test/sim/workloads/*/!(checkers).test.ts'];
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = [
   'test/{agents,consensus,kernel,lib,strategies,sim}/**/*.test.ts',

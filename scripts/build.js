@@ -239,7 +239,7 @@ function bundles() {
       ...shared,
       platform: 'browser',
       format: 'iife',
-      entryPoints: ['sim/flows/code.ts'],
+      entryPoints: ['sim/workloads/flows/code.ts'],
       outfile: 'dist/sim-flows.js',
       ...compact,
       lineLimit: 160,

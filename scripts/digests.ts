@@ -1,10 +1,11 @@
 // Prints the digest of all events and effects of the simulator's seeds 1 to N: `node scripts/digests.ts 200`.
 // A change that only moves code leaves the output as it is. Every fifth seed has flows, and every tenth has sites.
-import { drawFlowsPlan } from '../sim/flows/plan.ts';
+
 import { runFlowsPlan, runSeed } from '../sim/run/run.ts';
-import { runSitesSeed } from '../sim/run/sites/run.ts';
+import { drawFlowsPlan } from '../sim/workloads/flows/plan.ts';
+import { runSitesSeed } from '../sim/workloads/sites/workload.ts';
 import type { Verdict } from '../sim/world/verdict.ts';
-import { flowsCode } from '../test/sim/flows/flows-code.ts';
+import { flowsCode } from '../test/sim/workloads/flows/flows-code.ts';
 
 const seeds = Number(process.argv[2] ?? 200);
 const wishes = { minutes: 0.1 };

@@ -5,9 +5,9 @@ import { isMainThread, workerData } from 'node:worker_threads';
 import { marksOfConsensus } from './consensus/marks.ts';
 import type { Plan } from './faults/plan.ts';
 import { marks } from './marks/marks.ts';
+import { marksOfSites } from './marks/sites.ts';
 import { Pool, workerMark } from './run/pool.ts';
 import { serve } from './run/worker.ts';
-import { marksOfSites } from './sites/marks.ts';
 
 export { consensusFaults, drawConsensusPlan } from './consensus/plan.ts';
 /**
@@ -16,15 +16,15 @@ export { consensusFaults, drawConsensusPlan } from './consensus/plan.ts';
  */
 export { ambientKinds, faultKinds, faultNames, faults } from './faults/catalog.ts';
 export { drawPlan, faultsMinutesDefault, kindsOf, nodesMax } from './faults/plan.ts';
-export { drawFlowsPlan } from './flows/plan.ts';
+export { Simulation } from './harness/cluster.ts';
 export { reportPage } from './report/page.ts';
 export * as largeCluster from './run/large-cluster.ts';
 export { PoolClosed } from './run/pool.ts';
 export { ReplayRefused, readReplay, replayText } from './run/replay.ts';
 export { runPlan, runSeed } from './run/run.ts';
-export { Simulation } from './run/simulation.ts';
 export * as speeds from './run/speed.ts';
-export { drawSitesPlan, faultsWithSites } from './sites/plan.ts';
+export { drawFlowsPlan } from './workloads/flows/plan.ts';
+export { drawSitesPlan, faultsWithSites } from './workloads/sites/plan.ts';
 
 /** Returns the meaning of each coverage mark of such runs, by name. */
 export function markSentences({ alone, remoteSites }: Plan): Readonly<Record<string, string>> {

@@ -1,4 +1,4 @@
-import { expectNoGrowth, type QuietCost } from '../../sim/checkers/eventually-quiet.ts';
+import { expectNoGrowth, type QuietCost } from '../../sim/invariants/quiet.ts';
 import type { Figure } from '../figure.ts';
 import { rounded } from '../sample.ts';
 import { simulated } from '../simulated.ts';

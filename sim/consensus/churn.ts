@@ -6,7 +6,7 @@ import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { between, type Cut, Reach } from '../engine/reach.ts';
 import type { ChurnSettings } from '../faults/plan.ts';
-import { logWritesIn } from '../oracle/written.ts';
+import { logWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 import type { Clients } from './clients.ts';
 import { LateMessages } from './late-messages.ts';

@@ -4,7 +4,7 @@ import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
-import { logWritesIn } from '../oracle/written.ts';
+import { logWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 
 /**

@@ -4,7 +4,7 @@ import { keys } from '../../node/kernel/log/records.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { fromBytes, fromJson } from '../../node/lib/text.ts';
 import { raftMarks } from '../marks/raft.ts';
-import type { Scene } from '../marks/scene.ts';
+import type { Scene } from '../marks/table.ts';
 import { MarkTable } from '../marks/table.ts';
 
 /** Time for which a transfer counts as in progress after its last message, in ms. */

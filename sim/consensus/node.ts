@@ -13,7 +13,7 @@ import { fromBytes } from '../../node/lib/text.ts';
 import type { Instant, NodeInit } from '../../node/node.ts';
 import type { SimNode } from '../world/host.ts';
 import { type Done, Machine, parseCommand } from './machine.ts';
-import type { ConsensusSettings } from './settings.ts';
+import type { ConsensusSettings } from './plan.ts';
 
 /** One in this many entries is treated as if a client at a follower waited for it. */
 const awaitedEvery = 3;

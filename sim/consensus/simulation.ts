@@ -1,28 +1,24 @@
 import { defaultOptions } from '../../consensus/options.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { NodeInit } from '../../node/node.ts';
-import { CommittedByMajority } from '../checkers/anytime/committed-by-majority.ts';
-import { DurableBeforeSaid } from '../checkers/anytime/durable-before-said.ts';
-import { ElectedByMajority } from '../checkers/anytime/elected-by-majority.ts';
-import { OneLeaderPerTerm } from '../checkers/anytime/one-leader-per-term.ts';
-import { SameLog } from '../checkers/anytime/same-log.ts';
-import { SoundLogs } from '../checkers/anytime/sound-logs.ts';
-import { SoundRelay } from '../checkers/anytime/sound-relay.ts';
-import { SoundSnapshot } from '../checkers/anytime/sound-snapshot.ts';
-import { Startable } from '../checkers/anytime/startable.ts';
-import { expectSteady, highestTerm } from '../checkers/eventually-steady.ts';
-import { Operators } from '../clients/operators.ts';
 import type { Observer } from '../engine/checker.ts';
 import { defaultDisk } from '../engine/disk.ts';
 import { guarded } from '../engine/guard.ts';
 import { defaultNetwork } from '../engine/network.ts';
 import { Random } from '../engine/random.ts';
 import { Director } from '../faults/director.ts';
-import { settingsOfStart } from '../faults/mixed-settings.ts';
-import type { Plan } from '../faults/plan.ts';
-import { Ledger } from '../oracle/ledger.ts';
-import { Losses } from '../oracle/losses.ts';
+import type { Plan, Wishes } from '../faults/plan.ts';
+import { settingsOfStart } from '../faults/settings.ts';
+import { DurableBeforeSaid, Startable } from '../invariants/disks.ts';
+import { SameLog, SoundLogs } from '../invariants/log.ts';
+import { expectSteady, highestTerm } from '../invariants/progress.ts';
+import { CommittedByMajority, ElectedByMajority, OneLeaderPerTerm, SoundRelay } from '../invariants/raft.ts';
+import { SoundSnapshot } from '../invariants/snapshots.ts';
 import type { SimNode } from '../world/host.ts';
+import { Operators } from '../world/operators.ts';
+import { Ledger } from '../world/oracle/ledger.ts';
+import { Losses } from '../world/oracle/losses.ts';
+import { type Broken, brokenBy, type Verdict, verdictOf } from '../world/verdict.ts';
 import { World } from '../world/world.ts';
 import { AcknowledgedCommands } from './acknowledged-commands.ts';
 import { Churn } from './churn.ts';
@@ -31,7 +27,7 @@ import { failForGood } from './lasting-faults.ts';
 import { indexOfState } from './machine.ts';
 import { Members } from './members.ts';
 import { ConsensusNode } from './node.ts';
-import { type ConsensusSettings, drawSettings, entriesPerRoundTrip } from './settings.ts';
+import { type ConsensusSettings, drawConsensusPlan, drawSettings, entriesPerRoundTrip } from './plan.ts';
 
 /**
  * Time after the end of the faults within which every client makes progress and every node has the whole log, in ms
@@ -344,4 +340,27 @@ export class ConsensusSimulation {
     }
     world.act('phase', 'world', 'every promise held');
   }
+}
+
+/** Runs a plan with consensus alone, to its end or to the first violation. */
+export function runConsensusPlan(plan: Plan, simulation = new ConsensusSimulation(plan)): Verdict {
+  const { world, commands, leaders } = simulation;
+  let violation: Broken | undefined;
+  try {
+    simulation.run();
+  } catch (error) {
+    violation = brokenBy(error, world);
+  }
+  const counts = {
+    acknowledged: commands.acknowledgedCount,
+    terms: leaders.terms,
+    faults: world.trace.faultCount,
+    decisions: commands.length,
+  };
+  return verdictOf(plan.seed, world, counts, violation);
+}
+
+/** Runs consensus alone with the plan that a seed gives. */
+export function runConsensusSeed(seed: string, wishes: Wishes = {}): Verdict {
+  return runConsensusPlan(drawConsensusPlan(seed, wishes));
 }

@@ -4,8 +4,7 @@ import { markBytes } from '../../node/store/mark.ts';
 import { names, type Step, whyMissing } from '../../node/store/quarantine.ts';
 import { Violation } from './checker.ts';
 import type { Random } from './random.ts';
-import { damageFound, StoreFiles } from './store-files.ts';
-import { misreadTornWrite } from './torn-log.ts';
+import { damageFound, misreadTornWrite, StoreFiles } from './store-files.ts';
 
 export interface DiskSettings {
   /** Duration of a sync, ms. */

@@ -1,12 +1,11 @@
-import { agentFaults } from './kinds/agents.ts';
-import { aimedFaults } from './kinds/aimed.ts';
-import { clockFaults } from './kinds/clocks.ts';
-import { copyFaults, diskFaults } from './kinds/disks.ts';
-import type { Fault, FaultGroup } from './kinds/fault.ts';
-import { holderFaults } from './kinds/holders.ts';
-import { machineFaults } from './kinds/machines.ts';
-import { networkFaults } from './kinds/network.ts';
-import { operatorFaults } from './kinds/operators.ts';
+import { agentFaults } from './agents.ts';
+import { aimedFaults } from './aimed.ts';
+import { copyFaults, diskFaults } from './disks.ts';
+import type { Fault, FaultGroup, Variant } from './fault.ts';
+import { holderFaults } from './holders.ts';
+import { clockFaults, machineFaults } from './machines.ts';
+import { networkFaults } from './network.ts';
+import { operatorFaults } from './operators.ts';
 
 const all = {
   ...networkFaults,
@@ -47,4 +46,15 @@ function namesOf(): Map<string, (FaultKind | AmbientKind)[]> {
   // A kind with the same name as its group means the whole group.
   for (const [kind] of kinds) if (!names.has(kind)) names.set(kind, [kind]);
   return names;
+}
+
+/** One fault at one moment. The nodes that it affects are drawn from its own random generator. */
+export interface Strike {
+  /** Time since the faults began, ms. */
+  atMs: number;
+  kind: FaultKind;
+  lastsMs: number;
+  /** Seed of the strike's random generator. */
+  draw: number;
+  variant?: Variant;
 }

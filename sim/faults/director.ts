@@ -1,10 +1,10 @@
-import type { Operators } from '../clients/operators.ts';
-import type { Losses } from '../oracle/losses.ts';
+import type { Operators } from '../world/operators.ts';
+import type { Losses } from '../world/oracle/losses.ts';
 import type { World } from '../world/world.ts';
+import type { Strike } from './catalog.ts';
 import { type FaultKind, faults } from './catalog.ts';
-import type { Scene } from './kinds/fault.ts';
-import { Moments } from './kinds/moments.ts';
-import type { Strike } from './strike.ts';
+import type { Scene } from './fault.ts';
+import { Moments } from './fault.ts';
 
 /** Carries out the strikes of a plan, each at its time, and ends each after its duration. */
 export class Director {

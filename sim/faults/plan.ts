@@ -2,48 +2,67 @@ import type { RaftOptions } from '../../consensus/options.ts';
 import type { ShardLimits } from '../../node/features/blobs/protocol.ts';
 import type { JournalLimits } from '../../node/features/flows/journal/journal.ts';
 import { limits as realLimits, type Settings } from '../../node/kernel/model/settings.ts';
-import { crewNode } from '../agents/crews.ts';
-import { labelled, type Needs, offersOf } from '../agents/picky.ts';
-import { type AdmissionSettings, drawAdmissions } from '../clients/access/admissions.ts';
-import { drawKeyChanges, type KeyChangeSettings } from '../clients/access/key-changes.ts';
-import { type AdministratorSettings, drawAdministrator } from '../clients/administrator.ts';
-import { type BackupSettings, drawBackups } from '../clients/backup/backup-operator.ts';
-import { type BurstSettings, drawBurst, withRealSizes } from '../clients/burst.ts';
-import type { DeskSettings } from '../clients/desks.ts';
-import { drawExtensions, type ExtensionSettings, installedAt } from '../clients/extensions/extensions.ts';
-import { drawGateways, type GatewaySettings } from '../clients/gateways.ts';
-import type { GuestSettings } from '../clients/guests.ts';
-import { drawInspector, type InspectorSettings } from '../clients/inspector.ts';
-import { drawNamesakes, type NamesakeSettings } from '../clients/namesakes.ts';
-import { drawNoteBursts } from '../clients/notes.ts';
-import { crewMax } from '../clients/operators.ts';
-import { drawLateCommands, type LateCommand } from '../clients/placement/late-commands.ts';
-import { drawPicky, type PickySettings } from '../clients/placement/picky-sets.ts';
-import { type Allowed, drawQuotas, type FillerSettings } from '../clients/quotas/quotas.ts';
-import { drawRegister, type RegisterSettings } from '../clients/register.ts';
-import { drawRegistrants, type RegistrantSettings } from '../clients/registrants/programs.ts';
-import { drawRemoteSpec } from '../clients/registrants/variety.ts';
-import { drawCancelChance } from '../clients/tallies/cancellations.ts';
-import { drawFlood } from '../clients/tallies/flood.ts';
-import { drawForkOperator } from '../clients/tallies/fork-operator.ts';
-import { drawTallyRollouts } from '../clients/tallies/rollouts.ts';
-import type { TallySettings } from '../clients/tallies/tallies.ts';
-import { drawTallyTimers } from '../clients/tallies/timers.ts';
-import { drawUpgrades, type UpgradeSettings } from '../clients/upgrade/rolling-upgrades.ts';
-import type { WorkloadSettings } from '../clients/workload.ts';
 import type { DiskSettings } from '../engine/disk.ts';
 import type { NetworkSettings } from '../engine/network.ts';
 import type { ProcessorSettings } from '../engine/processor.ts';
 import { Random } from '../engine/random.ts';
-import { LoweredLimits } from '../oracle/lowered-limits.ts';
-import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from './catalog.ts';
-import { drawCrowd } from './crowd.ts';
-import { type DisasterSettings, drawDisaster } from './disaster.ts';
-import { drawLastStrike } from './last-strike.ts';
-import { drawMixedSettings, type MixedSettings, valuesOf } from './mixed-settings.ts';
-import { drawSettings, drawTaskLimits, leaseDriftMax } from './settings.ts';
-import type { Strike } from './strike.ts';
-import { drawOpenings, drawStanding, drawVariant } from './variants.ts';
+import { type AdministratorSettings, drawAdministrator } from '../workloads/access/administrator.ts';
+import { type AdmissionSettings, drawAdmissions } from '../workloads/access/admissions.ts';
+import { drawKeyChanges, type KeyChangeSettings } from '../workloads/access/key-changes.ts';
+import { type BackupSettings, drawBackups } from '../workloads/backup/backup-operator.ts';
+import { drawCancelChance } from '../workloads/branches/cancellations.ts';
+import { drawFlood } from '../workloads/branches/flood.ts';
+import { drawTallyTimers } from '../workloads/branches/messages.ts';
+import { drawForkOperator, drawTallyRollouts } from '../workloads/branches/operators.ts';
+import type { TallySettings } from '../workloads/branches/tallies.ts';
+import { type BurstSettings, drawBurst, withRealSizes } from '../workloads/burst/workload.ts';
+import type { WorkloadSettings } from '../workloads/counters/counters.ts';
+import { drawExtensions, type ExtensionSettings, installedAt } from '../workloads/extensions/extensions.ts';
+import { drawGateways, type GatewaySettings } from '../workloads/gateway/workload.ts';
+import type { GuestSettings } from '../workloads/guests/guests.ts';
+import { drawNoteBursts } from '../workloads/kv/notes.ts';
+import { drawRegister, type RegisterSettings } from '../workloads/kv/register.ts';
+import type { DeskSettings } from '../workloads/messaging/desks.ts';
+import { drawNamesakes, type NamesakeSettings } from '../workloads/namesakes/workload.ts';
+import { drawInspector, type InspectorSettings } from '../workloads/operations/inspector.ts';
+import { drawLateCommands, type LateCommand } from '../workloads/operations/late-commands.ts';
+import { drawPicky, type PickySettings } from '../workloads/placement/picky-sets.ts';
+import { type Allowed, drawQuotas, type FillerSettings } from '../workloads/quotas/workload.ts';
+import { type DisasterSettings, drawDisaster } from '../workloads/recovery/faults.ts';
+import { drawRegistrants, drawRemoteSpec, type RegistrantSettings } from '../workloads/registrants/programs.ts';
+import { crewNode } from '../workloads/sites/crews.ts';
+import { drawUpgrades, type UpgradeSettings } from '../workloads/upgrade/workload.ts';
+import { labelled, type Needs, offersOf } from '../world/needs.ts';
+import { crewMax } from '../world/operators.ts';
+import { LoweredLimits } from '../world/oracle/lowered-limits.ts';
+import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults, type Strike } from './catalog.ts';
+import {
+  drawMixedSettings,
+  drawSettings,
+  drawTaskLimits,
+  leaseDriftMax,
+  type MixedSettings,
+  valuesOf,
+} from './settings.ts';
+import { drawLastStrike, drawOpenings, drawStanding, drawVariant } from './strikes.ts';
+
+/** Many nodes on one machine, as after `conclave up 20 --processes`: their handshakes alone keep its cores busy. */
+export interface Crowd {
+  processor: ProcessorSettings;
+  /** Duration of the faults in virtual minutes. */
+  minutes: number;
+}
+
+/** Such a run costs as much as several others, so it is rare, and short unless the user gives its length. */
+const crowdChance = 0.01;
+const minutes = 0.05;
+const minutesMax = 0.5;
+
+/** Draws a crowd of 12 to 20 nodes; undefined in most runs, and if the user wishes a long one. */
+export function drawCrowd(random: Random, wishedMinutes = minutes): Crowd | undefined {
+  if (wishedMinutes > minutesMax || !random.chance(crowdChance)) return undefined;
+  return { processor: { cores: 2, slowness: 1, nodes: 12 + random.below(9) }, minutes };
+}
 
 /** A fault between home and its sites; `kind` is one of `sitesFaults`. */
 export type SitesStrike = Omit<Strike, 'kind'> & { kind: string };

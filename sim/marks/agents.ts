@@ -1,9 +1,11 @@
+import type { StepName } from '../../node/agents/model/branch.ts';
+import { keys } from '../../node/kernel/log/records.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import type { LedgerAgent } from '../oracle/ledger.ts';
+import { StateParts } from '../../node/kernel/wire/messages.ts';
+import type { LedgerAgent } from '../world/oracle/ledger.ts';
 import { because, epochOf, refused } from './observations.ts';
-import type { Scene } from './scene.ts';
-import { MarkTable } from './table.ts';
+import { MarkTable, type Scene } from './table.ts';
 
 /** Whether the last placement of an agent never became active. */
 const isInactive = ({ placement, active }: Partial<LedgerAgent> = {}): boolean =>
@@ -166,3 +168,79 @@ export const moveMarks = new MarkTable()
   .on('agentActive', (it, { last }) => last('effect startAgent', epochOf(it)))
   .mark('leader-changed-during-a-rollout', 'A leader ended a rollout that an earlier leader had begun.')
   .on('rolloutEnded', ({ type }, { ledger: { term }, last }) => (last('rolloutBegun', type)?.term ?? term) < term);
+
+const isPicky = (agent: string): boolean => agent.startsWith('picky-');
+const offerOf = ({ world }: Scene, node: NodeId) => world.host(node).profile.offer;
+
+/** Whether an agent with constraints gets another host. */
+function changesHost({ agent, host }: { agent: string; host: NodeId }, { ledger }: Scene): boolean {
+  return isPicky(agent) && (ledger.agents.get(agent)?.placement?.host ?? host) !== host;
+}
+
+/** Agents with constraints, and nodes with taints. */
+export const placementMarks = new MarkTable()
+  .mark('moved-to-a-tainted-node', 'An agent got another host, whose taint it tolerates.')
+  .on('agentPlaced', (it, scene) => changesHost(it, scene) && offerOf(scene, it.host)?.taints.length)
+  .mark('moved-to-a-dedicated-node', 'An agent got another host, which is dedicated to its type.')
+  .on('agentPlaced', (it, scene) => changesHost(it, scene) && offerOf(scene, it.host)?.dedicated.length)
+  .mark('move-refused-by-a-constraint', 'An operator wanted to move an agent with constraints to an unsuitable node.')
+  .on('answered', (it) => {
+    const { operation } = it;
+    return operation.type === 'migrate' && isPicky(operation.agent) && refused('migrate', 'nodeNotEligible')(it);
+  })
+  .mark('placed-after-constraints-held-it-up', 'An agent with constraints was placed after no node could take it.')
+  .on('agentPlaced', ({ agent }, { ledger }) => isPicky(agent) && ledger.agents.get(agent)?.wasPending)
+  .mark('gang-had-no-room', 'Agents that are placed together waited, as there was no room for all of them.')
+  .on('agentPending', because(/^there is no room for all/))
+  .mark('preempted-for-a-constraint', 'An agent with constraints preempted another one.')
+  .on('agentPlaced', ({ agent, gaveWay }) => isPicky(agent) && gaveWay)
+  .mark('moved-for-its-group', 'An agent began to move because its host did not meet the new needs of its group.')
+  .on('migrationBegun', because(/^the requirements of group .* have changed$/))
+  .mark('group-command-was-stale', 'A command for a group was refused because it expected another number of agents.')
+  .on('answered', ({ outcome }) => !outcome.ok && outcome.error.code === 'groupChanged')
+  .mark('branch-with-constraints-on-another-node', "A branch with constraints began on another node than its agent's.")
+  .on('branchBegan', ({ agent }, scene) => changesHost({ agent, host: scene.node }, scene));
+
+const partPrefix = 'state-part/';
+
+type Version = StepName & { agent: string };
+
+/** The state of an agent after a step, as one node copies it. */
+const copyOf = ({ agent, epoch, sequence }: Version, node: NodeId | undefined): string =>
+  `${node} ${agent} ${epoch}/${sequence}`;
+
+/** The parts of such a state that a message names. */
+const partsOf = (it: Version & { places: readonly number[] }, { node }: Scene): string[] =>
+  it.places.map((place) => `${copyOf(it, node)} ${place}`);
+
+/** Replication of agent state to its holders, its storage there, and copies in parts. */
+export const stateMarks = new MarkTable()
+  .mark('parts-came-twice', 'Parts of a state came twice.')
+  .remember('received statePieces', partsOf)
+  .on('received statePieces', (it, scene) =>
+    partsOf(it, scene).some((part) => scene.last('received statePieces', part)),
+  )
+  .mark('state-fetched-from-another-holder', 'A node went on fetching a state from another node that has it.')
+  .remember('sent stateFetch', (it, { node }) => copyOf(it, node))
+  .on('sent stateFetch', (it, { node, peer, last }) => {
+    const before = last('sent stateFetch', copyOf(it, node));
+    return before && before.peer !== peer;
+  })
+  .mark('copy-superseded', 'A holder was offered another state while it fetched one.')
+  .remember('received stateOffer', ({ agent }, { node }) => `${node} ${agent}`)
+  .remember('received replicated', ({ agent }, { peer }) => `${peer} ${agent}`)
+  .on('received stateOffer', (it, { node, last }) => {
+    const before = last('received stateOffer', `${node} ${it.agent}`, 'received replicated')?.it;
+    return before && copyOf(before, node) !== copyOf(it, node);
+  })
+  .mark('unfinished-copy-dropped-at-the-start', 'A program that started found parts of a copy that was not complete.')
+  .on('started', (_, { node, world }) => {
+    const { disk } = world.host(node);
+    if (disk.isDamaged) return false;
+    return disk.keys(partPrefix).some((key) => {
+      const agent = key.slice(partPrefix.length, key.lastIndexOf('/'));
+      const list = disk.read(keys.state(agent));
+      const numbers = list === undefined ? [] : StateParts.decode(list).parts;
+      return !numbers.some((part) => keys.statePart(agent, part) === key);
+    });
+  });

@@ -5,18 +5,13 @@ import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer, WorldAct } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
-import { agentMarks, moveMarks } from './agents.ts';
+import { agentMarks, moveMarks, placementMarks, stateMarks } from './agents.ts';
 import { branchMarks } from './branches.ts';
 import { clusterMarks } from './cluster.ts';
 import type { Details, Observation, Observations } from './observations.ts';
-import { placementMarks } from './placement.ts';
-import { quotaMarks } from './quotas.ts';
 import { raftMarks } from './raft.ts';
-import { Scene } from './scene.ts';
-import { stateMarks } from './states.ts';
-import { MarkTable } from './table.ts';
-import { taskMarks } from './tasks.ts';
-import { Windows } from './windows.ts';
+import { MarkTable, Scene } from './table.ts';
+import { quotaMarks, taskMarks, Windows } from './tasks.ts';
 
 /** Returns a function for the names of observations of one sort. It composes each name once, not for each observation. */
 function namesOf<Sort extends string>(sort: Sort): <Type extends string>(type: Type) => `${Sort} ${Type}` {

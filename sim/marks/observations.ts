@@ -4,7 +4,7 @@ import type { Operation, Outcome } from '../../node/kernel/interface/operation.t
 import type { EventCode } from '../../node/kernel/model/event-codes.ts';
 import type { MessageOf, MessageType, NodeId } from '../../node/kernel/wire/message.ts';
 import type { WorldAct } from '../engine/checker.ts';
-import type { LoggedDetails } from '../oracle/ledger.ts';
+import type { LoggedDetails } from '../world/oracle/ledger.ts';
 
 /** Details of the reports of nodes; each kind of report has some of them. */
 export interface Details extends LoggedDetails {

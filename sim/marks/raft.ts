@@ -1,7 +1,7 @@
 import { defaultOptions } from '../../consensus/options.ts';
 import { majorityOf } from '../../consensus/quorum.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import type { Scene } from './scene.ts';
+import type { Scene } from './table.ts';
 import { MarkTable } from './table.ts';
 
 /** Time within which an election is decided or starts again, in ms. */

@@ -1,5 +1,5 @@
+import type { Simulation } from '../harness/cluster.ts';
 import type { World } from '../world/world.ts';
-import type { Simulation } from './simulation.ts';
 
 /** Number of steps between two recorded hashes. A hash for each step would take too much space. */
 const everySteps = 64;

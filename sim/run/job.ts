@@ -1,24 +1,21 @@
 import { readFileSync } from 'node:fs';
-import { agentModule } from '../agents/agent-module.ts';
 import { marksOfConsensus } from '../consensus/marks.ts';
-import { runConsensusPlan } from '../consensus/run.ts';
-import { ConsensusSimulation } from '../consensus/simulation.ts';
-import { ScenarioMistake } from '../engine/failure.ts';
+import { ConsensusSimulation, runConsensusPlan } from '../consensus/simulation.ts';
+import { ScenarioMistake } from '../engine/checker.ts';
 import type { Program } from '../engine/program.ts';
 import type { Plan } from '../faults/plan.ts';
+import { Simulation } from '../harness/cluster.ts';
 import { Marks } from '../marks/marks.ts';
-import { marksOfSites } from '../sites/marks.ts';
+import { marksOfSites } from '../marks/sites.ts';
+import { agentModule } from '../workloads/guests/agent-module.ts';
+import { runSitesPlan, SitesSimulation } from '../workloads/sites/workload.ts';
 import { type Verdict } from '../world/verdict.ts';
 import { Footprints, lineAt } from './comparison.ts';
-import { Recorder } from './recorder.ts';
+import { Recorder, story } from './recorder.ts';
 import type { Recording } from './recording.ts';
 import { runPlan } from './run.ts';
 import { type Scenario, ScenarioSimulation, whyNotScenario } from './scenario.ts';
 import { shrink } from './shrink.ts';
-import { Simulation } from './simulation.ts';
-import { runSitesPlan } from './sites/run.ts';
-import { SitesSimulation } from './sites/simulation.ts';
-import { story } from './story.ts';
 
 /** A job for a worker thread. */
 export type Job =

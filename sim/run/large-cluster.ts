@@ -1,5 +1,5 @@
 import type { TimeoutProfile } from '../../node/kernel/model/settings.ts';
-import { type QuietCost, quietCost } from '../checkers/eventually-quiet.ts';
+import { type QuietCost, quietCost } from '../invariants/quiet.ts';
 import { World } from '../world/world.ts';
 
 /**

@@ -1,13 +1,5 @@
 import { registrantProtocols } from '../../node/features/registrants/registrant.ts';
-import { isBurst } from '../clients/burst.ts';
-import { areExtensions } from '../clients/extensions/extensions.ts';
-import { noteBurstsMax } from '../clients/notes.ts';
-import { areLateCommands } from '../clients/placement/late-commands.ts';
-import { type PickySet, type PickySettings, pickyTypes } from '../clients/placement/picky-sets.ts';
-import { areFillers } from '../clients/quotas/quotas.ts';
-import type { RegistrantSettings } from '../clients/registrants/programs.ts';
 import { faultKinds } from '../faults/catalog.ts';
-import { areMixedSettings } from '../faults/mixed-settings.ts';
 import {
   type BlobSettings,
   lineBreaks,
@@ -17,7 +9,15 @@ import {
   type SitesStrike,
   type TakeOverSettings,
 } from '../faults/plan.ts';
-import { sitesFaults } from '../sites/faults.ts';
+import { areMixedSettings } from '../faults/settings.ts';
+import { isBurst } from '../workloads/burst/workload.ts';
+import { areExtensions } from '../workloads/extensions/extensions.ts';
+import { noteBurstsMax } from '../workloads/kv/notes.ts';
+import { areLateCommands } from '../workloads/operations/late-commands.ts';
+import { type PickySet, type PickySettings, pickyTypes } from '../workloads/placement/picky-sets.ts';
+import { areFillers } from '../workloads/quotas/workload.ts';
+import type { RegistrantSettings } from '../workloads/registrants/programs.ts';
+import { sitesFaults } from '../workloads/sites/faults.ts';
 
 const format = 1;
 

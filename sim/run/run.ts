@@ -1,7 +1,7 @@
-import { ScenarioMistake } from '../engine/failure.ts';
+import { ScenarioMistake } from '../engine/checker.ts';
 import { drawPlan, type Plan, type Wishes } from '../faults/plan.ts';
+import { Simulation } from '../harness/cluster.ts';
 import { type Broken, brokenBy, type Verdict, verdictOf } from '../world/verdict.ts';
-import { Simulation } from './simulation.ts';
 
 /** Runs a plan to its end, or to the first violation. */
 export function runPlan(plan: Plan, simulation = new Simulation(plan)): Verdict {

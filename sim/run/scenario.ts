@@ -1,16 +1,15 @@
 import type { AgentView, Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import { awaitSettled } from '../checkers/eventually-settled.ts';
-import type { GuestSettings } from '../clients/guests.ts';
-import type { WorkloadSettings } from '../clients/workload.ts';
 import type { Observer } from '../engine/checker.ts';
-import { Violation } from '../engine/checker.ts';
+import { ScenarioMistake, Violation } from '../engine/checker.ts';
 import type { DiskTrouble } from '../engine/disk.ts';
-import { ScenarioMistake } from '../engine/failure.ts';
 import type { Program } from '../engine/program.ts';
 import type { Cut } from '../engine/reach.ts';
 import { calmPlan, type Plan } from '../faults/plan.ts';
-import { Simulation, settleWithinMs } from './simulation.ts';
+import { Simulation, settleWithinMs } from '../harness/cluster.ts';
+import { awaitSettled } from '../invariants/settled.ts';
+import type { WorkloadSettings } from '../workloads/counters/counters.ts';
+import type { GuestSettings } from '../workloads/guests/guests.ts';
 
 /**
  * A scripted scenario: when nodes are partitioned, killed or paused, and what must hold. It is the default export of

@@ -1,5 +1,5 @@
-import { extensionTypes, withoutPriorities } from '../clients/extensions/extensions.ts';
 import { type Plan, withoutQuotas } from '../faults/plan.ts';
+import { extensionTypes, withoutPriorities } from '../workloads/extensions/extensions.ts';
 
 export interface ShrinkLimits {
   /** Maximum number of runs. */

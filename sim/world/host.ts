@@ -15,16 +15,23 @@ import { modules } from '../../node/modules.ts';
 import type { Instant, NodeInit } from '../../node/node.ts';
 import { Clock } from '../engine/clock.ts';
 import { type Disk, DiskDamaged, type Unsynced } from '../engine/disk.ts';
-import { Inbox } from '../engine/inbox.ts';
 import type { Network, Port } from '../engine/network.ts';
-import { type Processor, workMs } from '../engine/processor.ts';
+import { Inbox, type Processor, workMs } from '../engine/processor.ts';
 import type { Program } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';
 import type { Timeline } from '../engine/timeline.ts';
 import { hashBytes, type Trace } from '../engine/trace.ts';
 import { type Process, type RunnerSettings, runnerEffects, SimRunner } from './agents.ts';
 import type { WorldKeys } from './keys.ts';
-import type { LinkTransport } from './links.ts';
+
+/** The transport between a site and its home, as the machines at both ends use it. */
+export interface LinkTransport {
+  dial(node: NodeId, effect: EffectOf<'dialHome'>): void;
+  send(node: NodeId, effect: EffectOf<'sendFrame'>): void;
+  close(node: NodeId, effect: EffectOf<'closeLink'>): void;
+  /** The process of a node ended. With `notice` its kernel closes the links; otherwise they fall silent. */
+  ended(node: NodeId, notice: boolean): void;
+}
 
 /** The node as a host sees it: the production `Node`, or another state machine with the same interface. */
 export interface SimNode {

@@ -1,5 +1,4 @@
-import { Violation } from '../engine/checker.ts';
-import { WorldFailure } from '../engine/failure.ts';
+import { Violation, WorldFailure } from '../engine/checker.ts';
 import type { World } from './world.ts';
 
 export interface Broken {

@@ -3,24 +3,21 @@ import type { Operation, Outcome } from '../../node/kernel/interface/operation.t
 import type { NodeId, Profile, TraceContext } from '../../node/kernel/wire/message.ts';
 import { Node } from '../../node/node.ts';
 import { stepsAside } from '../../node/store/quarantine.ts';
-import { addressIndexOf, addressOf, profileOf } from '../engine/addresses.ts';
-import { type Observer, Violation, type WorldAct } from '../engine/checker.ts';
+import { type Observer, Observers, Violation, type WorldAct, WorldFailure } from '../engine/checker.ts';
 import { Disk, type DiskSettings, type DiskTrouble, defaultDisk } from '../engine/disk.ts';
-import { WorldFailure } from '../engine/failure.ts';
 import { guarded } from '../engine/guard.ts';
 import { defaultNetwork, Network, type NetworkSettings } from '../engine/network.ts';
-import { Observers } from '../engine/observers.ts';
 import { Processor, type ProcessorSettings } from '../engine/processor.ts';
 import type { Program } from '../engine/program.ts';
 import { Random } from '../engine/random.ts';
-import { between, type Cut } from '../engine/reach.ts';
+import { addressIndexOf, addressOf, between, type Cut, profileOf } from '../engine/reach.ts';
 import { Timeline } from '../engine/timeline.ts';
 import { Trace } from '../engine/trace.ts';
 import { defaultRunner, type RunnerSettings } from './agents.ts';
 import { WorldCredentials } from './credentials.ts';
+import type { LinkTransport } from './host.ts';
 import { Host, type HostEvents, type NodeFactory } from './host.ts';
 import { WorldKeys } from './keys.ts';
-import type { LinkTransport } from './links.ts';
 
 type Report = EffectOf<'report'>['report'];
 

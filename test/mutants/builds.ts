@@ -2,7 +2,7 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { type BuildFailure, build, type Plugin } from 'esbuild';
-import { flowsCode } from '../sim/flows/flows-code.ts';
+import { flowsCode } from '../sim/workloads/flows/flows-code.ts';
 import { applyMutant, type Mutant } from './mutant.ts';
 
 const folders = ['consensus', 'strategies', 'node', 'sdk/flow', 'sim'] as const;

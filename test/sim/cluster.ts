@@ -1,11 +1,11 @@
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
-import { awaitSettled } from '../../sim/checkers/eventually-settled.ts';
-import type { Workload, WorkloadSettings } from '../../sim/clients/workload.ts';
 import { Violation } from '../../sim/engine/checker.ts';
 import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';
-import { Simulation } from '../../sim/run/simulation.ts';
+import { Simulation } from '../../sim/harness/cluster.ts';
+import { awaitSettled } from '../../sim/invariants/settled.ts';
+import type { Workload, WorkloadSettings } from '../../sim/workloads/counters/counters.ts';
 import type { World } from '../../sim/world/world.ts';
 
 export const settleWithinMs = 30_000;

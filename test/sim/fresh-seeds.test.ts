@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { runConsensusSeed } from '../../sim/consensus/run.ts';
-import { drawFlowsPlan } from '../../sim/flows/plan.ts';
+import { runConsensusSeed } from '../../sim/consensus/simulation.ts';
 import { runFlowsPlan, runSeed } from '../../sim/run/run.ts';
-import { runSitesSeed } from '../../sim/run/sites/run.ts';
+import { drawFlowsPlan } from '../../sim/workloads/flows/plan.ts';
+import { runSitesSeed } from '../../sim/workloads/sites/workload.ts';
 import type { Verdict } from '../../sim/world/verdict.ts';
-import { flowsCode } from './flows/flows-code.ts';
+import { flowsCode } from './workloads/flows/flows-code.ts';
 
 /** Seeds of each kind. `conclave sim --runs` uses both cores, and shrinks what it finds. */
 const seeds = Number(process.env.SIM_FRESH_SEEDS ?? 20);

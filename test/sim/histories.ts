@@ -1,6 +1,5 @@
-import type { CounterInput, CounterOutput } from '../../sim/checkers/counter-model.ts';
-import type { Model, Operation } from '../../sim/checkers/linearizability.ts';
-import type { NamesInput } from '../../sim/checkers/names-model.ts';
+import type { CounterInput, CounterOutput, NamesInput } from '../../sim/invariants/linearizability/models.ts';
+import type { Model, Operation } from '../../sim/invariants/linearizability/search.ts';
 
 /** A register, as in the literature. */
 export type RegisterInput =

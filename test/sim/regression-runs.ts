@@ -2,12 +2,12 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../node/kernel/model/settings.ts';
-import { runConsensusPlan } from '../../sim/consensus/run.ts';
+import { runConsensusPlan } from '../../sim/consensus/simulation.ts';
 import type { Plan } from '../../sim/faults/plan.ts';
 import { runFlowsPlan, runPlan } from '../../sim/run/run.ts';
-import { runSitesPlan } from '../../sim/run/sites/run.ts';
+import { runSitesPlan } from '../../sim/workloads/sites/workload.ts';
 import { type Verdict } from '../../sim/world/verdict.ts';
-import { flowsCode } from './flows/flows-code.ts';
+import { flowsCode } from './workloads/flows/flows-code.ts';
 
 /** A run that once violated a guarantee, as small as the simulator could make it. */
 interface Regression {

@@ -2,9 +2,9 @@ import type { Allowance } from '../../node/features/sites/model/allowance.ts';
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';
-import { createClusters, type NamedSimulation } from '../../sim/run/sites/clusters.ts';
-import type { Line } from '../../sim/sites/line.ts';
-import type { SitesWorld } from '../../sim/sites/sites-world.ts';
+import { createClusters, type NamedSimulation } from '../../sim/workloads/sites/clusters.ts';
+import type { Line } from '../../sim/workloads/sites/line.ts';
+import type { SitesWorld } from '../../sim/workloads/sites/sites-world.ts';
 import type { World } from '../../sim/world/world.ts';
 
 const answerWithinMs = 60_000;

@@ -4,8 +4,8 @@ import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
-import { awaitSettled } from '../../../sim/checkers/eventually-settled.ts';
 import type { Program } from '../../../sim/engine/program.ts';
+import { awaitSettled } from '../../../sim/invariants/settled.ts';
 import { World } from '../../../sim/world/world.ts';
 
 type Report = EffectOf<'report'>['report'];

@@ -3,10 +3,9 @@ import type { Effect, Report } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { Node } from '../../../node/node.ts';
-import { MatchingParts } from '../../../sim/checkers/anytime/holders/matching-parts.ts';
-import { WholeState } from '../../../sim/checkers/anytime/holders/whole-state.ts';
-import { awaitSettled } from '../../../sim/checkers/eventually-settled.ts';
 import type { Answer, Program } from '../../../sim/engine/program.ts';
+import { MatchingParts, WholeState } from '../../../sim/invariants/replicas.ts';
+import { awaitSettled } from '../../../sim/invariants/settled.ts';
 import type { SimNode } from '../../../sim/world/host.ts';
 import { World } from '../../../sim/world/world.ts';
 

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { marksOfConsensus } from '../../../sim/consensus/marks.ts';
 import { drawConsensusPlan } from '../../../sim/consensus/plan.ts';
-import { runConsensusPlan } from '../../../sim/consensus/run.ts';
-import { ConsensusSimulation } from '../../../sim/consensus/simulation.ts';
+import { ConsensusSimulation, runConsensusPlan } from '../../../sim/consensus/simulation.ts';
 import { calmPlan, type Plan, type Wishes } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
 

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ConsensusNode } from '../../../sim/consensus/node.ts';
 import { drawConsensusPlan } from '../../../sim/consensus/plan.ts';
-import { runConsensusPlan, runConsensusSeed } from '../../../sim/consensus/run.ts';
-import { ConsensusSimulation } from '../../../sim/consensus/simulation.ts';
+import { ConsensusSimulation, runConsensusPlan, runConsensusSeed } from '../../../sim/consensus/simulation.ts';
 import type { SimNode } from '../../../sim/world/host.ts';
 
 describe('consensus alone', () => {

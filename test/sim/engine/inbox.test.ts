@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Inbox } from '../../../sim/engine/inbox.ts';
+import { Inbox } from '../../../sim/engine/processor.ts';
 import { Timeline } from '../../../sim/engine/timeline.ts';
 
 test('a pause does not change the order of work', () => {

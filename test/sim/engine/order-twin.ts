@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect } from 'vitest';
-import { type CounterInput, type CounterOutput } from '../../../sim/checkers/counter-model.ts';
-import { type Operation, type Verdict } from '../../../sim/checkers/linearizability.ts';
+import { type CounterInput, type CounterOutput } from '../../../sim/invariants/linearizability/models.ts';
+import { type Operation, type Verdict } from '../../../sim/invariants/linearizability/search.ts';
 import { type RegisterInput, type RegisterOutput, register, shows, total } from '../histories.ts';
 
 const never = Number.POSITIVE_INFINITY;

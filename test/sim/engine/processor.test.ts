@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Inbox } from '../../../sim/engine/inbox.ts';
-import { Processor } from '../../../sim/engine/processor.ts';
+import { Inbox, Processor } from '../../../sim/engine/processor.ts';
 import { Timeline } from '../../../sim/engine/timeline.ts';
 
 function machine(cores: number, slowness = 1) {

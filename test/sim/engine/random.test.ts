@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { Heap } from '../../../sim/engine/heap.ts';
 import { Random } from '../../../sim/engine/random.ts';
+import { Heap } from '../../../sim/engine/timeline.ts';
 
 describe('random numbers of a world', () => {
   test('the same seed draws the same numbers, another seed others', () => {

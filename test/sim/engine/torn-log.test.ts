@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Ledger, type Operation } from '../../../node/store/ledger.ts';
 import { LogDamaged, readLog } from '../../../node/store/level-log.ts';
 import { Random } from '../../../sim/engine/random.ts';
-import { encodeLog, misreadTornWrite, tear } from '../../../sim/engine/torn-log.ts';
+import { encodeLog, misreadTornWrite, tear } from '../../../sim/engine/store-files.ts';
 
 /** Batches with values of all sizes, some of them longer than a block of the log. */
 function batchesOf(random: Random): Operation[][] {

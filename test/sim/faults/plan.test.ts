@@ -3,6 +3,7 @@ import { type TaskLimits, taskLimits } from '../../../node/agents/model/task-lim
 import { eventLevels } from '../../../node/kernel/model/event-codes.ts';
 import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/kernel/model/settings.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';
+import type { Strike } from '../../../sim/faults/catalog.ts';
 import {
   type AmbientKind,
   ambientKinds,
@@ -12,9 +13,8 @@ import {
   faults,
 } from '../../../sim/faults/catalog.ts';
 import { calmPlan, drawPlan, kindsOf, type Plan } from '../../../sim/faults/plan.ts';
-import type { Strike } from '../../../sim/faults/strike.ts';
-import { LoweredLimits } from '../../../sim/oracle/lowered-limits.ts';
-import { Simulation } from '../../../sim/run/simulation.ts';
+import { Simulation } from '../../../sim/harness/cluster.ts';
+import { LoweredLimits } from '../../../sim/world/oracle/lowered-limits.ts';
 
 const allKinds = [...faultKinds, ...(Object.keys(ambientKinds) as AmbientKind[])];
 const plans = (count: number, wishes = {}): Plan[] =>

@@ -4,10 +4,10 @@ import { StateParts } from '../../../node/kernel/wire/messages.ts';
 import { Disk, defaultDisk } from '../../../sim/engine/disk.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { drawPlan } from '../../../sim/faults/plan.ts';
+import { Simulation } from '../../../sim/harness/cluster.ts';
 import { Marks, marks } from '../../../sim/marks/marks.ts';
-import type { Scene } from '../../../sim/marks/scene.ts';
+import type { Scene } from '../../../sim/marks/table.ts';
 import { MarkTable } from '../../../sim/marks/table.ts';
-import { Simulation } from '../../../sim/run/simulation.ts';
 import { World } from '../../../sim/world/world.ts';
 
 /** A run with or without marks. */

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { drawConsensusPlan } from '../../../sim/consensus/plan.ts';
-import { runConsensusPlan } from '../../../sim/consensus/run.ts';
-import { ConsensusSimulation } from '../../../sim/consensus/simulation.ts';
+import { ConsensusSimulation, runConsensusPlan } from '../../../sim/consensus/simulation.ts';
 import { Footprints, lineAt } from '../../../sim/run/comparison.ts';
 import { perform } from '../../../sim/run/job.ts';
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { calmPlan } from '../../../sim/faults/plan.ts';
-import { NodeInputs } from '../../../sim/run/node-inputs.ts';
+import { Simulation } from '../../../sim/harness/cluster.ts';
 import { runPlan } from '../../../sim/run/run.ts';
-import { Simulation } from '../../../sim/run/simulation.ts';
+import { NodeInputs } from '../../../sim/run/speed.ts';
 
 test('recording changes no run, and the nodes alone do the same work again', () => {
   const plan = calmPlan('inputs', { nodes: 3, workload: { agents: 1, clients: 1, thinkMsMax: 1_000 } });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { Node, type NodeInit } from '../../../node/node.ts';
-import { counterUntil } from '../../../sim/agents/counter.ts';
+import { counterUntil } from '../../../sim/world/counter.ts';
 import { World } from '../../../sim/world/world.ts';
 import { type Kept, keptByEach } from './heap.ts';
 

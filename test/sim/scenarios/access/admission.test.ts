@@ -7,7 +7,7 @@ import type { Draft, Joiner } from '../../../../node/kernel/state/command.ts';
 import { encodeState, loadState } from '../../../../node/kernel/state/state-snapshot.ts';
 import type { Message } from '../../../../node/kernel/wire/message.ts';
 import { modules } from '../../../../node/modules.ts';
-import { profileOf } from '../../../../sim/engine/addresses.ts';
+import { profileOf } from '../../../../sim/engine/reach.ts';
 import { type Holdings, joinKeys } from '../../../../sim/world/credentials.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { Cluster } from '../../cluster.ts';

@@ -4,8 +4,8 @@ import { blobsType, shardName } from '../../../../node/core/model/flows/blob-sha
 import { putPrefix } from '../../../../node/features/blobs/protocol.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
+import { type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Only the order of the steps matters here, so an agent that keeps its last task stands in for shard and journal. */

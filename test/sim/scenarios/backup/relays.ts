@@ -2,10 +2,10 @@ import { decodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import { ResultTable } from '../../../../node/agents/tasks/result-table.ts';
 import type { Checkpoint } from '../../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { type Taken, type TakenBackup, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Random } from '../../../../sim/engine/random.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { type Taken, type TakenBackup, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** A parcel on its way along a route of agents; `at` is the place of the agent that has it. */

@@ -8,9 +8,9 @@ import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { joined } from '../../../../node/lib/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { counter } from '../../../../sim/agents/counter.ts';
-import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
+import { counter } from '../../../../sim/world/counter.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agent = 'guest';

@@ -13,12 +13,11 @@ import { encodeState, loadState } from '../../../../node/kernel/state/state-snap
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
-import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';
-import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/run/simulation.ts';
+import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
+import { type Backup, Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 function result<T extends Operation['type']>(cluster: Cluster, operation: Operation & { type: T }): Results[T] {

@@ -5,12 +5,11 @@ import { blobsType, shardName } from '../../../../node/core/model/flows/blob-sha
 import type { Outcome, TaskOperation } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { counter } from '../../../../sim/agents/counter.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
-import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';
-import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
+import { type Backup, Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
+import { counter } from '../../../../sim/world/counter.ts';
 import { Cluster } from '../../cluster.ts';
 
 /** Only the creation of inboxes and shards matters here, so a counter stands in for their code. */

@@ -6,10 +6,9 @@ import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import type { AgentRecord } from '../../../../node/kernel/state/cluster-state.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
-import { type Backup, Restorer } from '../../../../sim/clients/backup/restorer.ts';
-import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
+import { type Backup, Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const consistency = 'linearizable';

@@ -7,9 +7,9 @@ import { loadState } from '../../../../node/kernel/state/state-snapshot.ts';
 import { joined } from '../../../../node/lib/bytes.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
 import { modules } from '../../../../node/modules.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import type { Taken, TakenBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import type { Taken, TakenBackup } from '../../../../sim/workloads/backup/restorer.ts';
 import { Relays } from './relays.ts';
 
 function backupOf(taken: Taken): TakenBackup {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { AgentView, Operation, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
-import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
+import { readTally, type TallyTask } from '../../../../sim/workloads/branches/tally.ts';
 import { defaultRunner } from '../../../../sim/world/agents.ts';
 import { Cluster } from '../../cluster.ts';
 

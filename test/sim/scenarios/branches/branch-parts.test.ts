@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { kindOf } from '../../../../node/agents/model/task-id.ts';
 import type { AgentView, Outcome, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
-import { readTally, type TallyTask } from '../../../../sim/agents/tally.ts';
+import { readTally, type TallyTask } from '../../../../sim/workloads/branches/tally.ts';
 import { Cluster } from '../../cluster.ts';
 
 const resultsMax = 64;

@@ -7,10 +7,10 @@ import { limits } from '../../../../node/kernel/model/settings.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { joined } from '../../../../node/lib/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { readTally, tally } from '../../../../sim/agents/tally.ts';
-import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
+import { readTally, tally } from '../../../../sim/workloads/branches/tally.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const bytes = (value: unknown): Uint8Array => toBytes(JSON.stringify(value));

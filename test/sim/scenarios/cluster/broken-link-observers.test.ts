@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { breakLink } from '../../../../sim/checkers/eventually-bypassed.ts';
+import { breakLink } from '../../../../sim/workloads/outages/broken-link.ts';
 import { Cluster } from '../../cluster.ts';
 
 test('the ends of a broken link still count as observers, so one lost connection does not make a third node dead', () => {

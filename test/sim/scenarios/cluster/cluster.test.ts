@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import type { StatusView } from '../../../../node/kernel/interface/operation.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import { Random } from '../../../../sim/engine/random.ts';
-import type { FaultKind } from '../../../../sim/faults/catalog.ts';
+import type { FaultKind, Strike } from '../../../../sim/faults/catalog.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import type { Strike } from '../../../../sim/faults/strike.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { runPlan } from '../../../../sim/run/run.ts';
 import { Cluster, settleWithinMs } from '../../cluster.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
-import { counter } from '../../../../sim/agents/counter.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { counter } from '../../../../sim/world/counter.ts';
 import { type Asked, World } from '../../../../sim/world/world.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { sourceOf } from '../../../../sim/agents/counter-code.ts';
+import { sourceOf } from '../../../../sim/world/counter.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const lead = (node: string): Operation => ({ type: 'lead', node });

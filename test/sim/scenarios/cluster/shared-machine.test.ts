@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import type { NodeInit } from '../../../../node/node.ts';
 import { Node } from '../../../../node/node.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { NodeFactory, SimNode } from '../../../../sim/world/host.ts';
 import { World } from '../../../../sim/world/world.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, test } from 'vitest';
-import { expectNoGrowth } from '../../../../sim/checkers/eventually-quiet.ts';
 import { Random } from '../../../../sim/engine/random.ts';
+import { expectNoGrowth } from '../../../../sim/invariants/quiet.ts';
 import { deathsKnownMs, idleCostOf } from '../../../../sim/run/large-cluster.ts';
 import { Cluster } from '../../cluster.ts';
 

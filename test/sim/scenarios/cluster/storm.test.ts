@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { AgentView, StatusView } from '../../../../node/kernel/interface/operation.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agentsMax = 6;

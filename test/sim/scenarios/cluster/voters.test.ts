@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { NodeView, StatusView } from '../../../../node/kernel/interface/operation.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 

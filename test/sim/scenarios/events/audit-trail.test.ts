@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { type AuditFilter, type AuditPage, auditLimits } from '../../../../node/core/model/access/audit.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { encodeRequester } from '../../../../node/kernel/model/requester.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const requester = (name: string, requestId: string) => ({

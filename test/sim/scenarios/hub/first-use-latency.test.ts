@@ -4,7 +4,7 @@ import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
+import { agentGlobalName, agentModule } from '../../../../sim/workloads/guests/agent-module.ts';
 import { Cluster } from '../../cluster.ts';
 
 const bundle = { bundle: true, write: false, format: 'iife', globalName: agentGlobalName } as const;

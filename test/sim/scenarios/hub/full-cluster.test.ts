@@ -4,9 +4,9 @@ import { inboxType, operatorsInbox } from '../../../../node/core/hub/inbox-name.
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { counter } from '../../../../sim/agents/counter.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { counter } from '../../../../sim/world/counter.ts';
 import { Cluster } from '../../cluster.ts';
 
 /** Only the creation of inboxes and shards matters here, so a counter stands in for their code. */

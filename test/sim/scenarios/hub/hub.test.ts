@@ -8,13 +8,12 @@ import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { agentGlobalName, agentModule } from '../../../../sim/agents/agent-module.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { backupOf } from '../../../../sim/clients/backup/backup-operator.ts';
-import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
-import { type Taken, takeBackup } from '../../../../sim/clients/backup/taking.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { backupOf } from '../../../../sim/workloads/backup/backup-operator.ts';
+import { Restorer, type Taken, takeBackup } from '../../../../sim/workloads/backup/restorer.ts';
+import { agentGlobalName, agentModule } from '../../../../sim/workloads/guests/agent-module.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 
 const { outputFiles } = buildSync({

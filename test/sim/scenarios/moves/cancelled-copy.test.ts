@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { Node } from '../../../../node/node.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';

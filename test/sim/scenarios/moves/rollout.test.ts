@@ -2,8 +2,8 @@ import { describe, expect, test, vi } from 'vitest';
 import type { TypeView } from '../../../../node/agents/model/rollout.ts';
 import type { AgentView, Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes } from '../../../../node/lib/text.ts';
-import { type CounterCode, sourceOf } from '../../../../sim/agents/counter-code.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { type CounterCode, sourceOf } from '../../../../sim/world/counter.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const agentType = 'counter';

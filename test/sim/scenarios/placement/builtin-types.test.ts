@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { deploymentOf } from '../../../../sim/clients/deployment.ts';
+import { deploymentOf } from '../../../../sim/world/clients.ts';
 import { Cluster } from '../../cluster.ts';
 
 const deploy = { ...deploymentOf('tally', 1, 3), request: 'second', name: 'second' };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ExplanationView } from '../../../../node/kernel/interface/operation.ts';
-import { sourceOf } from '../../../../sim/agents/counter-code.ts';
+import { sourceOf } from '../../../../sim/world/counter.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const picky = deployment('picky', { capabilities: ['gpu>=2'] });

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { GroupView } from '../../../../node/agents/model/group.ts';
 import type { Plan } from '../../../../node/agents/model/plan.ts';
 import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { Asked } from '../../../../sim/world/world.ts';
 import { Cluster, deployment, settleWithinMs } from '../../cluster.ts';
 

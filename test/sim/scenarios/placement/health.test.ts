@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import type { NodeView, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
-import { breakLink } from '../../../../sim/checkers/eventually-bypassed.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { breakLink } from '../../../../sim/workloads/outages/broken-link.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Few tasks, because the events of this test take long. */

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { RebalanceView, RebalanceWish } from '../../../../node/agents/model/rebalance.ts';
-import type { WorkloadSettings } from '../../../../sim/clients/workload.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import type { WorkloadSettings } from '../../../../sim/workloads/counters/counters.ts';
 import { Cluster } from '../../cluster.ts';
 
 const settings = { rebalanceEveryMs: 10_000, rebalanceCalmMs: 2_000, rebalanceCoolDownMs: 60_000 };

@@ -3,7 +3,7 @@ import type { Operation, Results } from '../../../../node/kernel/interface/opera
 import { defaultSettings, type Settings } from '../../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { Node } from '../../../../node/node.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
-import type { CounterState } from '../../../../sim/agents/counter.ts';
+import type { CounterState } from '../../../../sim/world/counter.ts';
 import { Cluster } from '../../cluster.ts';
 
 const agent = 'counter';

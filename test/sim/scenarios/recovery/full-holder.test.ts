@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { AgentView, Operation } from '../../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/run/simulation.ts';
+import { Simulation } from '../../../../sim/harness/cluster.ts';
 import { jsonProgram } from '../../json-program.ts';
 
 const agent = 'large';

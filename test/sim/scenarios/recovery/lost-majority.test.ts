@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { readSurvivor, redeployedOf } from '../../../../node/features/backup/host/recover/survivor.ts';
 import { noBytes } from '../../../../node/lib/bytes.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { interruptCatchUp } from '../../../../sim/faults/disaster.ts';
-import { inspect, recover } from '../../../../sim/run/disaster/command.ts';
-import { LostHistory, Promises } from '../../../../sim/run/disaster/promises.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { inspect, recover } from '../../../../sim/workloads/recovery/command.ts';
+import { interruptCatchUp } from '../../../../sim/workloads/recovery/faults.ts';
+import { LostHistory, Promises } from '../../../../sim/workloads/recovery/promises.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
 import { putPrefix } from '../../../../node/features/blobs/protocol.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { counter } from '../../../../sim/agents/counter.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
+import { counter } from '../../../../sim/world/counter.ts';
 import { Cluster } from '../../cluster.ts';
 
 /** Only the life of the shard matters here, so a counter stands in for its code. */

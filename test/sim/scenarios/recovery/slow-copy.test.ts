@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { keys } from '../../../../node/kernel/log/records.ts';
-import { holderOf } from '../../../../sim/oracle/written.ts';
+import { holderOf } from '../../../../sim/world/oracle/written.ts';
 import { Cluster } from '../../cluster.ts';
 
 // Found by seed 36810235, whose plan takes too long to be kept: its agent never answered again.

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 import { jsonProgram } from '../../json-program.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { type RegistrantView, registrantLimits } from '../../../../node/features/registrants/registrant.ts';
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
-import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
-import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
+import type { RegistrantProgram } from '../../../../sim/workloads/registrants/program.ts';
+import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/workloads/registrants/programs.ts';
 import { Cluster } from '../../cluster.ts';
 
 const leaseMs = 3_000;

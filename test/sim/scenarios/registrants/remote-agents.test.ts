@@ -3,10 +3,10 @@ import type { Plan } from '../../../../node/agents/model/plan.ts';
 import type { Registration } from '../../../../node/features/registrants/registrant.ts';
 import type { AgentView, Operation, OperationOf, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { Message } from '../../../../node/kernel/wire/message.ts';
-import type { RegistrantProgram } from '../../../../sim/clients/registrants/program.ts';
-import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/clients/registrants/programs.ts';
-import { plainOffer } from '../../../../sim/clients/registrants/variety.ts';
 import type { Plan as RunPlan } from '../../../../sim/faults/plan.ts';
+import type { RegistrantProgram } from '../../../../sim/workloads/registrants/program.ts';
+import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/workloads/registrants/programs.ts';
+import { plainOffer } from '../../../../sim/workloads/registrants/programs.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const leaseMs = 2_000;

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
-import { correspondent } from '../../../../sim/agents/correspondent.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { Ledger } from '../../../../sim/oracle/ledger.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { correspondent } from '../../../../sim/workloads/hub/messages.ts';
+import { Ledger } from '../../../../sim/world/oracle/ledger.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { deployment, settleWithinMs } from '../../cluster.ts';
 

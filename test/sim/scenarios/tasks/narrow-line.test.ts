@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { StableUnderLoad } from '../../../../sim/checkers/eventually-stable-under-load.ts';
-import { Burst, type BurstSettings } from '../../../../sim/clients/burst.ts';
-import { Ledger } from '../../../../sim/oracle/ledger.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { Burst, type BurstSettings, StableUnderLoad } from '../../../../sim/workloads/burst/workload.ts';
+import { Ledger } from '../../../../sim/world/oracle/ledger.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
-import { deploymentOf } from '../../../../sim/clients/deployment.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
+import { deploymentOf } from '../../../../sim/world/clients.ts';
 import { World } from '../../../../sim/world/world.ts';
 import { settleWithinMs } from '../../cluster.ts';
 

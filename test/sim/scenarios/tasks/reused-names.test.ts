@@ -4,9 +4,9 @@ import type { Operation, Outcome, Results } from '../../../../node/kernel/interf
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { joined } from '../../../../node/lib/bytes.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
-import { Restorer } from '../../../../sim/clients/backup/restorer.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
+import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 test('a node that learns late of a deletion gives a task to the agent that has the name now', () => {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { logVersion } from '../../../../node/kernel/model/settings.ts';
 import { Node } from '../../../../node/node.ts';
-import { awaitSettled } from '../../../../sim/checkers/eventually-settled.ts';
+import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { NodeFactory } from '../../../../sim/world/host.ts';
 import { World } from '../../../../sim/world/world.ts';
 

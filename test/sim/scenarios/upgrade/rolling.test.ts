@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { logVersion } from '../../../../node/kernel/model/settings.ts';
-import type { UpgradeSettings } from '../../../../sim/clients/upgrade/rolling-upgrades.ts';
+import type { Strike } from '../../../../sim/faults/catalog.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import type { Strike } from '../../../../sim/faults/strike.ts';
-import { Simulation } from '../../../../sim/run/simulation.ts';
+import { Simulation } from '../../../../sim/harness/cluster.ts';
+import type { UpgradeSettings } from '../../../../sim/workloads/upgrade/workload.ts';
 
 /** Runs with all checkers, those of acknowledged tasks included. Returns what the log said about programs. */
 function roll(upgrades: UpgradeSettings, strikes: Strike[] = []) {

@@ -1,0 +1,135 @@
+import type { Operation, Outcome } from '../../node/kernel/interface/operation.ts';
+import type { ErrorBody, ErrorCode } from '../../node/kernel/model/errors.ts';
+import { defaultSettings } from '../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { type Checker, Violation } from '../engine/checker.ts';
+import { isScarce, type Plan } from '../faults/plan.ts';
+import { valuesOf } from '../faults/settings.ts';
+import { retried } from '../world/clients.ts';
+
+/** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
+const promptMs = 5_000;
+const shortBacklogMax = 4;
+const slowSyncMs = 40;
+
+/** The factor by which a plan slows all work, by its processors and by limits far below those of real nodes. */
+export function slownessOf({ settings, processor, disk }: Plan): number {
+  const { stateFetchBytesMax, stateChunkBytes, copyingBytesMax } = { ...defaultSettings, ...settings };
+  // A step that is sent in chunks takes most of a second if only a few bytes are in flight, or if its host waits for a
+  // slow disk after each tiny chunk of its own copy.
+  const areCopiesSlow = stateFetchBytesMax < 100 || (stateChunkBytes < 100 && (disk.syncMsMax ?? 0) >= slowSyncMs);
+  // A holder that receives one state at a time lets the copies of other agents wait.
+  const doCopiesWait = copyingBytesMax < defaultSettings.copyingBytesMax;
+  return (areCopiesSlow ? 2 : 1) * (doCopiesWait ? 2 : 1) * (processor?.slowness ?? 1);
+}
+
+/**
+ * Whether the log commits only a few entries a second: one in each message, among nodes that wait for a slow processor. The
+ * moves of a drain then fill its backlog, and requests wait behind them beyond their deadlines.
+ */
+const isLogSlow = ({ settings, processor }: Plan): boolean =>
+  settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
+
+/**
+ * The leader answers an unfinished move after two thirds of the request timeout. Lack of room excuses that, and so does a
+ * slow timeout profile: a link that the faults have left silent is then replaced long after the healing.
+ */
+function moveWaitMsOf(plan: Plan): number {
+  const { settings, remoteSites } = plan;
+  const mayWait = isScarce(remoteSites) || valuesOf(plan, 'timeoutProfile').some((name) => name !== 'lan');
+  return mayWait ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
+}
+
+/** The threads that a drain starts can occupy a slow processor for longer than a drawn request timeout, ms. */
+function shortTimeoutMsOf({ settings, processor }: Plan): number | undefined {
+  const timeoutMs = settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs;
+  return (processor?.slowness ?? 1) > 1 && timeoutMs < promptMs ? timeoutMs : undefined;
+}
+
+const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'deadlineExceeded', 'outcomeUnknown']);
+
+/** The delays and errors that a plan's settings make legitimate. */
+export interface PromptAllowances {
+  /** Factor by which all work takes longer. */
+  slowness?: number;
+  /** False if queues are so short that a healthy cluster turns tasks away, or lets them wait for their next try. */
+  judgesTasks?: boolean;
+  /** See `isLogSlow`. */
+  mayBeOverloaded?: boolean;
+  /** The leader may have so few uncommitted entries that the moves of one drain take them all. */
+  hasShortBacklog?: boolean;
+  /** Time after which a move to or from a site is answered while it waits for room or for a link, ms. */
+  moveWaitMs?: number;
+  /** See `shortTimeoutMsOf`. */
+  shortTimeoutMs?: number | undefined;
+}
+
+export const allowancesOf = (plan: Plan): PromptAllowances => ({
+  slowness: slownessOf(plan),
+  mayBeOverloaded: isLogSlow(plan),
+  hasShortBacklog: (plan.settings?.consensusLimits?.backlogEntriesMax ?? Number.POSITIVE_INFINITY) <= shortBacklogMax,
+  moveWaitMs: moveWaitMsOf(plan),
+  shortTimeoutMs: shortTimeoutMsOf(plan),
+});
+
+/**
+ * In a healthy cluster, every node answers every request soon, and none ends with an error that asks the client to try
+ * again. Clients that try again would hide what is still broken.
+ */
+export class Prompt implements Checker {
+  readonly name = 'eventually-prompt';
+  readonly #nowMs: () => number;
+  readonly #allowances: PromptAllowances;
+  /** By request, when it was sent, ms. */
+  readonly #askedMs = new Map<string, number>();
+  #isHealthy = false;
+
+  constructor(nowMs: () => number, allowances: PromptAllowances = {}) {
+    this.#nowMs = nowMs;
+    this.#allowances = allowances;
+  }
+
+  /** The cluster is healthy from now on. */
+  begin(): void {
+    this.#isHealthy = true;
+  }
+
+  /** The cluster is disturbed again, which may also affect the requests under way. */
+  end(): void {
+    this.#isHealthy = false;
+    this.#askedMs.clear();
+  }
+
+  asked(_node: NodeId, request: string, operation: Operation): void {
+    if (operation.type === 'task' && this.#allowances.judgesTasks === false) return;
+    // Some clients have no patience, and a move may take longer.
+    const isPatient = !('ttlMs' in operation) || operation.ttlMs >= promptMs;
+    // No client waits for the webhook's sender, whose request runs into its deadline if the node no longer leads.
+    if (this.#isHealthy && isPatient && operation.type !== 'webhookNext') this.#askedMs.set(request, this.#nowMs());
+  }
+
+  answered(node: NodeId, request: string, { type }: Operation, outcome: Outcome): void {
+    const askedMs = this.#askedMs.get(request);
+    if (askedMs === undefined) return;
+    this.#askedMs.delete(request);
+    const {
+      slowness = 1,
+      mayBeOverloaded,
+      hasShortBacklog,
+      moveWaitMs = 0,
+      shortTimeoutMs = Infinity,
+    } = this.#allowances;
+    const tookMs = this.#nowMs() - askedMs;
+    const text = `the cluster is healthy, and ${node} answers the request ${request} (${type})`;
+    const waitsMs = type === 'siteMove' ? moveWaitMs : 0;
+    // A drain may change the leader while a move waits. The new leader restarts the wait, so the request may time out.
+    const isExcused = ({ code, details }: ErrorBody): boolean =>
+      (hasShortBacklog === true && code === 'backlogFull' && details['what'] === 'decisions') ||
+      (waitsMs > 0 && code === 'outcomeUnknown') ||
+      ((mayBeOverloaded === true || tookMs >= shortTimeoutMs) && overload.has(code));
+    if (!outcome.ok && retried.has(outcome.error.code) && !isExcused(outcome.error))
+      throw new Violation(this.name, `${text} with ${outcome.error.code}`);
+    if (tookMs > waitsMs + promptMs * slowness)
+      throw new Violation(this.name, `${text} after ${Math.round(tookMs)} ms`);
+  }
+}

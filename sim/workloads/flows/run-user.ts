@@ -1,0 +1,317 @@
+import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import type { Answers, Command, CommandResult, Query } from '../../../node/features/flows/model/requests.ts';
+import type { ApprovalView, RunDetail } from '../../../node/features/flows/model/views.ts';
+import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { FlowSettings } from '../../faults/plan.ts';
+import { type PatientClient, ttlMs } from '../../world/clients.ts';
+import type { World } from '../../world/world.ts';
+import { eventValueOf, type Fact } from './facts.ts';
+import {
+  brokenName,
+  type ChatAction,
+  callTokensMax,
+  cancelledByUser,
+  messageOf,
+  type Script,
+  undoneName,
+} from './script.ts';
+import { actionsIn } from './scripts.ts';
+import type { Services } from './services.ts';
+
+/** The operations of `FlowService`, with callbacks: its promises would not go on before virtual time does. */
+export class FlowRequests {
+  readonly #client: PatientClient;
+  readonly #unique: () => string;
+
+  constructor(client: PatientClient, unique: () => string) {
+    this.#client = client;
+    this.#unique = unique;
+  }
+
+  command(agent: string, command: Command, done: (result: CommandResult) => void = () => {}): void {
+    const payload = toBytes(JSON.stringify(command));
+    this.ask({ type: 'task', agent, task: commandTaskId(this.#unique()), payload, ttlMs }, (result) =>
+      done(JSON.parse(fromBytes((result as Results['task']).value)) as CommandResult),
+    );
+  }
+
+  query<Q extends Query>(agent: string, query: Q, done: (answer: Answers[Q['kind']]) => void): void {
+    this.ask({ type: 'query', agent, question: JSON.stringify(query), ttlMs }, (result) =>
+      done(JSON.parse(fromBytes(result as Results['query'])) as Answers[Q['kind']]),
+    );
+  }
+
+  /** No refusal is expected but those after which a client asks again. */
+  ask(operation: Operation, done: (result: unknown) => void): void {
+    this.#client.ask(operation, (outcome) => {
+      if (!outcome.ok) throw new Violation('flows', `a ${operation.type} was refused: ${outcome.error.message}`);
+      done(outcome.result);
+    });
+  }
+}
+
+export interface UserParts {
+  world: World;
+  settings: FlowSettings;
+  random: Random;
+  requests: FlowRequests;
+  services: Services;
+  note(fact: Fact): void;
+}
+
+const waitMs = 2_000;
+const rereadChance = 0.15;
+const giveUpChance = 0.6;
+const aimedCancelsMax = 2;
+/** A try that began before its cause was mended may end the run once more. */
+const sameFailuresMax = 3;
+/** A retry helps if other runs had filled the agent, and never if the run is too large by itself. */
+const limitRetriesMax = 2;
+
+/**
+ * A user with one run: starts it, follows it, sends its events, and retries it until it has succeeded or met a limit. An
+ * endless run is cancelled, and in the end left so.
+ */
+export class RunUser {
+  readonly script: Script;
+  /** The last failure, for the report about a run that does not end. */
+  lastError = 'none';
+  readonly #parts: UserParts;
+  readonly #agent: string;
+  readonly #done: () => void;
+  /** By broken step, the positions at which it has ended the run. */
+  readonly #failures = new Map<string, Set<number>>();
+  #position = 0;
+  #aimedCancels = 0;
+  #limitFailures = 0;
+  #undoneFailures = 0;
+  #isRetried = false;
+  /** Whether a cancellation may have left a called run in the middle of its clean-up. */
+  #isCleanupCut = false;
+  #isOver = false;
+
+  constructor(parts: UserParts, agent: string, script: Script, done: () => void) {
+    this.script = script;
+    this.#parts = parts;
+    this.#agent = agent;
+    this.#done = done;
+  }
+
+  /** `holdsEvents`: the events wait for `sendEvents`. */
+  start(holdsEvents = false): void {
+    const { requests, random, settings } = this.#parts;
+    const { id: run, flow } = this.script;
+    const start = { kind: 'start', run, flow, input: JSON.stringify(this.script), by: 'user' } as const;
+    requests.command(this.#agent, start, (result) => {
+      // A checker judges whether the agent is full.
+      if (!result.ok && result.error.code === 'journalFull') return this.#finish();
+      if (!result.ok) throw new Violation('flows', `${run} was not started: ${result.error.message}`);
+      this.#read(0, (isOver) => this.#follow(isOver));
+      if (holdsEvents) return;
+      this.sendEvents();
+      if (this.script.isEndless || random.chance(settings.cancelChance)) this.#cancelSoon();
+    });
+  }
+
+  /** Takes up a run that a restore has brought back. `isRetried`: it was retried before the backup. */
+  resume(isRetried: boolean): void {
+    this.#isRetried = isRetried;
+    this.#isCleanupCut = isRetried;
+    this.#follow(false);
+    this.sendEvents();
+    if (this.script.isEndless) this.#cancelSoon();
+  }
+
+  /** A step of the run, or of one that it called, has a result or a piece, which a cancellation may now overtake. */
+  onProduced(step: string): void {
+    const { random, settings } = this.#parts;
+    const isCalled = !actionsIn(this.script.actions).some(({ id }) => id === step);
+    if (!isCalled || this.#aimedCancels >= aimedCancelsMax || !random.chance(settings.cancelChance / 2)) return;
+    this.#aimedCancels += 1;
+    // Only a kill ends the run before the notes of its calls have arrived.
+    this.#cancel((settings.killChance ?? 0) > 0);
+  }
+
+  #cancelSoon(): void {
+    const { world, random, settings } = this.#parts;
+    const { killChance = 0 } = settings;
+    const atMs = random.between(0, 1_000);
+    const kills = killChance > 0 && random.chance(killChance);
+    if (kills) world.timeline.after(atMs + random.pick([0, 20, 200]), () => this.#cancel(true));
+    world.timeline.after(atMs, () => this.#cancel());
+  }
+
+  #cancel(kills = false): void {
+    if (this.#isOver) return;
+    this.#isCleanupCut ||= kills;
+    const { requests, note } = this.#parts;
+    const run = this.script.id;
+    note({ type: 'cancelSent', run });
+    requests.command(this.#agent, { kind: 'cancel', run, by: 'user', kills }, (result) =>
+      note({ type: 'cancelAnswered', run, result }),
+    );
+  }
+
+  sendEvents(): void {
+    const { world, random } = this.#parts;
+    for (const action of actionsIn(this.script.actions)) {
+      if (action.kind === 'chat') this.#chat(action, 0);
+      if (action.kind === 'event')
+        world.timeline.after(random.pick([0, 300, 1_500]), () => this.#signal(action.id, action.name));
+    }
+  }
+
+  /** Sends each message when the one before has been accepted. */
+  #chat(chat: ChatAction, index: number): void {
+    const { world, random, requests } = this.#parts;
+    if (this.#isOver || index >= chat.count) return;
+    const id = messageOf(chat.id, index);
+    const signal = { kind: 'signal', run: this.script.id, name: chat.id, id, value: JSON.stringify(id) } as const;
+    world.timeline.after(random.between(0, 4 * chat.sleepMs), () =>
+      requests.command(this.#agent, signal, ({ ok }) => this.#chat(chat, ok ? index + 1 : index)),
+    );
+  }
+
+  /** A run that has failed refuses events until it is retried. */
+  #signal(id: string, name = id): void {
+    if (this.#isOver) return;
+    const { world, requests } = this.#parts;
+    const signal = { kind: 'signal', run: this.script.id, name, id, value: eventValueOf(id) } as const;
+    requests.command(this.#agent, signal, ({ ok }) => ok || world.timeline.after(300, () => this.#signal(id, name)));
+  }
+
+  #follow(isOver: boolean): void {
+    const { world, random, requests } = this.#parts;
+    if (random.chance(rereadChance)) this.#read(random.below(this.#position), () => {});
+    if (isOver) requests.query(this.#agent, { kind: 'run', run: this.script.id }, (detail) => this.#onEnd(detail));
+    else world.timeline.after(random.pick([0, 50, 300]), () => this.#read(this.#position, (is) => this.#follow(is)));
+  }
+
+  #read(after: number, done: (isOver: boolean) => void): void {
+    const { requests, note } = this.#parts;
+    const [agent, run, known] = [this.#agent, this.script.id, this.#position];
+    requests.query(agent, { kind: 'events', run, after, waitMs }, (page) => {
+      if (page === null) return done(true);
+      note({ type: 'read', agent, run, after, known, page });
+      this.#position = Math.max(this.#position, after + page.events.length);
+      done(page.isOver);
+    });
+  }
+
+  #onEnd(detail: RunDetail | null): void {
+    const { note } = this.#parts;
+    if (detail?.endedMs !== undefined) note({ type: 'ended', detail });
+    if (detail === null) note({ type: 'forgotten', agent: this.#agent, run: this.script.id });
+    else if (detail.status === 'succeeded') note({ type: 'succeeded', detail });
+    else if (detail.endedMs === undefined) return this.#follow(false);
+    else if (this.#isWorthRetrying(detail) && !this.#givesUp()) return this.#retry(detail);
+    this.#finish();
+  }
+
+  #givesUp(): boolean {
+    return this.script.isEndless === true && this.#parts.random.chance(giveUpChance);
+  }
+
+  #finish(): void {
+    this.#isOver = true;
+    this.#done();
+  }
+
+  /** Throws if nothing in the simulation explains the failure. */
+  #isWorthRetrying({ id, status, error, usage, budget, cancelReason }: RunDetail): boolean {
+    const { name = '', message } = error ?? {};
+    this.lastError = `${name}: ${message}`;
+    // `ExplainedEnds` judges cancellations and crashes.
+    this.#isCleanupCut ||= status === 'cancelled' ? message !== cancelledByUser : cancelReason !== undefined;
+    if (status === 'cancelled' || [brokenName, 'Crashed'].includes(name)) return true;
+    // A clock may jump by more than the time for a clean-up.
+    if (name === 'CleanupTimeout' && cancelReason !== undefined) return true;
+    // A called run whose clean-up had begun finishes it after a retry, and its call fails for good.
+    if (name === 'Cancelled' && this.#isCleanupCut) return false;
+    if (name === 'BudgetExceeded' && usage.tokens + callTokensMax > (budget?.tokens ?? Infinity)) return true;
+    // One retry shows that the step which was undone is not repeated.
+    if (name === undoneName) return ++this.#undoneFailures === 1;
+    if (name === 'LimitExceeded' && this.#parts.settings.limits !== undefined)
+      return ++this.#limitFailures <= limitRetriesMax;
+    // A called run that failed may be forgotten before its caller is retried.
+    if (name === 'RunLost' && this.#isRetried && this.#parts.settings.finishedBytesMax < 1_000_000) return false;
+    throw new Violation('eventually-right-result', `${id} has failed with ${this.lastError}`);
+  }
+
+  /** A run that no retry mends would otherwise pass as soon as its agent forgets it. */
+  #mend(step: string, position: number): void {
+    const positions = (this.#failures.get(step) ?? new Set<number>()).add(position);
+    this.#failures.set(step, positions);
+    if (positions.size > sameFailuresMax)
+      throw new Violation('eventually-right-result', `no retry of ${this.script.id} repeats ${step}, which is mended`);
+    this.#parts.services.mended.add(step);
+  }
+
+  #retry({ id: run, error, endedMs = 0, position }: RunDetail): void {
+    const { world, random, requests, note } = this.#parts;
+    this.#isRetried = true;
+    if (error?.name === brokenName) this.#mend(error.message, position);
+    note(
+      error?.name === 'BudgetExceeded' ? { type: 'raised', run, occasion: `${position}` } : { type: 'resumed', run },
+    );
+    const retry = { kind: 'retry', run, endedMs } as const;
+    world.timeline.after(random.pick([0, 50, 600]), () => {
+      // An impatient operator asks twice.
+      if (random.chance(0.2)) requests.command(this.#agent, retry);
+      requests.command(this.#agent, retry, (result) => {
+        if (!result.ok && result.error.message.includes('it has cleaned up')) return this.#finish();
+        this.#follow(false);
+        if (this.script.isEndless) this.#cancelSoon();
+      });
+    });
+  }
+}
+
+const lookEveryMs = 400;
+
+/** The persons who answer the approvals of one agent. Two of them answer each question, at about the same time. */
+export class Approvers {
+  readonly #parts: UserParts;
+  readonly #agent: string;
+  /** The approvals with an answer under way. */
+  readonly #answering = new Set<string>();
+  #isStopped = false;
+
+  constructor(parts: UserParts, agent: string) {
+    this.#parts = parts;
+    this.#agent = agent;
+  }
+
+  look(): void {
+    if (this.#isStopped) return;
+    const { world, requests } = this.#parts;
+    requests.query(this.#agent, { kind: 'approvals', limit: 100 }, (approvals) => {
+      for (const approval of approvals) if (!this.#answering.has(approval.id)) this.#answer(approval);
+      world.timeline.after(lookEveryMs, () => this.look());
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  #answer({ id: approval, run, question }: ApprovalView): void {
+    const { world, random, requests, services, note } = this.#parts;
+    const isForBudget = !question.startsWith('approval-');
+    if (isForBudget) note({ type: 'raised', run, occasion: approval });
+    this.#answering.add(approval);
+    for (const by of ['ada', 'bob']) {
+      const answer = { approved: isForBudget || random.chance(0.5), by, comment: services.mark() };
+      world.timeline.after(random.pick([0, 2, 200]), () =>
+        requests.command(this.#agent, { kind: 'answer', approval, ...answer }, (result) => {
+          this.#answering.delete(approval);
+          const isAccepted = result.ok && result.isNew && !isForBudget;
+          if (isAccepted) note({ type: 'answerAccepted', action: question, answer: JSON.stringify(answer) });
+        }),
+      );
+    }
+  }
+}

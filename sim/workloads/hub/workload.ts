@@ -1,0 +1,282 @@
+import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { inboxOf, isInbox, operatorsInbox } from '../../../node/core/hub/inbox-name.ts';
+import type { InboxCommand, InboxStatus } from '../../../node/core/hub/inbox-state.ts';
+import { hubLimits, taskPriorities } from '../../../node/core/hub/message.ts';
+import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { Participant } from '../../harness/actor.ts';
+import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import { type Attempt, type Demand, demandOf, inOrder, inTurn, type Majority } from '../../world/demand.ts';
+import type { Ledger } from '../../world/oracle/ledger.ts';
+import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
+import type { World } from '../../world/world.ts';
+import type { RegistrantProgram } from '../registrants/program.ts';
+import {
+  copyIdOf,
+  correspondentName,
+  type HubMessage,
+  HubMessages,
+  hubChecker,
+  readCorrespondence,
+  readInbox,
+} from './messages.ts';
+
+export interface HubSettings {
+  /** Longest pause between two posts of a sender, and between two reads of a container, ms. */
+  thinkMsMax: number;
+  /** Probability that a client's post is a broadcast; 0 when omitted. */
+  broadcastChance?: number;
+}
+
+/** The parts of a simulation that the users of the hub need. */
+interface Surroundings {
+  world: World;
+  ledger: Ledger;
+  limits: LoweredLimits;
+}
+
+const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
+const ttlsMs = [300, 3_000, hubLimits.ttlMsMax, hubLimits.ttlMsMax];
+/** An inbox keeps what it has sent, and large states would make a run slow. */
+const messagesMax = 40;
+const lookMs = 300;
+
+export function drawHub(random: Random): HubSettings | undefined {
+  if (!random.chance(0.55)) return undefined;
+  const hasBroadcasts = random.fork('broadcasts').chance(0.5);
+  return { thinkMsMax: random.pick([800, 2_500]), ...(hasBroadcasts && { broadcastChance: 0.4 }) };
+}
+
+/** Clients and an agent that send messages to the registrants, which answer them. Clients do what the API does. */
+export class Hub implements Participant {
+  readonly #world: World;
+  readonly #ledger: Ledger;
+  readonly #limits: LoweredLimits;
+  readonly #programs: readonly RegistrantProgram[];
+  readonly #settings: HubSettings;
+  readonly #isSlow: boolean;
+  readonly #random: Random;
+  readonly #broadcastRandom: Random;
+  readonly #client: PatientClient;
+  readonly #messages: HubMessages;
+  /** Messages that their containers leave in the inbox until the faults are over. */
+  readonly #ignored = new Set<HubMessage>();
+  /** Messages with an answer under way. */
+  readonly #answering = new Set<HubMessage>();
+  #taskCount = 0;
+  #phase: 'posting' | 'emptying' | 'over' = 'posting';
+  entryNodes: readonly NodeId[] | undefined;
+
+  /** `isSlow`: whether a step of an inbox may take seconds, so that its queue needs twice the time to empty. */
+  constructor(
+    { world, ledger, limits }: Surroundings,
+    programs: readonly RegistrantProgram[],
+    settings: HubSettings,
+    isSlow = false,
+  ) {
+    this.#isSlow = isSlow;
+    this.#world = world;
+    this.#ledger = ledger;
+    this.#limits = limits;
+    this.#programs = programs;
+    this.#settings = settings;
+    this.#random = world.random.fork('hub');
+    this.#broadcastRandom = world.random.fork('hub broadcasts');
+    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
+    this.#messages = new HubMessages(world);
+  }
+
+  /** The inboxes that exist, and the agent that sends. */
+  get agents(): string[] {
+    return [...this.#ledger.agents.keys()].filter((agent) => isInbox(agent) || agent === correspondentName);
+  }
+
+  /** Sends and receives until `finish`, with two clients of each kind, so that posts overlap. */
+  begin(): void {
+    const twice = (act: (done: () => void) => void): void => {
+      this.#repeat(act);
+      this.#repeat(act);
+    };
+    this.#ask(deploymentOf(correspondentName, 1, 3), () => twice((done) => this.#postByAgent(done)));
+    twice((done) => this.#postByClient(done));
+    for (const program of this.#programs)
+      this.#repeat((done) =>
+        program.isUp && program.id !== undefined ? this.#read(inboxOf(program.id), done) : done(),
+      );
+  }
+
+  /** The agent must get the reply to a new message for each program. */
+  demands({ canRun }: Majority): Demand[] {
+    const from = correspondentName;
+    // Messages for inboxes that cannot run fill a small mailbox, and then their sender takes no task that sends more.
+    const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && !this.agents.every(canRun);
+    return this.#programs.flatMap(({ id: container }) => {
+      if (container === undefined) return [];
+      const inbox = inboxOf(container);
+      let message: HubMessage;
+      const post: Attempt = (done) => {
+        const id = `post-${this.#messages.all.size + 1}`;
+        const lasting = { priority: 'high', ttlMs: hubLimits.ttlMsMax, postedMs: this.#world.nowMs } as const;
+        message = { id, from, container, asks: true, ...lasting, replies: [] };
+        this.#messages.all.set(id, message);
+        this.#sendByAgent(message, () => done(message.acceptedMs !== undefined));
+      };
+      const read: Attempt = (done) => this.#read(inbox, () => this.#read(from, () => done(message.replies.length > 0)));
+      const works = (agent: string): boolean => canRun(agent) && !this.#messages.hasDeadLetter(agent);
+      const isOwed = (): boolean => this.#ledger.agents.has(from) && works(from) && works(inbox) && !mayBeFull();
+      const demand = demandOf(`${from} gets a reply from ${inbox}`, inTurn(post, read), isOwed);
+      // Message and reply wait in two queues. With slow steps that takes longer than the second round.
+      return this.#isSlow ? inOrder([demand]) : demand;
+    });
+  }
+
+  /** Empties the inboxes, and waits for every reply. */
+  finish(withinMs: number, isLost: (agent: string) => boolean): void {
+    const world = this.#world;
+    this.#phase = 'emptying';
+    this.#ignored.clear();
+    for (
+      const endMs = world.nowMs + (this.#isSlow ? 2 : 1) * withinMs;
+      this.#phase === 'emptying';
+      world.runFor(lookMs)
+    ) {
+      const unread = new Set(this.agents);
+      let left: string | undefined;
+      for (const agent of unread)
+        this.#read(agent, ([first] = []) => {
+          unread.delete(agent);
+          left ??= first && `${first.id} stays in ${agent}`;
+        });
+      world.runUntil(() => [...unread].every(isLost), withinMs, 'a read of every inbox', hubChecker);
+      const wrong = this.#messages.wrong();
+      const what = wrong ?? left ?? this.#messages.missing(isLost);
+      if (what === undefined) this.#phase = 'over';
+      else if (wrong !== undefined || world.nowMs >= endMs) throw world.failure(what, new Violation(hubChecker, what));
+    }
+  }
+
+  #repeat(act: (done: () => void) => void): void {
+    this.#world.timeline.after(this.#random.between(0, this.#settings.thinkMsMax), () => {
+      if (this.#phase === 'posting') act(() => this.#repeat(act));
+    });
+  }
+
+  /** Draws a message for one of the programs; undefined if that program is not registered, or the run has enough. */
+  #draw(from: string, asks: boolean): HubMessage | undefined {
+    const random = this.#random;
+    const { id: container } = random.pick(this.#programs);
+    if (container === undefined || this.#messages.all.size >= messagesMax) return undefined;
+    const id = `post-${this.#messages.all.size + 1}`;
+    const drawn = { priority: random.pick(['low', 'high'] as const), ttlMs: random.pick(ttlsMs) };
+    return this.#add({ id, from, container, asks, ...drawn, postedMs: this.#world.nowMs, replies: [] }, random);
+  }
+
+  #add(message: HubMessage, random: Random): HubMessage {
+    this.#messages.all.set(message.id, message);
+    if (random.chance(0.25)) this.#ignored.add(message);
+    return message;
+  }
+
+  /** Makes a broadcast of some posts: returns the message, and then a copy for each further program. */
+  #drawCopies(message: HubMessage): HubMessage[] {
+    const random = this.#broadcastRandom;
+    if (!random.chance(this.#settings.broadcastChance ?? 0)) return [message];
+    const others = this.#programs.flatMap(({ id }) => (id === undefined || id === message.container ? [] : [id]));
+    const copyFor = (container: string): HubMessage =>
+      this.#add({ ...message, id: copyIdOf(message.id, container), container, replies: [] }, random);
+    return [message, ...others.map(copyFor)];
+  }
+
+  #postByAgent(done: () => void): void {
+    const message = this.#draw(correspondentName, this.#random.chance(0.7));
+    if (message === undefined) done();
+    else this.#sendByAgent(message, done);
+  }
+
+  #sendByAgent(message: HubMessage, done: () => void): void {
+    const { id, container, priority, asks } = message;
+    const sending = { to: { container }, task: id, priority: taskPriorities[priority], ttlMs: message.ttlMs };
+    this.#task(correspondentName, id, { ...sending, ...(asks && { reply: id }) }, (result) => {
+      if (result !== undefined) message.acceptedMs = this.#world.nowMs;
+      done();
+    });
+  }
+
+  /** Posts in the name of a program or of an operator, and sometimes repeats the post with its id. */
+  #postByClient(done: () => void): void {
+    const world = this.#world;
+    const { id: sender } = this.#random.pick(this.#programs);
+    const message = this.#draw(sender === undefined ? operatorsInbox : inboxOf(sender), true);
+    if (message === undefined) return done();
+    const { id, priority } = message;
+    const wallMs = world.host(this.#random.pick(world.nodes)).clock.wallMs(world.nowMs);
+    const from = sender === undefined ? { token: 'operator' } : { container: sender };
+    const envelope = { id: `${wallMs}-${id}`, from, priority, expiresMs: wallMs + message.ttlMs };
+    const messages = this.#drawCopies(message);
+    // Each copy has a content of its own, as in an encrypted broadcast.
+    const copies = messages.map((copy) => ({ to: inboxOf(copy.container), content: { payload: copy.id } }));
+    const post = (): void =>
+      this.#command(message.from, { kind: 'send', message: envelope, by: '', digest: id, copies }, (status) => {
+        if (status === 'done' || status === 'repeated') for (const copy of messages) copy.acceptedMs ??= world.nowMs;
+        if (this.#random.chance(0.3)) post();
+        else done();
+      });
+    post();
+  }
+
+  /** Reads the replies that a sender has, and answers the messages that wait in an inbox. */
+  #read(agent: string, done: (waiting?: HubMessage[]) => void): void {
+    const askedMs = this.#world.nowMs;
+    this.#ask<'state'>({ type: 'state', agent, ttlMs }, (result) => {
+      if (result === undefined) return done();
+      if (!isInbox(agent)) {
+        for (const [id, replies] of Object.entries(readCorrespondence(result.state)))
+          this.#messages.replied(id, replies);
+        return done();
+      }
+      const waiting = this.#messages.listed(agent, readInbox(result.state), askedMs);
+      for (const message of waiting) if (!this.#ignored.has(message)) this.#answer(message);
+      done(waiting);
+    });
+  }
+
+  /** Answers or acknowledges a message. The inbox refuses an answer that comes too late, or for the second time. */
+  #answer(message: HubMessage): void {
+    const { id, container, receipt = 0 } = message;
+    // The last reads follow each other closely, and an answer for each would keep a short queue full for ever.
+    if (this.#phase === 'emptying' && this.#answering.has(message)) return;
+    this.#answering.add(message);
+    if (message.answer === undefined) message.answer = this.#random.chance(0.7) ? `answer to ${id}` : null;
+    this.#command(inboxOf(container), { kind: 'answer', receipt, content: { payload: message.answer } }, (status) => {
+      this.#answering.delete(message);
+      if (status === 'done') message.acknowledgedMs ??= this.#world.nowMs;
+    });
+  }
+
+  #command(inbox: string, command: InboxCommand, done: (status: InboxStatus | undefined) => void): void {
+    this.#task(inbox, commandTaskId(`${++this.#taskCount}`), command, (result) =>
+      done(result && (JSON.parse(fromBytes(result.value)) as InboxStatus)),
+    );
+  }
+
+  #task(agent: string, task: string, content: object, done: (result?: Results['task']) => void): void {
+    this.#ask<'task'>({ type: 'task', agent, task, payload: toBytes(JSON.stringify(content)), ttlMs }, done);
+  }
+
+  /** `done` gets no result after a refusal that the run explains. */
+  #ask<T extends Operation['type']>(operation: Operation, done: (result?: Results[T]) => void): void {
+    const onOutcome = (outcome: Outcome): void => {
+      if (outcome.ok) return done(outcome.result as Results[T]);
+      // No inbox is created for a program that has deregistered.
+      const hasNoInbox =
+        outcome.error.code === 'agentUnknown' && 'agent' in operation && isInbox(operation.agent ?? '');
+      if (hasNoInbox || this.#limits.explains(outcome.error)) return done();
+      throw new Violation(hubChecker, `a request of type ${operation.type} was refused: ${outcome.error.message}`);
+    };
+    this.#client.askWhile(() => this.#phase !== 'over', operation, onOutcome);
+  }
+}

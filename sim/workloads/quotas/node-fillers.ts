@@ -1,0 +1,260 @@
+import { kvLimits } from '../../../node/features/kv/module.ts';
+import type { AgentView, Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../node/kernel/log/records.ts';
+import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
+import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import { noBytes } from '../../../node/lib/bytes.ts';
+import { toBytes } from '../../../node/lib/text.ts';
+import { Violation } from '../../engine/checker.ts';
+import type { Program } from '../../engine/program.ts';
+import type { Random } from '../../engine/random.ts';
+import type { Participant } from '../../harness/actor.ts';
+import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
+import type { Ledger } from '../../world/oracle/ledger.ts';
+import { holderOf } from '../../world/oracle/written.ts';
+import type { World } from '../../world/world.ts';
+
+const name = 'eventually-room';
+const prefix = 'crowded-';
+const read: Operation = { type: 'kvGet', key: prefix, consistency: 'linearizable' };
+const everyMsMax = 3_000;
+/** Number of writes at the end of a burst. Half of them fit if the node has no other requests. */
+const writes = 4;
+const lookMs = 250;
+
+const isTurnedAway = (outcome: Outcome | undefined): boolean =>
+  outcome?.ok === false && outcome.error.code === 'backlogFull' && outcome.error.message.includes('requests at this');
+
+/**
+ * A client that sends a node more requests at once than may wait there: reads, which cost the log nothing, and a few
+ * writes. A refused write must not take effect, and in the end every node must have all its room again.
+ */
+export class RequestFiller implements Participant {
+  readonly #world: World;
+  readonly #ledger: Pick<Ledger, 'leader'>;
+  readonly #room: number;
+  readonly #random: Random;
+  /** By key, whether its write took effect according to the answer. */
+  readonly #told = new Map<string, boolean>();
+  /** The node of each request of any client that is no task and has no answer yet. */
+  readonly #open = new Map<string, NodeId>();
+  #count = 0;
+
+  constructor(world: World, ledger: Pick<Ledger, 'leader'>, quotas: Quotas) {
+    this.#world = world;
+    this.#ledger = ledger;
+    this.#room = quotas.forwardsPendingMax ?? limits.forwardsPendingMax;
+    this.#random = world.random.fork('request filler');
+    world.watch({
+      asked: (node, request, { type }) => {
+        if (type !== 'task' && world.host(node).state !== 'off') this.#open.set(request, node);
+      },
+      answered: (_node, request) => this.#open.delete(request),
+      ended: (node) => {
+        for (const [request, at] of this.#open) if (at === node) this.#open.delete(request);
+      },
+    });
+  }
+
+  begin(untilMs: number): void {
+    const world = this.#world;
+    if (world.nowMs >= untilMs) return;
+    const node = this.#random.pick(world.nodes);
+    for (let i = writes / 2; i < this.#room; i++) world.request(node, read);
+    for (let i = 0; i < writes; i++) this.#write(node, `${prefix}${++this.#count}`);
+    world.timeline.after(this.#random.between(0, everyMsMax), () => this.begin(untilMs));
+  }
+
+  #write(node: NodeId, key: string): void {
+    this.#world.request(node, { type: 'kvPut', key, value: noBytes }, ({ outcome }) => {
+      if (outcome?.ok || isTurnedAway(outcome)) this.#told.set(key, outcome?.ok === true);
+    });
+  }
+
+  /** The probes come before the cluster counts as healthy: from then on `eventually-prompt` allows no refusal. */
+  finish(withinMs: number): void {
+    for (const node of this.#world.running) this.#probe(node, withinMs);
+  }
+
+  /**
+   * Sends reads that take all the room, and one that is too much. The node's own requests may take some room for a
+   * moment, so the probe is repeated; room that has leaked never comes back.
+   */
+  #probe(node: NodeId, withinMs: number): void {
+    const world = this.#world;
+    for (const endMs = world.nowMs + withinMs; world.running.includes(node); world.runFor(lookMs)) {
+      const free = Math.max(0, this.#room - [...this.#open.values()].filter((at) => at === node).length);
+      const asked = Array.from({ length: free + 1 }, () => world.request(node, read));
+      world.runUntil(() => asked.every(({ state }) => state !== 'waiting'), withinMs, 'an answer to every probe', name);
+      const refused = asked.filter(({ outcome }) => isTurnedAway(outcome)).length;
+      // A leader may answer each read before the next one arrives.
+      if (free > 0 && (refused === 1 || (refused === 0 && node === this.#ledger.leader))) return;
+      if (world.nowMs >= endMs)
+        this.#fail(`${node} refuses ${refused} of ${free + 1} requests, of which just one exceeds forwardsPendingMax`);
+    }
+  }
+
+  judge(withinMs: number): void {
+    const world = this.#world;
+    const client = new PatientClient({ world, random: this.#random, askedAgain: retried, entryNodes: () => undefined });
+    const list = client.awaitOutcome({ type: 'kvList', prefix, consistency: 'linearizable' }, withinMs, name);
+    if (!list.ok) this.#fail(`the keys cannot be listed: ${list.error.message}`);
+    const { keys } = list.result as Results['kvList'];
+    // A long run writes more keys than one page has.
+    const told = [...this.#told].filter(([key]) => keys.length < kvLimits.pageMax || key < (keys.at(-1)?.key ?? ''));
+    for (const [key, isDone] of told)
+      if (keys.some((listed) => listed.key === key) !== isDone)
+        this.#fail(`the write of ${key} was ${isDone ? 'confirmed and is not there' : 'refused and took effect'}`);
+  }
+
+  #fail(what: string): never {
+    throw this.#world.failure(what, new Violation(name, what));
+  }
+}
+
+const memberLookMs = 100;
+
+/**
+ * Starts one node more than the cluster has room for, all at once, so that the leader may propose too many. The surplus
+ * node must be reported, and must be admitted once another newcomer has died. This is the last phase of a run: the other
+ * checks expect every running node to be a member.
+ */
+export function fillMembers(world: World, ledger: Ledger, quotas: Quotas, withinMs: number): void {
+  const { membersMax = limits.membersMax } = quotas;
+  const { members } = ledger;
+  const fail = (what: string): never => {
+    throw world.failure(what, new Violation(name, what));
+  };
+  const refused = new Set<unknown>();
+  world.watch({
+    reported: (_node, { kind, text, details }) => {
+      if (kind === 'joinRefused' && text.includes(`its limit of ${membersMax} members`)) refused.add(details['node']);
+      if (members.size > membersMax) fail(`the cluster has ${members.size} members, at most ${membersMax}`);
+    },
+  });
+  world.act('phase', 'world', `more nodes start than the ${membersMax} that the cluster admits`);
+  const newcomers = Array.from({ length: membersMax + 1 - members.size }, () => world.addNode());
+  const waiting = (): NodeId[] => newcomers.filter((node) => !members.has(node));
+  const isFull = (): boolean => waiting().every((node) => members.size === membersMax && refused.has(node));
+  world.runUntil(isFull, withinMs, 'that the cluster is full, and reports the nodes that do not fit', name);
+
+  const random = world.random.fork('member filler');
+  world.runFor(random.pick([0, 500, 3_000]));
+  const [surplus] = waiting();
+  const dying = newcomers.find((node) => members.has(node));
+  // An earlier member may have been forgotten only now.
+  if (surplus === undefined || dying === undefined) return;
+  world.crash(dying, random.pick(['noticed', 'silent'] as const));
+  const startMs = world.nowMs;
+  for (let neededMs = startMs; !members.has(surplus); world.runFor(memberLookMs)) {
+    if (isNeeded(ledger, dying)) neededMs = world.nowMs;
+    // An agent whose only replica was on the newcomer keeps it a member for good.
+    if (neededMs - startMs > withinMs / 2) return;
+    if (world.nowMs - neededMs > withinMs)
+      fail(`${surplus} is not admitted, though nothing depends on the dead ${dying}`);
+  }
+}
+
+const isNeeded = ({ voters, agents }: Ledger, node: NodeId): boolean =>
+  voters.includes(node) ||
+  agents.values().some(({ placement, active }) => placement?.holders.includes(node) || active?.holders.includes(node));
+
+const bulk = 'bulk';
+/** Shares of a node's room. The ballast leaves enough for the small states of the other clients, but not for `bulk`. */
+const shares = { ballast: 0.75, bulk: 0.3 };
+
+/** An agent whose state of `bytes` never changes. */
+const padded = (bytes: number): Program => ({
+  start(_context, stored) {
+    const state = stored ?? toBytes(JSON.stringify('x'.repeat(bytes)));
+    return { state, handle: () => ({ ok: true, value: toBytes('null'), state }) };
+  },
+});
+
+/**
+ * Fills some nodes up to `heldBytesMax` with agents of ballast, and deploys the agent `bulk`, whose state fits only on
+ * the other nodes. This is the last phase of a run: the other checks expect every holder to take every state.
+ */
+export class StateFiller {
+  readonly #world: World;
+  readonly #ledger: Ledger;
+  readonly #withinMs: number;
+  readonly #random: Random;
+  readonly #client: PatientClient;
+
+  constructor(world: World, ledger: Ledger, { heldBytesMax = limits.heldBytesMax }: Quotas, withinMs: number) {
+    this.#world = world;
+    this.#ledger = ledger;
+    this.#withinMs = withinMs;
+    this.#random = world.random.fork('state filler');
+    const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
+    this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => undefined });
+    for (const [type, share] of Object.entries(shares)) world.install(type, padded(share * heldBytesMax));
+  }
+
+  run(): void {
+    const world = this.#world;
+    const nodes = this.#random.shuffle(world.running.filter((node) => this.#ledger.members.has(node)));
+    const holders = this.#random.pick([3, 3, 5].filter((count) => count <= Math.max(3, nodes.length)));
+    // The nodes with room are a majority of the holders, so that the agent can run.
+    const roomyMin = Math.floor(holders / 2) + 1;
+    if (nodes.length < holders) return;
+    const roomy = nodes.slice(0, roomyMin + this.#random.below(nodes.length - roomyMin));
+    const full = nodes.slice(roomy.length);
+    world.act('phase', 'world', `${full.join(', ')} are filled, so that a further large state does not fit`);
+    for (const node of full) this.#deploy('ballast', `ballast-${node}`, 1, node);
+    this.#deploy(bulk, bulk, holders, roomy[0] as NodeId);
+    this.#expect(full, () => this.#whatLacks(Math.min(holders, roomy.length)));
+    if (roomy.length >= holders) return;
+    const isShown = (): boolean => this.#failuresText().includes('without room');
+    this.#expect(full, () => (isShown() ? undefined : `the view of ${bulk} names no full holder`));
+    for (const node of full) this.#ask({ type: 'delete', agent: `ballast-${node}`, force: true });
+    this.#expect([], () => this.#whatLacks(holders));
+  }
+
+  /** Deploys an agent to a node, and waits until it has done a task. */
+  #deploy(type: string, agent: string, holders: number, node: NodeId): void {
+    const constraints = { affinities: [{ kind: 'node', to: node, weight: 100, required: true } as const] };
+    this.#ask({ ...deploymentOf(type, 1, holders), name: agent, request: `deploy-${agent}`, constraints });
+    this.#ask({ type: 'task', agent, task: 'first', payload: toBytes('null'), ttlMs });
+  }
+
+  #hasState(node: NodeId): boolean {
+    const record = this.#world.host(node).disk.read(keys.holder(bulk));
+    return record !== undefined && holderOf(record).epoch > 0;
+  }
+
+  /** Undefined once `count` holders have the state of `bulk` on disk. */
+  #whatLacks(count: number): string | undefined {
+    const found = this.#ledger.agents.get(bulk)?.active?.holders.filter((node) => this.#hasState(node)).length ?? 0;
+    return found >= count ? undefined : `${found} holders have the state of ${bulk}, though ${count} have room`;
+  }
+
+  #failuresText(): string {
+    return (this.#ask({ type: 'agent', agent: bulk, consistency: 'leader' }) as AgentView).failures?.text ?? '';
+  }
+
+  /** Waits until nothing is wrong. Meanwhile none of the nodes `full` may get the state of `bulk`. */
+  #expect(full: readonly NodeId[], whatIsWrong: () => string | undefined): void {
+    const world = this.#world;
+    for (const endMs = world.nowMs + this.#withinMs; ; world.runFor(lookMs)) {
+      const overfull = full.find((node) => this.#hasState(node));
+      if (overfull !== undefined) this.#fail(`${overfull} has the state of ${bulk}, though that exceeds heldBytesMax`);
+      const wrong = whatIsWrong();
+      if (wrong === undefined) return;
+      if (world.nowMs >= endMs) this.#fail(`after ${this.#withinMs} ms, ${wrong}`);
+    }
+  }
+
+  #ask(operation: Operation): unknown {
+    const outcome = this.#client.awaitOutcome(operation, this.#withinMs, name);
+    // A repeated deletion is refused if an earlier one took effect.
+    if (!outcome.ok && operation.type !== 'delete')
+      this.#fail(`${operation.type} was refused: ${outcome.error.message}`);
+    return outcome.ok ? outcome.result : undefined;
+  }
+
+  #fail(what: string): never {
+    throw this.#world.failure(what, new Violation(name, what));
+  }
+}

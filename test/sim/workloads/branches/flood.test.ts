@@ -1,0 +1,65 @@
+import { expect, test } from 'vitest';
+import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import type { TaskOperation } from '../../../../node/kernel/interface/operation.ts';
+import { keys } from '../../../../node/kernel/log/records.ts';
+import { HolderRecord } from '../../../../node/kernel/wire/messages.ts';
+import type { Observer } from '../../../../sim/engine/checker.ts';
+import { Random } from '../../../../sim/engine/random.ts';
+import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
+import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { Flood } from '../../../../sim/workloads/branches/flood.ts';
+import type { PatientClient } from '../../../../sim/world/clients.ts';
+import { LoweredLimits } from '../../../../sim/world/oracle/lowered-limits.ts';
+import { ForgottenResults } from '../../../../sim/world/oracle/results-on-disk.ts';
+import type { World } from '../../../../sim/world/world.ts';
+
+const flood = { atMs: 1_000, underWayMax: taskLimits.agentQueueMax + 200, paddingBytes: 0 };
+
+test('a flood fills the queue of its agent, and makes every holder forget the results from before it', () => {
+  const tallies = { merging: 1, plain: 0, clients: 1, holders: 3, thinkMsMax: 200, flood };
+  const workload = { agents: 1, clients: 1 };
+  const errors = new Set<string>();
+  const observer: Observer = {
+    answered: (_node, _request, _operation, outcome) => void (outcome.ok || errors.add(outcome.error.code)),
+  };
+  const simulation = new Simulation(calmPlan('flood', { nodes: 3, faultsMs: 3_000, tallies, workload }), [observer]);
+  simulation.run();
+  expect(errors).toContain('backlogFull');
+  const { world } = simulation;
+  for (const node of world.nodes) {
+    const { disk } = world.host(node);
+    expect(disk.keys('result/tally/')).toHaveLength(taskLimits.resultsMax);
+    expect(disk.read(keys.result('tally', 1))).toBeUndefined();
+  }
+});
+
+test('the merge of a branch of another agent begins no flood', () => {
+  const observers: Observer[] = [];
+  const flooded = new Set<string>();
+  // The only node is off, and keeps another part of every branch.
+  const otherPart = HolderRecord.encode({ ...HolderRecord.decode(new Uint8Array(0)), epoch: 2 });
+  const world = {
+    random: new Random('flood'),
+    timeline: { after: (_ms: number, run: () => void) => run() },
+    nodes: ['n1'],
+    running: [],
+    host: () => ({ disk: { read: () => otherPart } }),
+    watch: (observer: Observer) => observers.push(observer),
+    act: () => {},
+  } as unknown as World;
+  const client = { ask: ({ agent }: TaskOperation) => flooded.add(agent) } as unknown as PatientClient;
+  const forgotten = new ForgottenResults(['tally'], taskLimits.resultsMax);
+  new Flood(world, { underWayMax: 1, paddingBytes: 0 }, client, forgotten, new LoweredLimits({})).begin(['tally']);
+  for (const agent of ['namesake', 'tally']) {
+    const details = { agent, branch: 'b', number: 1, outcome: 'merged' };
+    observers[0]?.reported?.('n2', { index: 1, atMs: 0, kind: 'branchEnded', text: '', details });
+  }
+  expect([...flooded]).toEqual(['tally']);
+});
+
+test('few runs have a time for a flood, and none has a flood if its faults are chosen', () => {
+  const timed = Array.from({ length: 1_000 }, (_, seed) => drawPlan(String(seed)).tallies?.flood?.atMs ?? []).flat();
+  expect(timed.length).toBeGreaterThan(0);
+  expect(timed.length).toBeLessThan(20);
+  expect(drawPlan('1', { faults: ['partition'] }).tallies?.flood).toBeUndefined();
+});

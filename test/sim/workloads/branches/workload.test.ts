@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
+import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { Marks } from '../../../../sim/marks/marks.ts';
+
+test('a staggered return reaches both reasons for which a late part of a branch becomes a fork', () => {
+  const tallies = { merging: 1, plain: 0, clients: 0, holders: 3, thinkMsMax: 1_000, isSplitAtEnd: true };
+  const settings = { agentQueueMax: 4, resultsMax: 16 };
+  const missing = new Set(['part-found-after-a-flood', 'part-too-long-to-merge']);
+  for (let seed = 0; seed < 20 && missing.size > 0; seed++) {
+    const workload = { agents: 1, clients: 1 };
+    const simulation = new Simulation(calmPlan(`staggered ${seed}`, { tallies, settings, workload }));
+    const marks = new Marks(simulation.world);
+    simulation.world.watch(marks);
+    simulation.run();
+    for (const mark of marks.hit.keys()) missing.delete(mark);
+  }
+  expect([...missing]).toEqual([]);
+});

@@ -1,0 +1,24 @@
+import { expect, test } from 'vitest';
+import { NoRoom } from '../../../../node/agents/tasks/mailbox-room.ts';
+import { errors, toErrorBody } from '../../../../node/kernel/model/errors.ts';
+import { LoweredLimits } from '../../../../sim/world/oracle/lowered-limits.ts';
+
+const task = { agent: 'a', task: 't' };
+
+test.each([
+  ['messagesMax', errors.taskFailed({ ...task, reason: new NoRoom('messages', 1).why })],
+  ['asideMax', errors.taskCancelled(task)],
+  ['resultsMax', errors.taskUnknown(task)],
+] as const)('a refusal that needs a lower %s is a violation without it', (limit, error) => {
+  const explains = (settings: object): boolean => new LoweredLimits(settings).explains(toErrorBody(error));
+  expect([explains({ [limit]: 1 }), explains({}), explains({ messageResultsOfSenderMax: 1 })]).toEqual([
+    true,
+    false,
+    false,
+  ]);
+});
+
+test("no limit explains a refusal by the agent's code", () => {
+  const error = toErrorBody(errors.taskFailed({ ...task, reason: 'it takes no task' }));
+  expect(new LoweredLimits({ messagesMax: 1 }).explains(error)).toBe(false);
+});
