@@ -135,8 +135,7 @@ export const ${name} = codec(write${name}, read${name});
 
 const head = `// Generated from messages.proto: do not edit.
 import { PbfReader, PbfWriter } from 'pbf';
-import { briefBytes, briefBytesMax } from './brief-bytes.ts';
-import { readText } from './recent-texts.ts';
+import { briefBytes, briefBytesMax, readText } from './pools.ts';
 
 const nothing = new Uint8Array(0);
 const newWriter = (): PbfWriter => new PbfWriter(new Uint8Array(64 * 1024));

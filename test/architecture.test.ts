@@ -62,7 +62,7 @@ const imports: Import[] = [
   { from: 'sim/c4.ts', to: 'node/host/store/store.ts', how: 'type', forbiddenBy: 'simulator-knows-no-other-host' },
   { from: 'sim/c5.ts', to: 'node/http/server.ts', forbiddenBy: 'simulator-knows-no-other-host' },
   { from: 'sim/c6.ts', to: 'node/kernel/module.ts' },
-  { from: 'node/kernel/log/installation.ts', to: 'node/migrations/snapshots.ts' },
+  { from: 'node/kernel/log/snapshots.ts', to: 'node/migrations/snapshots.ts' },
   { from: 'node/kernel/m1.ts', to: 'node/migrations/snapshots.ts', forbiddenBy: 'only-readers-know-migrations' },
   { from: 'node/migrations/store.ts', to: 'node/host/store/store.ts', forbiddenBy: 'migrations-are-pure' },
   { from: 'sim/c8.ts', to: 'node/store/ledger.ts' },

@@ -1,6 +1,6 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { delimiter, isAbsolute, resolve } from 'node:path';
-import { everyType, type Grant } from '../agents/model/grant.ts';
+import { everyType, type Grant } from '../agents/model/agent-type.ts';
 import { idPattern } from '../kernel/interface/operation-check.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
 

@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { cpus, hostname } from 'node:os';
 import { isAbsolute } from 'node:path';
-import { imagePattern } from '../agents/model/container-spec.ts';
-import { interpreterPattern } from '../agents/model/type-capability.ts';
+import { imagePattern, interpreterPattern } from '../agents/model/agent-type.ts';
 import { type DiscoverySettings, placesOf } from '../features/registrants/discovery.ts';
 import { readDiscovery } from '../features/registrants/host/discovery-settings.ts';
 import { readRegistrantNetworks } from '../features/registrants/host/settings.ts';

@@ -1,7 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeAgent } from '../agents/hosting/node-agent.ts';
-import { joined, noBytes } from '../lib/bytes.ts';
-import { reasonBytes, toBytes } from '../lib/text.ts';
+import { joined, noBytes, reasonBytes, toBytes } from '../lib/text.ts';
 import type { OnReport, Order, OrderOf, Runner, StartedInstance } from './runner/ports.ts';
 
 interface Instance {

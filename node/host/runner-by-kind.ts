@@ -1,5 +1,5 @@
 import { nodeCodeOf } from '../agents/model/node-code.ts';
-import type { RunnableCode } from '../agents/model/version-change.ts';
+import type { RunnableCode } from '../agents/model/rollout.ts';
 import type { OnReport, OrderOf, Runner } from './runner/ports.ts';
 import { InstanceMap } from './runner/runner-instances.ts';
 

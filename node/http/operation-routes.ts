@@ -4,7 +4,7 @@ import type { TypeIn } from '../kernel/declared.ts';
 import type { Operation } from '../kernel/interface/operation.ts';
 import type { OperationDeclaration, RouteOptions } from '../kernel/operation.ts';
 import { about, omittableMark } from '../kernel/schema.ts';
-import type { Fields } from '../lib/plain-json.ts';
+import type { Fields } from '../lib/json.ts';
 import { orNull } from './json/fields.ts';
 import { numberPattern } from './json/schemas.ts';
 import type { Shown } from './route-types.ts';

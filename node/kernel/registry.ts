@@ -1,4 +1,4 @@
-import type { Fields } from '../lib/plain-json.ts';
+import type { Fields } from '../lib/json.ts';
 import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
 import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from './model/event-codes.ts';
 import type { Quotas } from './model/settings.ts';

@@ -1,6 +1,6 @@
 import { type Static, type TOptional, type TProperties, type TSchema, type TUnsafe, Type } from 'typebox';
 import { Check, Compile } from 'typebox/schema';
-import { type Fields, isObject } from '../lib/plain-json.ts';
+import { type Fields, isObject } from '../lib/json.ts';
 import { idPattern } from './interface/operation-check.ts';
 
 // Builders for schemas. A field has a description where its name does not say everything.

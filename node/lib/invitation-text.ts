@@ -1,5 +1,5 @@
 import { PbfReader, PbfWriter } from 'pbf';
-import { textHash } from './text-hash.ts';
+import { textHash } from './text.ts';
 
 /** All that a host needs to join a cluster. Its text is `conclave-join-`, a protobuf message in base64url, and a checksum. */
 export interface InvitationContent {

@@ -1,5 +1,5 @@
+import { hasCode } from '../agents/model/agent-type.ts';
 import { nodeCodeOf, nodeCodeSource } from '../agents/model/node-code.ts';
-import { hasCode } from '../agents/model/type-capability.ts';
 import { pruned } from '../agents/registry/type-version.ts';
 import { restoreKeys } from '../features/backup/restore/cluster-restore-apply.ts';
 import type { RestoredKeys } from '../features/backup/restore/restore.ts';

@@ -1,5 +1,4 @@
-import { joined } from '../lib/bytes.ts';
-import { fromBytes, toBytes } from '../lib/text.ts';
+import { fromBytes, joined, toBytes } from '../lib/text.ts';
 
 /** A snapshot begins with the length of its head. The head is JSON, and the records of agents and keys follow it. */
 const lengthBytes = 4;

@@ -1,7 +1,7 @@
 import type { Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { ErrorCode } from '../../node/kernel/model/errors.ts';
-import { briefText } from '../../node/kernel/wire/brief-bytes.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
+import { briefText } from '../../node/kernel/wire/pools.ts';
 import { fromBytes, toJson } from '../../node/lib/text.ts';
 import type { Random } from '../engine/random.ts';
 import type { World } from '../world/world.ts';

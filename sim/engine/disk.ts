@@ -1,5 +1,5 @@
 import type { Write } from '../../node/kernel/interface/effect.ts';
-import { briefBytes } from '../../node/kernel/wire/brief-bytes.ts';
+import { briefBytes } from '../../node/kernel/wire/pools.ts';
 import { markBytes } from '../../node/store/mark.ts';
 import { names, type Step, whyMissing } from '../../node/store/quarantine.ts';
 import { Violation } from './checker.ts';

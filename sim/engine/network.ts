@@ -1,5 +1,5 @@
+import type { Precedence } from '../../node/kernel/wire/flow-control.ts';
 import type { NodeId, Topic } from '../../node/kernel/wire/message.ts';
-import type { Precedence } from '../../node/kernel/wire/send-queue.ts';
 import type { Random } from './random.ts';
 import { between, type Cut, Reach } from './reach.ts';
 import type { Timeline } from './timeline.ts';

@@ -1,5 +1,5 @@
+import type { VersionChange } from '../../node/agents/model/rollout.ts';
 import type { StateChange } from '../../node/agents/model/state-change.ts';
-import type { VersionChange } from '../../node/agents/model/version-change.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 
 /** Context of an agent instance: the production context, and the clock and random numbers of the simulated world. */

@@ -1,4 +1,4 @@
-import { type Precedence, SendQueue } from '../../node/kernel/wire/send-queue.ts';
+import { type Precedence, SendQueue } from '../../node/kernel/wire/flow-control.ts';
 import type { Timeline } from './timeline.ts';
 
 /** The speed of a node's network interface. */

@@ -1,5 +1,5 @@
 import { type Entry, entryKinds } from '../../consensus/entry.ts';
-import { kindOf, readMessageId } from '../../node/agents/model/task-id.ts';
+import { kindOf, readMessageId } from '../../node/agents/model/task.ts';
 import type { EffectOf, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import { type Command, decodeCommand } from '../../node/kernel/state/command.ts';

@@ -1,8 +1,8 @@
-import type { StuckView } from '../../node/agents/model/holder-views.ts';
+import type { StuckView } from '../../node/agents/model/inspection.ts';
 import type { AgentView, Results } from '../../node/kernel/interface/operation.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import { noBytes } from '../../node/lib/bytes.ts';
+import { noBytes } from '../../node/lib/text.ts';
 import { Violation } from '../engine/checker.ts';
 import type { World } from '../world/world.ts';
 import { anyRunning, type Fault, fault, type Scene } from './fault.ts';

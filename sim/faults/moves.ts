@@ -1,4 +1,4 @@
-import { agentsIn, readMessageId } from '../../node/agents/model/task-id.ts';
+import { agentsIn, readMessageId } from '../../node/agents/model/task.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Scene } from './fault.ts';

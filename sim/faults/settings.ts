@@ -1,4 +1,4 @@
-import { type TaskLimits, taskLimits } from '../../node/agents/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../node/agents/model/task.ts';
 import { eventLevels } from '../../node/kernel/model/event-codes.ts';
 import { defaultSettings, type Settings, timeoutProfileNames } from '../../node/kernel/model/settings.ts';
 import { Random } from '../engine/random.ts';

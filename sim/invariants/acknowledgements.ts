@@ -1,4 +1,4 @@
-import { taskLimits } from '../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../node/agents/model/task.ts';
 import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';

@@ -1,4 +1,4 @@
-import { taskLimits } from '../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../node/agents/model/task.ts';
 import type { Effect, Write } from '../../node/kernel/interface/effect.ts';
 import { snapshotRecordIn } from '../../node/kernel/log/log-records.ts';
 import { keys } from '../../node/kernel/log/records.ts';

@@ -1,5 +1,5 @@
 import { decodeMailbox } from '../../node/agents/model/mailbox.ts';
-import { isFlush, kindOf } from '../../node/agents/model/task-id.ts';
+import { isFlush, kindOf } from '../../node/agents/model/task.ts';
 import { readHolders, stateOnDisk } from '../../node/agents/replication/restored.ts';
 import type { Effect, EffectOf, Report, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';

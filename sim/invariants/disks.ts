@@ -2,8 +2,7 @@ import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect
 import { keys } from '../../node/kernel/log/records.ts';
 import type { Message, MessageOf, NodeId } from '../../node/kernel/wire/message.ts';
 import type { HolderRecord } from '../../node/kernel/wire/messages.ts';
-import { noBytes } from '../../node/lib/bytes.ts';
-import { fromBytes } from '../../node/lib/text.ts';
+import { fromBytes, noBytes } from '../../node/lib/text.ts';
 import { modules } from '../../node/modules.ts';
 import type { NodeInit } from '../../node/node.ts';
 import { type Checker, Violation } from '../engine/checker.ts';

@@ -2,7 +2,7 @@ import type { Effect, Report } from '../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../node/kernel/interface/operation.ts';
 import { keys } from '../../node/kernel/log/records.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import { noBytes } from '../../node/lib/bytes.ts';
+import { noBytes } from '../../node/lib/text.ts';
 import { type Observer, Violation } from '../engine/checker.ts';
 import {
   type Demand,

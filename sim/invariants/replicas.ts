@@ -1,5 +1,5 @@
 import { isBranch } from '../../node/agents/model/branch.ts';
-import { agentsIn, type MessageName, readMessageId } from '../../node/agents/model/task-id.ts';
+import { agentsIn, type MessageName, readMessageId } from '../../node/agents/model/task.ts';
 import { partOf, StateBytes } from '../../node/agents/replication/state-bytes.ts';
 import type { Report, Write } from '../../node/kernel/interface/effect.ts';
 import { keys } from '../../node/kernel/log/records.ts';

@@ -1,6 +1,6 @@
 import { readInstanceName } from '../../node/agents/model/branch.ts';
 import { readOutputs } from '../../node/agents/tasks/agent-outputs.ts';
-import { dropsReportedMax } from '../../node/agents/tasks/message-drops.ts';
+import { dropsReportedMax } from '../../node/agents/tasks/delivery.ts';
 import { decodeFrame, type HomeFrame, homeFrames } from '../../node/features/sites/link/frames.ts';
 import type { Effect, EffectOf, Write } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';

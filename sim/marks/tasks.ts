@@ -1,5 +1,5 @@
 import { entryKinds } from '../../consensus/entry.ts';
-import { kindOf, readMessageId } from '../../node/agents/model/task-id.ts';
+import { kindOf, readMessageId } from '../../node/agents/model/task.ts';
 import type { Operation, Results } from '../../node/kernel/interface/operation.ts';
 import { decodeOperation } from '../../node/kernel/interface/operation-codec.ts';
 import { decodeCommand } from '../../node/kernel/state/command.ts';

@@ -1,10 +1,9 @@
+import { isRollback, noWayBack, type VersionChange } from '../../node/agents/model/rollout.ts';
 import { changeBetween } from '../../node/agents/model/state-change.ts';
-import { isRollback, noWayBack, type VersionChange } from '../../node/agents/model/version-change.ts';
-import { taskTimeMs, whyLate } from '../../node/agents/tasks/task-time.ts';
+import { taskTimeMs, whyLate } from '../../node/agents/tasks/agent-outputs.ts';
 import type { EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { Event, ReturnCause } from '../../node/kernel/interface/event.ts';
-import { joined, noBytes } from '../../node/lib/bytes.ts';
-import { reasonBytes, whyIn } from '../../node/lib/text.ts';
+import { joined, noBytes, reasonBytes, whyIn } from '../../node/lib/text.ts';
 import type { Instant } from '../../node/node.ts';
 import type { Answer, Program, ProgramHost, Running } from '../engine/program.ts';
 import type { Random } from '../engine/random.ts';

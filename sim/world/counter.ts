@@ -1,4 +1,4 @@
-import type { VersionChange } from '../../node/agents/model/version-change.ts';
+import type { VersionChange } from '../../node/agents/model/rollout.ts';
 import type { AgentOutputs } from '../../node/agents/tasks/agent-outputs.ts';
 import type { TaskOperation } from '../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { connectEngine, type Engine } from '../../docker/engine.ts';
-import { readContainerSpec } from '../../node/agents/model/container-spec.ts';
+import { readContainerSpec } from '../../node/agents/model/agent-type.ts';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { createContainerRunner } from '../../node/host/containers/container-runner.ts';
 import { describeWithDocker } from '../docker-engine.ts';

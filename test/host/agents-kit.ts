@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { everyType } from '../../node/agents/model/grant.ts';
+import { everyType } from '../../node/agents/model/agent-type.ts';
 import { Confinement, type ConfinementInit } from '../../node/host/confinement/confinement.ts';
 import { createProcessRunner, type ProcessRunnerInit } from '../../node/host/processes/process-runner.ts';
 import type { Runner } from '../../node/host/runner/ports.ts';

@@ -1,9 +1,9 @@
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { SignJWT } from 'jose';
+import type { GroupView } from '../../node/agents/model/agent-spec.ts';
 import type { BranchEntry } from '../../node/agents/model/branch.ts';
-import type { GroupView } from '../../node/agents/model/group.ts';
 import { encodeMailbox } from '../../node/agents/model/mailbox.ts';
-import type { RebalanceView } from '../../node/agents/model/rebalance.ts';
+import type { RebalanceView } from '../../node/agents/model/migration.ts';
 import type { RolloutView, TypeView } from '../../node/agents/model/rollout.ts';
 import type { InvitationView } from '../../node/core/model/access/invitation.ts';
 import { createNodeBackups } from '../../node/features/backup/host/node-backups.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { encodeMailbox } from '../../node/agents/model/mailbox.ts';
-import { parseExactly } from '../../node/lib/exact-json.ts';
+import { parseExactly } from '../../node/lib/json.ts';
 import { toBytes } from '../../node/lib/text.ts';
 import { Served } from './served.ts';
 

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { objectIn } from '../../node/features/earlier/http/request.ts';
 import { readRequest } from '../../node/features/gateway/host/model-request.ts';
 import { createHttpServer } from '../../node/http/http-server.ts';
-import { isNestedTooDeeply } from '../../node/lib/plain-json.ts';
+import { isNestedTooDeeply } from '../../node/lib/json.ts';
 import { Served } from './served.ts';
 
 const served = new Served('');

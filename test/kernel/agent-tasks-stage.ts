@@ -1,8 +1,7 @@
-import { kindOf } from '../../node/agents/model/task-id.ts';
+import { kindOf } from '../../node/agents/model/task.ts';
 import { AgentTasks } from '../../node/agents/tasks/agent-tasks.ts';
-import { ResultAges } from '../../node/agents/tasks/result-ages.ts';
-import type { StepDraft } from '../../node/agents/tasks/task-host.ts';
-import type { QueuedTask } from '../../node/agents/tasks/task-queue.ts';
+import { ResultAges } from '../../node/agents/tasks/result-table.ts';
+import type { QueuedTask, StepDraft } from '../../node/agents/tasks/task-queue.ts';
 import { type Context, queuedBytes } from '../../node/kernel/interface/context.ts';
 import { Outbox } from '../../node/kernel/interface/outbox.ts';
 import { defaultSettings, limits } from '../../node/kernel/model/settings.ts';

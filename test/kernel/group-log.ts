@@ -1,6 +1,6 @@
 import { GroupController } from '../../node/agents/controllers/group-controller.ts';
 import { MigrationController } from '../../node/agents/controllers/migration-controller.ts';
-import type { GroupCondition, GroupSpec } from '../../node/agents/model/group.ts';
+import type { GroupCondition, GroupSpec } from '../../node/agents/model/agent-spec.ts';
 import type { Health } from '../../node/agents/placement/health.ts';
 import { LastResort } from '../../node/agents/placement/last-resort.ts';
 import { Placer } from '../../node/agents/placement/placer.ts';

@@ -1,7 +1,7 @@
 import { emptyMailbox, type Mailbox } from '../../node/agents/model/mailbox.ts';
 import { type Address, noOutputs } from '../../node/agents/tasks/agent-outputs.ts';
+import { MailWakeups } from '../../node/agents/tasks/delivery.ts';
 import { Mail, type MailHost } from '../../node/agents/tasks/mail.ts';
-import { MailWakeups } from '../../node/agents/tasks/mail-wakeups.ts';
 import { NoRoom } from '../../node/agents/tasks/mailbox-room.ts';
 import type { QueuedTask } from '../../node/agents/tasks/task-queue.ts';
 import type { Context } from '../../node/kernel/interface/context.ts';
@@ -9,7 +9,7 @@ import type { EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { Outcome, TaskOperation } from '../../node/kernel/interface/operation.ts';
 import { toErrorBody } from '../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
-import { parseExactly } from '../../node/lib/exact-json.ts';
+import { parseExactly } from '../../node/lib/json.ts';
 import { toBytes } from '../../node/lib/text.ts';
 
 export const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { decodeMailbox, encodeMailbox } from '../../node/agents/model/mailbox.ts';
 import { type AgentOutputs, readOutputs } from '../../node/agents/tasks/agent-outputs.ts';
-import { parseExactly } from '../../node/lib/exact-json.ts';
+import { parseExactly } from '../../node/lib/json.ts';
 import { toBytes } from '../../node/lib/text.ts';
 import { Host, text } from '../kernel/mail-host.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { parseExactly } from '../../node/lib/exact-json.ts';
+import { parseExactly } from '../../node/lib/json.ts';
 import { differencesBetween } from '../../node/lib/json-differences.ts';
 
 /** The differences between two JSON texts, one short line each. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { RecentLists } from '../../node/lib/recent-lists.ts';
+import { RecentLists } from '../../node/lib/recent.ts';
 
 const create = () => new RecentLists<string>({ itemsMax: 3, listBytesMax: 6, allBytesMax: 10 }, (item) => item.length);
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { RecentSet } from '../../node/lib/recent-set.ts';
+import { RecentSet } from '../../node/lib/recent.ts';
 
 test('a full set evicts its oldest item, and a repeated item takes no room', () => {
   const set = new RecentSet(2);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { timeText } from '../../node/lib/time-text.ts';
+import { timeText } from '../../node/lib/text.ts';
 
 test('a time reads as Date writes it, across four centuries', () => {
   const stepMs = 97 * 86_400_000 + 3_661_500;

@@ -1,4 +1,4 @@
-import { parseExactly } from '../../node/lib/exact-json.ts';
+import { parseExactly } from '../../node/lib/json.ts';
 import { Connection, requestOf } from '../../sdk/client/connection.ts';
 import { ConclaveError } from '../../sdk/client/errors.ts';
 import { logOut, token } from './token.ts';

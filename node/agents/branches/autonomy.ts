@@ -7,20 +7,18 @@ import { isStranger } from '../../kernel/membership/strangers.ts';
 import { quotaOf } from '../../kernel/model/settings.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
+import type { InstanceEvents } from '../hosting/assignment.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
-import type { InstanceEvents } from '../hosting/instance-events.ts';
 import { instanceName, isBranch } from '../model/branch.ts';
 import { findBranch } from '../registry/branch-apply.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Restored } from '../replication/restored.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
-import { ActingManager } from './acting-manager.ts';
-import { AutonomyBoard, type BranchThere, isOf } from './autonomy-board.ts';
+import { ActingManager, AutonomyBoard, type BranchThere, isOf } from './acting-manager.ts';
 import { BranchFetches } from './branch-fetches.ts';
-import { BranchReports } from './branch-reports.ts';
 import { type BranchParts, BranchRuns } from './branch-runs.ts';
-import { BranchStore, type KeptBranch, type SendMessage } from './branch-store.ts';
+import { BranchReports, BranchStore, type KeptBranch, type SendMessage } from './branch-store.ts';
 import { Reconciliation } from './reconciliation.ts';
 
 interface AutonomyInit {

@@ -1,6 +1,6 @@
 import type { Outbox } from '../../kernel/interface/outbox.ts';
+import type { WindowContext } from '../../kernel/wire/flow-control.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
-import type { WindowContext } from '../../kernel/wire/send-windows.ts';
 
 type Fetch = MessageOf<'branchFetch'>;
 type Copy = MessageOf<'branchCopy'>;

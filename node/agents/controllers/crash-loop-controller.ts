@@ -3,7 +3,7 @@ import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { crashLoopFailures } from '../hosting/restarts.ts';
-import type { CrashLoop } from '../model/crash-loop.ts';
+import type { CrashLoop } from '../model/agent-spec.ts';
 
 /** Consecutive failures of an agent: those on the host of `epoch`, and those in earlier epochs. */
 interface FailureStreak {

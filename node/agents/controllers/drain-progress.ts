@@ -4,7 +4,7 @@ import type { DrainView } from '../../kernel/model/drain.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import type { LackingHolder } from '../model/holder-views.ts';
+import type { LackingHolder } from '../model/inspection.ts';
 import type { Unplaced } from '../model/plan.ts';
 import { waitsForTaskText, whyNoOther } from '../placement/explanation.ts';
 import { drainingKept } from '../placement/placement.ts';

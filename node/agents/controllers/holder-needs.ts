@@ -5,9 +5,16 @@ import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { HoldersOfAgent, NodeId } from '../../kernel/wire/message.ts';
 import type { StateCounts } from '../placement/placement.ts';
-import { chooseHolders, drainingKept, type HolderRing } from '../placement/placement.ts';
-import { couldBeFurtherApart, Places, type Spread, whatIsFurtherApart } from '../placement/spread.ts';
-import { hasRecoveryQuorum } from '../registry/sealing.ts';
+import {
+  chooseHolders,
+  couldBeFurtherApart,
+  drainingKept,
+  type HolderRing,
+  Places,
+  type Spread,
+  whatIsFurtherApart,
+} from '../placement/placement.ts';
+import { hasRecoveryQuorum } from '../registry/recovery.ts';
 import type { BrokenLinks } from './broken-links.ts';
 import type { HolderBoard } from './holder-board.ts';
 

@@ -17,7 +17,7 @@ import { keptReason } from '../placement/explanation.ts';
 import { brief } from '../placement/placement.ts';
 import type { Placer } from '../placement/placer.ts';
 import type { RegistrantWish } from '../placement/registrant-placer.ts';
-import { versionPlaced } from '../registry/version-rollback.ts';
+import { versionPlaced } from '../registry/type-version.ts';
 import type { TaskBefore } from './drain-progress.ts';
 
 /** Options of a new move. */

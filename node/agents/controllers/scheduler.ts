@@ -21,7 +21,7 @@ import {
   waitsForSilentHost,
   whyPending,
 } from '../placement/explanation.ts';
-import { FirstReservations } from '../placement/first-reservations.ts';
+import { FirstReservations, reservedNodeOf } from '../placement/first-reservations.ts';
 import { Health } from '../placement/health.ts';
 import { type Found, LastResort } from '../placement/last-resort.ts';
 import {
@@ -37,23 +37,20 @@ import {
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
 import { type StartConditions, StartTurns } from '../placement/start-turns.ts';
-import { reservedNodeOf } from '../placement/together.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
 import { whyPaused } from '../registry/pauses.ts';
-import { byPriority } from '../registry/priority.ts';
-import { hasRecoveryQuorum } from '../registry/sealing.ts';
-import { versionPlaced } from '../registry/version-rollback.ts';
+import { byPriority } from '../registry/preemption.ts';
+import { hasRecoveryQuorum } from '../registry/recovery.ts';
+import { versionPlaced } from '../registry/type-version.ts';
 import { BrokenLinks } from './broken-links.ts';
 import type { PlacementDelay } from './crash-loop-controller.ts';
 import type { BarredFor } from './drain-progress.ts';
 import { HolderBoard } from './holder-board.ts';
 import { HolderNeeds } from './holder-needs.ts';
-import { LossDelay } from './loss-delay.ts';
 import { MigrationController, type MoveOrder } from './migration-controller.ts';
 import { type LeaderKnowledge, type NextStep, nextStep } from './next-step.ts';
-import { PlacementTimeouts } from './placement-timeouts.ts';
 import { RolloutController } from './rollout-controller.ts';
-import { WorkQueue } from './work-queue.ts';
+import { LossDelay, PlacementTimeouts, WorkQueue } from './work-queue.ts';
 
 /** A large cluster may have one placement in flight for each so many members. */
 const membersPerPlacement = 8;

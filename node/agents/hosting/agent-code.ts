@@ -1,7 +1,7 @@
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { whyNotJson } from '../../lib/plain-json.ts';
+import { whyNotJson } from '../../lib/json.ts';
 import { cutText, fromBytes, reasonBytes, toBytes } from '../../lib/text.ts';
-import { isRollback, noWayBack, type Versions } from '../model/version-change.ts';
+import { isRollback, noWayBack, type Versions } from '../model/rollout.ts';
 import { decodeMerge } from './merge-payload.ts';
 
 /** The JavaScript realm that an agent's code runs in: that of a thread, or one with built-in prototypes of its own. */

@@ -3,11 +3,52 @@ import type { TaskResult } from '../../kernel/wire/message.ts';
 import type { StepName } from '../model/branch.ts';
 import type { StatePart, StepChanges } from '../model/state-change.ts';
 import type { Source } from '../replication/replication.ts';
+import type { StateBytes } from '../replication/state-bytes.ts';
 import type { RecoveredState, RunningState } from '../replication/state-recovery.ts';
 import type { ResultTable } from '../tasks/result-table.ts';
-import type { StepDraft } from '../tasks/task-host.ts';
+import type { StepDraft } from '../tasks/task-queue.ts';
 import { AgentState } from './agent-state.ts';
-import { StateTrail } from './state-trail.ts';
+
+/** A step and the state after it. */
+export interface TrailStep {
+  sequence: number;
+  state: StateBytes;
+}
+
+const stepsMax = 1_024;
+
+/**
+ * The newest durable state of an agent, from which a branch can begin, and all states after it. The states share their
+ * parts in memory. Above `stepsMax` steps, intermediate ones are dropped: a branch may then begin earlier than
+ * necessary.
+ */
+export class StateTrail {
+  #steps: TrailStep[] = [];
+
+  /** Restarts the trail with one step. */
+  begin(step: TrailStep): void {
+    this.#steps = [step];
+  }
+
+  add(step: TrailStep, durableSequence: number): void {
+    this.#forget(durableSequence);
+    if (this.#steps.length >= stepsMax) this.#steps.splice(1, 1);
+    this.#steps.push(step);
+  }
+
+  /** The newest step up to that sequence; undefined when there is none. */
+  newestUpTo(durableSequence: number): TrailStep | undefined {
+    this.#forget(durableSequence);
+    const [first] = this.#steps;
+    return first !== undefined && first.sequence <= durableSequence ? first : undefined;
+  }
+
+  #forget(durableSequence: number): void {
+    const next = this.#steps.findIndex(({ sequence }) => sequence > durableSequence);
+    const keptFrom = (next === -1 ? this.#steps.length : next) - 1;
+    if (keptFrom > 0) this.#steps = this.#steps.slice(keptFrom);
+  }
+}
 
 /** The number of latest steps whose state checksums are kept. */
 const sumsMax = 1_024;

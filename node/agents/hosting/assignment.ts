@@ -1,19 +1,23 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
+import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { NodeId } from '../../kernel/wire/message.ts';
+import type { Message, MessageOf, NodeId, TraceContext } from '../../kernel/wire/message.ts';
 import type { AgentLoss } from '../model/agent-loss.ts';
 import type { Partition } from '../model/agent-spec.ts';
+import { isLocalCode } from '../model/agent-type.ts';
 import { instanceName, type StepName } from '../model/branch.ts';
+import type { Unsent } from '../model/mailbox.ts';
 import type { RemoteTarget } from '../model/remote-spec.ts';
-import { isLocalCode } from '../model/type-capability.ts';
-import type { RunnableCode, TypeCode } from '../model/version-change.ts';
-import { codeIn, runnableCodeOf, versionOf } from '../registry/type-version.ts';
-import { isLater } from '../registry/version-order.ts';
+import type { RunnableCode, TypeCode } from '../model/rollout.ts';
+import { codeIn, isLater, runnableCodeOf, versionOf } from '../registry/type-version.ts';
 import { all } from '../replication/replication.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
+import type { Address } from '../tasks/agent-outputs.ts';
+import type { MailWakeups } from '../tasks/delivery.ts';
 import { senderOf } from '../tasks/mail.ts';
+import type { QueuedTask } from '../tasks/task-queue.ts';
 
 /** What the log assigns to a host: an agent, its code, its epoch and its holders. */
 export interface Assignment extends RunnableCode {
@@ -134,3 +138,39 @@ const whatRuns = [
 export const isSameWork = (a: Assignment, b: Assignment): boolean =>
   whatRuns.every((key) => a[key] === b[key]) &&
   JSON.stringify([a.container, a.target]) === JSON.stringify([b.container, b.target]);
+
+/** What an agent's instance reports to its node, and what it requests from it. */
+export interface InstanceEvents {
+  /**
+   * A majority of the new holders has the state: the leader may commit the epoch. `from` is the step that it continued
+   * from.
+   */
+  copied(agent: string, epoch: number, from: StepName | undefined): void;
+  /** This node cannot run the agent: the leader should place it again. */
+  relinquish(agent: string, epoch: number, reason: string): void;
+  /**
+   * The target of the agent's migration is prepared, or cannot be: the leader should continue the migration or end it.
+   */
+  prepared(outcome: MessageOf<'prepared'>): void;
+  /**
+   * A health report for the leader: crashes of the agent, its recovery from them, or refused tasks of a new version.
+   */
+  reportHealth(report: Extract<Message, { type: 'crashReport' | 'refusing' }>): void;
+  answer(task: QueuedTask, answer: MessageOf<'taskAnswer'>): void;
+  progress(task: QueuedTask, progress: MessageOf<'taskProgress'>): void;
+  /** The agents to which an address refers now. */
+  resolve(to: Address, unsent: Unsent, from: string): string[];
+  /** One name for all names that may mean the same agent. */
+  receiverOf(name: string): string;
+  readonly wakeups: MailWakeups;
+  /** Sends a task to another agent. */
+  ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
+  /** Whether answers may be sent now. A fenced agent acknowledges nothing while its node cannot reach a majority. */
+  mayAcknowledge(): boolean;
+  /** Whether this cluster is a site of a home. */
+  isAtSite(): boolean;
+  /** Whether the agent came with the restore of this whole cluster. */
+  isRestored(agent: string): boolean;
+  /** Factor for the pauses between repeated messages: above 1 while a large cluster's leader, or this node, is late. */
+  patience(): number;
+}

@@ -1,7 +1,7 @@
 import type { Context } from '../../kernel/interface/context.ts';
-import { drainMs } from '../model/deletion.ts';
+import { drainMs } from '../model/branch.ts';
 import type { Mailbox } from '../model/mailbox.ts';
-import { isFlush, kindOf, type TaskKind } from '../model/task-id.ts';
+import { isFlush, kindOf, type TaskKind } from '../model/task.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 
 /** Whether a task only continues work that the agent has: the reply to its message, or a flush of its journal. */

@@ -3,15 +3,13 @@ import type { ReturnCause } from '../../kernel/interface/event.ts';
 import type { AgentTasksView } from '../../kernel/interface/operation.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { MessageOf, NodeId, TaskResult, TraceContext } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/bytes.ts';
-import { reasonBytes, toBytes, whyIn } from '../../lib/text.ts';
-import type { StateSize } from '../model/holder-views.ts';
-import type { Delivery } from '../model/inspection.ts';
+import { noBytes, reasonBytes, toBytes, whyIn } from '../../lib/text.ts';
+import { isThread } from '../model/agent-type.ts';
+import type { Delivery, StateSize } from '../model/inspection.ts';
 import { isEmpty, type Mailbox } from '../model/mailbox.ts';
 import type { Migration } from '../model/migration.ts';
+import { changeFor, isRollback, type VersionChange } from '../model/rollout.ts';
 import type { StatePart, StateUpdate, StepChanges } from '../model/state-change.ts';
-import { isThread } from '../model/type-capability.ts';
-import { changeFor, isRollback, type VersionChange } from '../model/version-change.ts';
 import type { Holder, Kept } from '../replication/holder.ts';
 import { Replication } from '../replication/replication.ts';
 import {
@@ -21,25 +19,22 @@ import {
   type StateRecoveryInit,
 } from '../replication/state-recovery.ts';
 import { AgentTasks } from '../tasks/agent-tasks.ts';
-import { howToTake } from '../tasks/late-answers.ts';
 import { Mail, type MailHost } from '../tasks/mail.ts';
 import { NoRoom } from '../tasks/mailbox-room.ts';
-import { ResultAges } from '../tasks/result-ages.ts';
-import type { Cancelled, StepDraft, TaskHost } from '../tasks/task-host.ts';
-import type { QueuedTask } from '../tasks/task-queue.ts';
+import { ResultAges } from '../tasks/result-table.ts';
+import { howToTake } from '../tasks/task-answers.ts';
+import type { Cancelled, QueuedTask, StepDraft, TaskHost } from '../tasks/task-queue.ts';
 import { AgentHistory } from './agent-history.ts';
+import { lengthOfChunks, StateChunks } from './agent-state.ts';
+import type { InstanceEvents } from './assignment.ts';
 import { type Assignment, type HistoryRules, isSameWork, nameOf, rulesOf } from './assignment.ts';
 import { BranchMerges, type MergeHost } from './branch-merges.ts';
 import { Closure } from './closure.ts';
-import { Handover } from './handover.ts';
-import type { InstanceEvents } from './instance-events.ts';
+import { Handover, WindDown } from './handover.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
 import { MoveSeal, type SealHost } from './move-seal.ts';
-import { lengthOfChunks, StateChunks } from './state-chunks.ts';
-import { StateHistory } from './state-history.ts';
-import { type StateRead, StateReads } from './state-reads.ts';
+import { StateHistory, type StateRead, StateReads } from './state-reads.ts';
 import { StateSizeWarning, stateBytesMaxOf, whatIsTooLarge } from './state-size.ts';
-import { WindDown } from './wind-down.ts';
 
 const unacknowledgedMax = 256;
 /** A step that ends no task. */

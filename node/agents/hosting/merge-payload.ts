@@ -1,5 +1,4 @@
-import { joined } from '../../lib/bytes.ts';
-import { fromBytes, toBytes } from '../../lib/text.ts';
+import { fromBytes, joined, toBytes } from '../../lib/text.ts';
 
 /** The input of the `merge` function in an agent's code. The states have no mailboxes. */
 export interface MergePayload {

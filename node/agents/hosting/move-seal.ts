@@ -2,7 +2,7 @@ import { type CheckpointPiece, moveLimits } from '../../features/sites/model/mov
 import type { Context } from '../../kernel/interface/context.ts';
 import { Checkpoint } from '../../kernel/wire/messages.ts';
 import type { Mailbox } from '../model/mailbox.ts';
-import type { TaskKind } from '../model/task-id.ts';
+import type { TaskKind } from '../model/task.ts';
 import type { Kept } from '../replication/holder.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 

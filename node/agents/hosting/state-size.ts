@@ -2,7 +2,7 @@ import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { whyUnkept } from '../model/blob-references.ts';
-import type { StateSize } from '../model/holder-views.ts';
+import type { StateSize } from '../model/inspection.ts';
 
 /** Operators are warned once when a state reaches this share of its limit. */
 const largeShare = 0.75;

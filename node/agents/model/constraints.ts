@@ -1,7 +1,7 @@
 import type { Affinity, Constraints, Need } from '../../../strategies/need.ts';
 import { blobsType } from '../../core/model/flows/blob-shards.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import { isListOf, isObject, isWhole } from '../../lib/plain-json.ts';
+import { isListOf, isObject, isWhole } from '../../lib/json.ts';
 
 /** Names of labels and resources. */
 export const namePattern = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$/;

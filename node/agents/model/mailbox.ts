@@ -1,6 +1,6 @@
 import { limits } from '../../kernel/model/settings.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { parseExactly } from '../../lib/exact-json.ts';
+import { parseExactly } from '../../lib/json.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
 
 /** Counts the messages for an agent that their sender has not sent yet, including those of the present step. */

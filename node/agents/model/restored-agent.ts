@@ -1,8 +1,7 @@
-import type { AgentSpec } from './agent-spec.ts';
+import type { AgentSpec, GroupMark } from './agent-spec.ts';
 import type { StepName } from './branch.ts';
-import type { GroupMark } from './group.ts';
 import type { RemoteSpec } from './remote-spec.ts';
-import type { RunnableCode } from './version-change.ts';
+import type { RunnableCode } from './rollout.ts';
 
 /** One version of a type's code, with the number that it had in the cluster that it comes from. */
 export interface RestoredCode extends RunnableCode {

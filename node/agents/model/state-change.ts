@@ -1,5 +1,5 @@
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import type { Mailbox } from './mailbox.ts';
 
 /** Change of a state's bytes by one step: at `offset`, `removed` bytes were replaced by `inserted`. */

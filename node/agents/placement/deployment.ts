@@ -1,10 +1,15 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
+import type { TypeRoom } from '../../features/backup/restore/restore.ts';
+import type { Decisions } from '../../kernel/log/decisions.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { typesMaxOf } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { Draft } from '../../kernel/state/command.ts';
 import type { Deployment } from '../model/agent-spec.ts';
+import { hasCode, neededCapabilities, type TypeRuntime } from '../model/agent-type.ts';
 import { remoteNeeds } from '../model/remote-spec.ts';
-import { hasCode, neededCapabilities, type TypeRuntime } from '../model/type-capability.ts';
+import { spareTypes } from '../registry/type-version.ts';
 import type { AgentToPlace } from './placement.ts';
 
 /** What the agents of a deployment need of their node, before any of them exists. */
@@ -33,4 +38,40 @@ export function whyNoDeployment(state: ClusterState, deploy: Deployment): Concla
   if (preferred !== undefined && state.registrants.named(preferred).length === 0)
     return errors.registrantUnknown({ registrant: preferred });
   return undefined;
+}
+
+type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
+
+/** The code that a command brings for a type. */
+interface Brought {
+  type: string;
+  source: string | undefined;
+}
+
+/** The type that a command names, with its code; undefined for a command that can define no type. */
+export function codeIn(draft: Draft): Brought | undefined {
+  const command = draft.kind === 'homeIntent' ? draft.intent.order : draft;
+  if (command.kind === 'agentsCreate' || command.kind === 'groupSet' || command.kind === 'deploy')
+    return { type: command.agentType, source: command.source };
+  if (command.kind !== 'agentsRestore' && command.kind !== 'moveArrive') return undefined;
+  return { type: command.code.type, source: command.code.source };
+}
+
+/** Whether the `wanted` types may exceed the limit, if all proposed commands bring their types and none replaces one. */
+export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
+  const proposed = [...log.proposedDrafts()].flatMap((draft) => codeIn(draft)?.type ?? []);
+  return new Set([...log.state.types.keys(), ...proposed, ...wanted]).size > typesMaxOf(log.state);
+}
+
+/**
+ * Whether a command that makes room is worth its entry. Which types go is
+ * decided when it is applied: the proposed commands before it may be refused, or be repetitions.
+ */
+export function needsRoom(log: Log, room: TypeRoom): boolean {
+  const { state } = log;
+  if (!mayLackRoom(log, room.wanted) || spareTypes(state, room).length === 0) return false;
+  // A proposed deployment may replace a wanted type that is unused, or whose use another proposal ends before it.
+  if ([...log.proposedDrafts()].length > 1) return true;
+  const unused = spareTypes(state, { wanted: [] });
+  return room.wanted.some((type) => !state.types.has(type) || unused.includes(type));
 }

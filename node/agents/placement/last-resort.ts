@@ -5,8 +5,7 @@ import type { PreemptedAgent } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { needOf } from '../model/constraints.ts';
-import { type Room, roomFor, tenantsOf } from '../registry/preemption.ts';
-import { priorityOf } from '../registry/priority.ts';
+import { priorityOf, type Room, roomFor, tenantsOf } from '../registry/preemption.ts';
 import type { Health } from './health.ts';
 import type { Placer } from './placer.ts';
 

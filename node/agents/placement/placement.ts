@@ -3,18 +3,97 @@ import type { Candidate } from '../../../strategies/candidate.ts';
 import { needsEngine } from '../../../strategies/capability.ts';
 import { whyInfeasible } from '../../../strategies/feasibility.ts';
 import { mixOf } from '../../../strategies/mix.ts';
+import type { Need } from '../../../strategies/need.ts';
 import type { Ask } from '../../../strategies/planner/planner.ts';
 import { choose } from '../../../strategies/planner/ranking.ts';
 import { strategies, strategyHere } from '../../../strategies/registry.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
+import { Usage } from '../../../strategies/usage.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
-import { neighboursOf, type Ring } from '../../kernel/membership/ring.ts';
+import { neighboursOf, type Ring } from '../../kernel/membership/overlay.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { AgentRecord, ClusterState, Member } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { needOf } from '../model/constraints.ts';
+import { waitsForOthers } from '../registry/group-apply.ts';
 import { candidateOf, withUsage } from '../registry/reservations.ts';
-import { couldBeFurtherApart, type Place, Places, placeOf, type Spread } from './spread.ts';
+
+/**
+ * The number of sites and machines that some nodes are on: a power cut or the loss of a machine takes one of them at
+ * once.
+ */
+export interface Spread {
+  sites: number;
+  machines: number;
+}
+
+/** The site of a node, and its machine within the site. */
+export interface Place {
+  site: string;
+  machine: string;
+}
+
+/** Every choice of holders asks for the places of all members. A node gets a new record whenever it joins. */
+const knownPlaces = new WeakMap<Member, Place>();
+
+/** A node that names no machine counts as alone on its own. */
+export function placeOf(member: Member): Place {
+  let place = knownPlaces.get(member);
+  if (place === undefined) {
+    const { site, machine } = member.profile;
+    knownPlaces.set(member, (place = { site, machine: `${site}\n${machine || member.node}` }));
+  }
+  return place;
+}
+
+/** Places collects the sites and machines of some nodes, to compare other nodes with them. */
+export class Places {
+  readonly #state: ClusterState;
+  readonly #sites = new Set<string>();
+  readonly #machines = new Set<string>();
+
+  constructor(state: ClusterState, nodes: readonly NodeId[] = []) {
+    this.#state = state;
+    for (const node of nodes) this.add(node);
+  }
+
+  add(node: NodeId): void {
+    const member = this.#state.members.get(node);
+    const { site, machine } = member === undefined ? { site: '', machine: `\n${node}` } : placeOf(member);
+    this.#sites.add(site);
+    this.#machines.add(machine);
+  }
+
+  /** Distance of a place from all collected nodes: 2 on another site, 1 on another machine, 0 otherwise. */
+  distanceOf({ site, machine }: Place): number {
+    if (!this.#sites.has(site)) return 2;
+    return this.#machines.has(machine) ? 0 : 1;
+  }
+
+  get spread(): Spread {
+    return { sites: this.#sites.size, machines: this.#machines.size };
+  }
+}
+
+/** Whether `count` nodes, chosen from places with the spread `most`, could be further apart than these are. */
+export function couldBeFurtherApart({ sites, machines }: Spread, most: Spread, count: number): boolean {
+  return sites < Math.min(most.sites, count) || machines < Math.min(most.machines, count);
+}
+
+/**
+ * What `nodes` are on more of than `others`: sites, whose loss is the greater danger, or machines. Undefined when
+ * neither.
+ */
+export function whatIsFurtherApart(
+  state: ClusterState,
+  nodes: readonly NodeId[],
+  others: readonly NodeId[],
+): 'sites' | 'machines' | undefined {
+  const a = new Places(state, nodes).spread;
+  const b = new Places(state, others).spread;
+  if (a.sites !== b.sites) return a.sites > b.sites ? 'sites' : undefined;
+  return a.machines > b.machines ? 'machines' : undefined;
+}
 
 /** The fields of an agent that a placement decision needs. An agent that is only considered has no placement yet. */
 export type AgentToPlace = Pick<AgentRecord, 'id' | 'type' | 'strategy' | 'capabilities' | 'holdersWanted'> &
@@ -266,4 +345,37 @@ export function drainingKept(rest: number, there: number, wanted: number): numbe
   if (rest <= 1) return room >= 2 ? 2 : 0;
   const kept = Math.min(room, rest - 1);
   return (rest + kept) % 2 === 1 ? kept : Math.max(0, kept - 1);
+}
+
+/**
+ * Counts the agents that wait for room: no member has room for them, and an empty node like one of the living members
+ * would have. More nodes do not help an agent that needs a capability which no member has, is larger than any node, is
+ * bound to one node, or runs in a registrant. Only the replicated state counts, so all nodes find the same number.
+ */
+export function countWaitingForRoom(state: ClusterState): number {
+  const waiting = withoutNode(state).filter(({ remote }) => remote === undefined);
+  if (waiting.length === 0) return 0;
+  const members = state.alive();
+  const present = members.map((member) => candidateOf(member, state.reservations.on(member.node)));
+  const added = members.map(({ profile }) => candidateOf({ node: '', profile: { ...profile, name: '' } }, new Usage()));
+  const fits = new Map<Need, { now: boolean; onAdded: boolean }>();
+  return waiting.filter((agent) => {
+    const need = needOf(agent);
+    const takes = (candidate: (typeof present)[number]): boolean => whyInfeasible(candidate, need) === undefined;
+    const fit = fits.get(need) ?? { now: present.some(takes), onAdded: added.some(takes) };
+    fits.set(need, fit);
+    // Room for one agent of a set that is placed together is not enough.
+    return fit.onAdded && (!fit.now || waitsForOthers(agent));
+  }).length;
+}
+
+/** The agents for which the leader has found no node. */
+function withoutNode(state: ClusterState): AgentRecord[] {
+  const { agents } = state;
+  const lostHosts = [...agents.countsByHost.keys()].filter((node) => !state.isAlive(node));
+  return [...new Set([...agents.unsettled(), ...agents.on(lostHosts)])].filter((agent) => {
+    const { placement, gaveWay, decision } = agent;
+    if (decision === undefined || decision.node !== undefined) return false;
+    return placement === undefined || gaveWay !== undefined || isStranded(state, agent);
+  });
 }

@@ -2,7 +2,15 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import { fullnessWith } from '../../../strategies/least-loaded.ts';
 import type { Need } from '../../../strategies/need.ts';
 import type { Ask, Planner } from '../../../strategies/planner/planner.ts';
-import { type MoveCost, rebalanceRules } from '../../../strategies/planner/rebalance.ts';
+import type { Choice } from '../../../strategies/planner/ranking.ts';
+import {
+  type MoveCost,
+  planRebalance,
+  type RebalancePlan,
+  type RebalanceRules,
+  rebalanceRules,
+} from '../../../strategies/planner/rebalance.ts';
+import type { NodeProfile } from '../../../strategies/planner/slot.ts';
 import { whyNone } from '../../../strategies/rejections.ts';
 import type { Decision, Rejections } from '../../../strategies/strategy.ts';
 import { planSiteLoss } from '../../features/sites/site-loss.ts';
@@ -15,15 +23,68 @@ import type { Deployment } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';
 import { type NodeLoad, type Plan, type PlanAsked, plannedMax } from '../model/plan.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
-import { roomFor } from '../registry/preemption.ts';
-import { byPriority } from '../registry/priority.ts';
+import { byPriority, roomFor } from '../registry/preemption.ts';
+import { hasRecoveryQuorum } from '../registry/recovery.ts';
 import { needAt, type Placed, placesOf } from '../registry/reservations.ts';
-import { hasRecoveryQuorum } from '../registry/sealing.ts';
 import { agentToPlace, whyNoDeployment } from './deployment.ts';
 import { askOf, statesOf } from './placement.ts';
-import { nameAt, profileSeen } from './planner-input.ts';
+import { nameAt, profileSeen } from './placer.ts';
 import type { RegistrantPlacer } from './registrant-placer.ts';
-import { Trial } from './trial.ts';
+
+/**
+ * Trial tries out changes on a shared planner, and undoes all of them at the end. To create a separate planner would
+ * take as long as there are agents in the cluster.
+ */
+export class Trial {
+  readonly planner: Planner;
+  readonly #undo: (() => void)[] = [];
+
+  constructor(planner: Planner) {
+    this.planner = planner;
+  }
+
+  reserve(agent: string, node: string, need: Need): void {
+    if (this.planner.reserve(agent, node, need)) this.#undo.push(() => this.planner.release(agent));
+  }
+
+  release(agent: string): void {
+    const node = this.planner.nodeOf(agent);
+    const need = this.planner.needOf(agent);
+    if (node === undefined || need === undefined) return;
+    this.planner.release(agent);
+    this.#undo.push(() => this.planner.reserve(agent, node, need));
+  }
+
+  /** Chooses a node for an agent that has none, and reserves room there. */
+  place(ask: Ask): Choice | undefined {
+    const choice = this.planner.choose(ask);
+    if (choice?.node !== undefined) this.reserve(ask.agent, choice.node, ask.need);
+    return choice;
+  }
+
+  /** Changes the profile of a node; `before` is its present profile. */
+  changeNode(before: NodeProfile, changes: Partial<NodeProfile>): void {
+    this.planner.setNode({ ...before, ...changes });
+    this.#undo.push(() => this.planner.setNode(before));
+  }
+
+  rebalance(costOf: (agent: string) => MoveCost, rules: RebalanceRules): RebalancePlan {
+    const plan = planRebalance(this.planner, costOf, rules);
+    for (const { agent, from } of plan.moves) {
+      const need = this.planner.needOf(agent) as Need;
+      this.#undo.push(() => {
+        this.planner.release(agent);
+        this.planner.reserve(agent, from, need);
+      });
+    }
+    return plan;
+  }
+
+  end(): void {
+    for (const takeBack of this.#undo.reverse()) takeBack();
+    this.#undo.length = 0;
+  }
+}
 
 /** The inputs of a plan, none of which is changed. */
 export interface PlanGrounds {

@@ -4,7 +4,7 @@ import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
-import { hasRecoveryQuorum } from '../registry/sealing.ts';
+import { hasRecoveryQuorum } from '../registry/recovery.ts';
 import { instead } from './placement.ts';
 
 /**

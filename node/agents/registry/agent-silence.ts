@@ -6,7 +6,7 @@ import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import { isPaused, whyPaused } from './pauses.ts';
-import { hasRecoveryQuorum } from './sealing.ts';
+import { hasRecoveryQuorum } from './recovery.ts';
 
 /** Whether the agent's latest placement became active, and its host has not died or restarted since. */
 export const isActive = (state: ClusterState, { placement, active }: AgentRecord): boolean =>

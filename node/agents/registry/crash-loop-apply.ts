@@ -1,7 +1,7 @@
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Command } from '../../kernel/state/command.ts';
-import type { CrashLoopCommand } from '../model/crash-loop.ts';
+import type { CrashLoopCommand } from '../model/agent-spec.ts';
 
 type CrashLoopAppliers = {
   [K in CrashLoopCommand['kind']]: (

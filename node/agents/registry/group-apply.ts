@@ -5,12 +5,12 @@ import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../model/agent-spec.ts';
 import { type AgentSpec, agentSpecOf } from '../model/agent-spec.ts';
+import { neededCapabilities } from '../model/agent-type.ts';
 import { needOf } from '../model/constraints.ts';
-import type { GroupCommand, GroupCondition, GroupMark, GroupRecord, GroupSpec } from '../model/group.ts';
 import type { HostNeeds } from '../model/migration.ts';
 import { remoteNeeds } from '../model/remote-spec.ts';
-import { neededCapabilities } from '../model/type-capability.ts';
 import { candidateOf } from './reservations.ts';
 import { codeIn, versionOf } from './type-version.ts';
 

@@ -1,11 +1,12 @@
 import { reasonText } from '../../../strategies/reason.ts';
 import { registrantName, whyNotRegistrant } from '../../features/registrants/remote-placement.ts';
 import { errors } from '../../kernel/model/errors.ts';
+import type { EventCode } from '../../kernel/model/event-codes.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, Placement } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandOf } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
-import type { HostNeeds, Migration, MigrationCommand } from '../model/migration.ts';
+import type { HostNeeds, Migration, MigrationCommand, RebalanceCommand, RebalanceWish } from '../model/migration.ts';
 import { needsOnMove } from './group-apply.ts';
 import { isBusy, whyNotVersion } from './rollout-apply.ts';
 import { capabilitiesAt, versionOf } from './type-version.ts';
@@ -220,3 +221,22 @@ export function migrationAfterPlacement(
   const { since } = migration;
   return { migration: undefined, migrationEnd: { since, cancelled: false, reason: 'the agent was placed again' } };
 }
+
+const orders = { suspended: false, askedAt: 0 };
+const texts: { [W in RebalanceWish]: [kind: EventCode, text: string] } = {
+  now: ['rebalanceAsked', 'rebalancing begins at once'],
+  suspend: ['rebalanceSuspended', 'rebalancing is suspended'],
+  resume: ['rebalanceResumed', 'rebalancing is resumed'],
+};
+
+/** Applies the commands about rebalancing. Deterministic, like `apply`. */
+export const rebalanceAppliers = {
+  rebalanceOrder(state: ClusterState, { wish }: RebalanceCommand, index: number): Applied {
+    const before = state.rebalance ?? orders;
+    if (wish === 'now' && before.suspended)
+      return refuse('rebalancing is suspended, "conclave rebalance --resume" first');
+    state.rebalance = wish === 'now' ? { ...before, askedAt: index } : { ...before, suspended: wish === 'suspend' };
+    const [kind, text] = texts[wish];
+    return accepted(kind, `${text}: an operator asked for it`, { wish });
+  },
+};

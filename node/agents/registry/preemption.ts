@@ -3,14 +3,23 @@ import { filters, whyInfeasible } from '../../../strategies/feasibility.ts';
 import type { Need } from '../../../strategies/need.ts';
 import { SiteSpread } from '../../../strategies/site-spread.ts';
 import { Usage } from '../../../strategies/usage.ts';
-import { limits } from '../../kernel/model/settings.ts';
+import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { PreemptedAgent } from '../../kernel/state/command.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { isOvertaken } from '../model/agent-loss.ts';
 import { needOf } from '../model/constraints.ts';
-import { priorityOf } from './priority.ts';
 import { candidateOf, type Placed, placesOf, withUsage } from './reservations.ts';
+
+/** An agent's priority, 0 to 9; agents of higher priority are placed first. */
+export const priorityOf = ({ priority }: Pick<AgentRecord, 'priority'>): number => priority ?? agentPriorityDefault;
+
+/** Agents of the highest priority first, and among equals the oldest, as in the state. */
+export function byPriority(agents: Iterable<AgentRecord>): AgentRecord[] {
+  const levels: AgentRecord[][] = Array.from({ length: limits.agentPriorityMax + 1 }, () => []);
+  for (const agent of agents) levels[priorityOf(agent)]?.push(agent);
+  return levels.reverse().flat();
+}
 
 /** A node that could take an agent if other agents there were preempted. */
 export interface Room {

@@ -8,7 +8,7 @@ import type { NodeId, Profile } from '../../kernel/wire/message.ts';
 import { type Needing, needOf } from '../model/constraints.ts';
 import type { Migration } from '../model/migration.ts';
 import { type RemoteSpec, registrantNeedOf } from '../model/remote-spec.ts';
-import type { Placement } from './agent-record.ts';
+import type { Placement } from './agent-table.ts';
 
 /** The part of an agent's record that says which resources it takes, and on which nodes. */
 export interface Placed extends Needing {

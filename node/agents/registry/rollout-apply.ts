@@ -3,12 +3,11 @@ import { limits } from '../../kernel/model/settings.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import type { Command, CommandOf } from '../../kernel/state/command.ts';
+import { runtimeName, runtimeOf } from '../model/agent-type.ts';
 import { askedBefore } from '../model/asked-before.ts';
 import type { Rollout, RolloutCommand, RolloutEnd } from '../model/rollout.ts';
-import { runtimeName, runtimeOf } from '../model/type-capability.ts';
 import { isPaused, whyPaused } from './pauses.ts';
-import { codeOf, pruned, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
-import { asTarget, isLater } from './version-order.ts';
+import { asTarget, codeOf, isLater, pruned, versionOf, whyNotKind, withCode, withPresent } from './type-version.ts';
 
 type RolloutAppliers = {
   [K in RolloutCommand['kind']]: (

@@ -2,19 +2,16 @@ import type { Context } from '../../kernel/interface/context.ts';
 import type { Write } from '../../kernel/interface/effect.ts';
 import { type HolderRecord, keys, writeHolder } from '../../kernel/log/records.ts';
 import { limits, replicatedBytesMax } from '../../kernel/model/settings.ts';
+import { SendWindows } from '../../kernel/wire/flow-control.ts';
 import type { Checkpoint, Known, MessageOf, NodeId, TaskResult } from '../../kernel/wire/message.ts';
-import { SendWindows } from '../../kernel/wire/send-windows.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import { isBranch } from '../model/branch.ts';
 import { fits } from '../model/state-change.ts';
 import { HolderCopies } from './holder-copies.ts';
 import { type Restored, type RestoredHolder, stateOnDisk } from './restored.ts';
-import { StateBytes } from './state-bytes.ts';
+import { encodeManifest, StateBytes } from './state-bytes.ts';
 import { FetchWindow, piecesFor } from './state-copy.ts';
-import { encodeManifest } from './state-manifest.ts';
-import { type ResultsAhead, StoredResults } from './stored-results.ts';
-import { StoredState } from './stored-state.ts';
-import { Sweep } from './sweep.ts';
+import { type ResultsAhead, StoredResults, StoredState, Sweep } from './stored-state.ts';
 
 interface StoredReplica {
   /** Every lower epoch is refused. */

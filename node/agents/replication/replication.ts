@@ -1,15 +1,15 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Quorum } from '../../kernel/model/quorum.ts';
+import type { SendWindows } from '../../kernel/wire/flow-control.ts';
 import type { HolderStep, MessageOf, NodeId, TaskResult } from '../../kernel/wire/message.ts';
-import type { SendWindows } from '../../kernel/wire/send-windows.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import { isBranch } from '../model/branch.ts';
 import type { StateChange } from '../model/state-change.ts';
 import type { Holder } from './holder.ts';
 import type { StateBytes } from './state-bytes.ts';
+import { encodeManifest } from './state-bytes.ts';
 import { bytesOfOffer, bytesOfResults, isSameVersion, piecesFor } from './state-copy.ts';
-import { encodeManifest } from './state-manifest.ts';
 
 export const all: Quorum = (n) => n;
 

@@ -1,11 +1,11 @@
 import type { Context } from '../../kernel/interface/context.ts';
 import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import type { Checkpoint, HolderStep, Known, MessageOf, NodeId } from '../../kernel/wire/message.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import { type AgentLoss, isLeftover } from '../model/agent-loss.ts';
 import { type Holder, isKnown, type Kept, knowsAll } from './holder.ts';
+import { decodeManifest } from './state-bytes.ts';
 import { isSameVersion, StateCopy } from './state-copy.ts';
-import { decodeManifest } from './state-manifest.ts';
 
 /** A step of the state from which an epoch can begin. */
 export type RecoveredState = Checkpoint | Kept;

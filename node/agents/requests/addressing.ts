@@ -5,7 +5,7 @@ import type { Context } from '../../kernel/interface/context.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { textHash } from '../../lib/text-hash.ts';
+import { textHash } from '../../lib/text.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import { canBecomeActive, isActive, isAnswering } from '../registry/agent-silence.ts';
 import { isInert } from '../registry/pauses.ts';

@@ -1,7 +1,6 @@
 import type { Page } from '../../kernel/interface/operation.ts';
 import { inOrder, pageOf } from '../../kernel/rpc/page.ts';
-import type { AgentRecord } from '../registry/agent-record.ts';
-import type { Derived } from '../registry/agent-table.ts';
+import type { AgentRecord, Derived } from '../registry/agent-table.ts';
 
 /** A range with more ids is split. */
 const rangeIdsMax = 1_024;

@@ -3,7 +3,7 @@ import { errors, refusal } from '../../kernel/model/errors.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
-import { hasCode } from '../model/type-capability.ts';
+import { hasCode } from '../model/agent-type.ts';
 
 type CodeDraft = Extract<Draft, { kind: 'agentsCreate' | 'groupSet' }> & CodeSpec;
 

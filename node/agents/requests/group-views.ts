@@ -2,8 +2,8 @@ import { withKeptSource } from '../../core/requests/flows/code-blobs.ts';
 import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import type { OperationOf, Results } from '../../kernel/interface/operation.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import type { GroupRecord, GroupView } from '../model/group.ts';
-import { isSameCode, runtimeOf } from '../model/type-capability.ts';
+import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
+import { isSameCode, runtimeOf } from '../model/agent-type.ts';
 import { whyClusterPaused } from '../registry/pauses.ts';
 import { versionOf, versionWith } from '../registry/type-version.ts';
 

@@ -1,8 +1,8 @@
 import { isOrphaned } from '../../features/sites/state/site-names.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
+import { runtimeName } from '../model/agent-type.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import type { AgentProgress, Rollout, RolloutView, TypeView } from '../model/rollout.ts';
-import { runtimeName } from '../model/type-capability.ts';
 import { waitsForTaskText } from '../placement/explanation.ts';
 import { whyPaused } from '../registry/pauses.ts';
 import { versionOf } from '../registry/type-version.ts';

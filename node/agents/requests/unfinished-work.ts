@@ -3,12 +3,11 @@ import type { InboxState } from '../../core/hub/inbox-state.ts';
 import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
-import { joined } from '../../lib/bytes.ts';
 import { noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
-import { fromBytes } from '../../lib/text.ts';
+import { fromBytes, joined } from '../../lib/text.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
-import { type FlowWork, forksIn, unfinishedQuery } from '../model/deletion.ts';
+import { type FlowWork, forksIn, unfinishedQuery } from '../model/branch.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
 import type { Queries } from './code-queries.ts';
 

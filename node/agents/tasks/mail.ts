@@ -7,8 +7,7 @@ import { type ErrorBody, type ErrorCode, errors, refusal } from '../../kernel/mo
 import { limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { traceField } from '../../kernel/model/trace-context.ts';
 import type { TaskAside, TraceContext } from '../../kernel/wire/message.ts';
-import { parseExactly } from '../../lib/exact-json.ts';
-import { whyNotJson } from '../../lib/plain-json.ts';
+import { parseExactly, whyNotJson } from '../../lib/json.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
 import { blobOfResult, resultBlobField } from '../model/blob-references.ts';
 import type { Delivery } from '../model/inspection.ts';
@@ -24,17 +23,20 @@ import {
   type Unsent,
   withoutTraces,
 } from '../model/mailbox.ts';
-import { isOwnTask, kindOf, messageId, readMessageId, replyIdOf, timerTaskId } from '../model/task-id.ts';
-import { type AgentOutputs, noOutputs, readOutputs, type Sending, type TimerSetting } from './agent-outputs.ts';
-import { lateAnswer, outcomeOfRetry, withAwaited } from './late-answers.ts';
-import type { MailWakeups } from './mail-wakeups.ts';
+import { isOwnTask, kindOf, messageId, readMessageId, replyIdOf, timerTaskId } from '../model/task.ts';
+import {
+  type AgentOutputs,
+  messageAskMs,
+  noOutputs,
+  readOutputs,
+  type Sending,
+  type TimerSetting,
+} from './agent-outputs.ts';
+import type { MailWakeups } from './delivery.ts';
+import { MessageDrops, MessageMarks, UndeliveredMessages } from './delivery.ts';
 import { type NoRoom, whyNoRoom } from './mailbox-room.ts';
-import { MessageDrops } from './message-drops.ts';
-import { MessageMarks } from './message-marks.ts';
-import type { StepDraft } from './task-host.ts';
-import type { QueuedTask } from './task-queue.ts';
-import { messageAskMs } from './task-time.ts';
-import { UndeliveredMessages } from './undelivered-messages.ts';
+import { lateAnswer, outcomeOfRetry, withAwaited } from './task-answers.ts';
+import type { QueuedTask, StepDraft } from './task-queue.ts';
 
 /** The sending agent's instance. */
 export interface MailHost {

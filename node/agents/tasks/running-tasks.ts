@@ -1,7 +1,6 @@
 import type { ReturnCause } from '../../kernel/interface/event.ts';
-import type { RunningTask } from './task-host.ts';
-import type { QueuedTask } from './task-queue.ts';
-import { hasOwnTime } from './task-time.ts';
+import { hasOwnTime } from './agent-outputs.ts';
+import type { QueuedTask, RunningTask } from './task-queue.ts';
 
 /** Time that the tasks behind the first one may take together, ms. A more urgent task may start that much later. */
 const aheadMs = 5;

@@ -3,7 +3,7 @@ import { Connection, type HttpRequest, pause, requestOf, Silence } from '../../.
 import { ConclaveError } from '../../../sdk/client/errors.ts';
 import { Attempts, type Call, Failover, type Retry } from '../../../sdk/client/failover.ts';
 import type { ErrorCode } from '../../kernel/model/errors.ts';
-import { parseExactly } from '../../lib/exact-json.ts';
+import { parseExactly } from '../../lib/json.ts';
 import { homeDirectory, openHome } from '../local-cluster/home.ts';
 import { trustHome } from '../local-cluster/home-certificate.ts';
 import { checkedTransport, probe, readBytes } from '../local-cluster/http-request.ts';

@@ -7,7 +7,7 @@ import type {
   RunAnswer,
   RunsAnswer,
 } from '../../features/flows/http/run-json.ts';
-import { parseExactly } from '../../lib/exact-json.ts';
+import { parseExactly } from '../../lib/json.ts';
 import { type RunsSnapshot, runsListedMax } from './snapshot.ts';
 import type { Source } from './source.ts';
 

@@ -1,6 +1,6 @@
 import { type Check, checkConsistency, checkNode, idPattern } from '../../kernel/interface/operation-check.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import { type Fields, isObject, isWhole } from '../../lib/plain-json.ts';
+import { type Fields, isObject, isWhole } from '../../lib/json.ts';
 import { cutSteps } from './cut/cut.ts';
 import { scheduleLimits } from './schedule.ts';
 

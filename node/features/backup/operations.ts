@@ -1,4 +1,4 @@
-import type { DeletionConsent } from '../../agents/model/deletion.ts';
+import type { DeletionConsent } from '../../agents/model/branch.ts';
 import { auditLimits } from '../../core/model/access/audit.ts';
 import type { ModuleRecord } from '../../kernel/declared.ts';
 import {
@@ -13,7 +13,7 @@ import {
 import { publicKeyPattern, retiredKeysMax } from '../../kernel/model/keys.ts';
 import { isTimeoutProfile, limits } from '../../kernel/model/settings.ts';
 import type { Registry } from '../../kernel/registry.ts';
-import { type Fields, isListOf, isObject } from '../../lib/plain-json.ts';
+import { type Fields, isListOf, isObject } from '../../lib/json.ts';
 import {
   type AgentsRestoration,
   type ClusterRestore,

@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
 import { text } from '../../http/json/fields.ts';
 import type { Route } from '../../http/routes/route.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import { blobLimits } from './protocol.ts';
 
 export const blobRoutes: readonly Route[] = [

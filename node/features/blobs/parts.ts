@@ -1,4 +1,4 @@
-import { joined } from '../../lib/bytes.ts';
+import { joined } from '../../lib/text.ts';
 
 /** A part of a blob. The payload of the task that stores it and its record in the state have the same bytes. */
 export interface PartHeader {

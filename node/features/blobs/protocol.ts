@@ -1,4 +1,4 @@
-import { commandTaskId } from '../../agents/model/task-id.ts';
+import { commandTaskId } from '../../agents/model/task.ts';
 import { shardsMax } from '../../core/model/flows/blob-shards.ts';
 import { limits } from '../../kernel/model/settings.ts';
 

@@ -1,7 +1,6 @@
 import { blobsType, shardName, shardOf, shardsMax } from '../../core/model/flows/blob-shards.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
-import { noBytes } from '../../lib/bytes.ts';
-import { fromBytes } from '../../lib/text.ts';
+import { fromBytes, noBytes } from '../../lib/text.ts';
 import { type Ask, resultOf } from './ask.ts';
 import { type PartRequest, PartWindow, type PartWindowInit, ttlMs } from './part-window.ts';
 import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';

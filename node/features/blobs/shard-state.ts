@@ -1,5 +1,5 @@
 import type { StateChange } from '../../agents/model/state-change.ts';
-import { joined, noBytes } from '../../lib/bytes.ts';
+import { joined, noBytes } from '../../lib/text.ts';
 import { headerBytes, headerOf, type PartHeader, partCount, recordBytes, storedBytes } from './parts.ts';
 import { blobLimits } from './protocol.ts';
 

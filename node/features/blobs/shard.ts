@@ -1,6 +1,5 @@
 import type { NodeAgent, NodeAgentStep } from '../../agents/hosting/node-agent.ts';
-import { noBytes } from '../../lib/bytes.ts';
-import { toBytes } from '../../lib/text.ts';
+import { noBytes, toBytes } from '../../lib/text.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
 import { headerBytes, headerOf, recordBytes } from './parts.ts';
 import {

@@ -1,4 +1,4 @@
-import type { Fields } from '../../lib/plain-json.ts';
+import type { Fields } from '../../lib/json.ts';
 
 /**
  * Begins the types of the agents that the earlier system's API deploys. A type has one runtime, and the earlier type

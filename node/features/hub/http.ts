@@ -12,8 +12,7 @@ import type { CallRequest } from '../../kernel/interface/effect.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { belongsTo, ownerOf } from '../../kernel/model/requester.ts';
 import { flag, Id, list, mapOf, number, omittable, optional, text, whole } from '../../kernel/schema.ts';
-import { noBytes } from '../../lib/bytes.ts';
-import { fromBytes } from '../../lib/text.ts';
+import { fromBytes, noBytes } from '../../lib/text.ts';
 import { hubErrors } from './errors.ts';
 import {
   type Address,

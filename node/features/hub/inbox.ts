@@ -1,4 +1,4 @@
-import { kindOf } from '../../agents/model/task-id.ts';
+import { kindOf } from '../../agents/model/task.ts';
 import type { Sending, TimerSetting } from '../../agents/tasks/agent-outputs.ts';
 import { containerOf, isInbox } from '../../core/hub/inbox-name.ts';
 import {
@@ -19,7 +19,7 @@ import {
   priorityOf,
   taskPriorities,
 } from '../../core/hub/message.ts';
-import { whyNotJson } from '../../lib/plain-json.ts';
+import { whyNotJson } from '../../lib/json.ts';
 import { toBytes } from '../../lib/text.ts';
 
 /** One task of an inbox: the state that it changes in place, and the messages that leave with the new state. */

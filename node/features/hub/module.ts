@@ -11,7 +11,7 @@ import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
 import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
-import { RecentSet } from '../../lib/recent-set.ts';
+import { RecentSet } from '../../lib/recent.ts';
 import { hubErrors } from './errors.ts';
 
 const sweepEveryMs = 30_000;

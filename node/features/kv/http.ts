@@ -1,6 +1,6 @@
 import { defineRoute, routeOf } from '../../http/operation-routes.ts';
 import { perform, type Route, read, refuseAbove } from '../../http/routes/route.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import { afterBreak, kv, kvLimits, kvUrl } from './module.ts';
 
 /** The log index of the key's last change. */

@@ -1,6 +1,6 @@
 import { ownerLengthMax } from '../../kernel/model/requester.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
-import { type Fields, isListOf, isObject, isWhole } from '../../lib/plain-json.ts';
+import { type Fields, isListOf, isObject, isWhole } from '../../lib/json.ts';
 import {
   type AllowedNetworks,
   registrantLimits as most,

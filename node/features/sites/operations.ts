@@ -4,7 +4,7 @@ import type { AgentView } from '../../kernel/interface/operation.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { flag, Id, optional, text, textUpTo, typed, whole } from '../../kernel/schema.ts';
-import type { Fields } from '../../lib/plain-json.ts';
+import type { Fields } from '../../lib/json.ts';
 import type { RestoreStatus } from '../backup/operations.ts';
 import { restoreLimits } from '../backup/restore/restore.ts';
 import type { Receipt } from './model/account.ts';

@@ -1,6 +1,6 @@
 import type { Serial } from '../../../consensus/sessions.ts';
+import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
 import { needsBlobs } from '../../agents/model/blob-references.ts';
-import { hasCode, runtimeOf } from '../../agents/model/type-capability.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, OperationType } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';

@@ -1,6 +1,6 @@
 import { type TProperties, type TSchema, Type } from 'typebox';
+import { hasCode } from '../../agents/model/agent-type.ts';
 import { namePattern } from '../../agents/model/constraints.ts';
-import { hasCode } from '../../agents/model/type-capability.ts';
 import {
   type Check,
   checkConsent,
@@ -13,8 +13,8 @@ import {
 import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
+import { isObject } from '../../lib/json.ts';
 import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
-import { isObject } from '../../lib/plain-json.ts';
 import { checkCode, checkRestoredAgent } from '../backup/restore/restored-checks.ts';
 import type { RestoredTie } from './log/ties.ts';
 import { type Account, type SiteCall, siteAgentStatuses } from './model/account.ts';

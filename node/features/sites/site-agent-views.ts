@@ -1,7 +1,7 @@
 import type { AgentView, ExplanationView } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
-import { timeText } from '../../lib/time-text.ts';
+import { timeText } from '../../lib/text.ts';
 import type { HomeLine } from './model/home.ts';
 import { originOf, type SiteMoveView } from './model/move.ts';
 import { atSite, isOrphaned } from './state/site-names.ts';

@@ -4,7 +4,7 @@ import { decodeMailbox } from '../../agents/model/mailbox.ts';
 import type { Outcome } from '../../kernel/interface/operation.ts';
 import { isIndex } from '../../kernel/interface/operation-check.ts';
 import { type ErrorCode, errors, refusal } from '../../kernel/model/errors.ts';
-import { type Fields, isObject } from '../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../lib/json.ts';
 import { fromBytes } from '../../lib/text.ts';
 import type { CrossingOperation, CrossingType } from './site-route.ts';
 

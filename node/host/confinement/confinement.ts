@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { everyType, type Grant } from '../../agents/model/grant.ts';
+import { everyType, type Grant } from '../../agents/model/agent-type.ts';
 import { bestMechanism, type Launch, type Mechanism } from './mechanisms.ts';
 import { type Reach, realPathOf, without } from './reach.ts';
 import { installationOf, notOfTheSystem, systemPaths } from './system-paths.ts';

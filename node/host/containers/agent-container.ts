@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { EngineError, OutputFrames } from '../../../docker/engine-api.ts';
-import type { ContainerSpec } from '../../agents/model/container-spec.ts';
+import type { ContainerSpec } from '../../agents/model/agent-type.ts';
 import type { LineChannel } from '../json-rpc/line-channel.ts';
 import { AgentOutput, type AgentOutputInit } from '../runner/agent-output.ts';
 import { ReadingRate } from '../runner/reading-rate.ts';

@@ -1,4 +1,4 @@
-import type { ContainerSpec } from '../../agents/model/container-spec.ts';
+import type { ContainerSpec } from '../../agents/model/agent-type.ts';
 
 /** Labels of the containers that nodes create for their agents. */
 export const labels = {

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { EngineApi, type EngineApiInit, EngineError, unlessStatus } from '../../../docker/engine-api.ts';
-import { type Fields, isObject } from '../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../lib/json.ts';
 
 /** Whether the engine itself is the cause of an error, and not what it was asked for. */
 export const isEngineFault = (error: unknown): boolean => error instanceof EngineError && (error.status ?? 500) >= 500;

@@ -1,8 +1,8 @@
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
 import { unkept } from '../../agents/model/blob-references.ts';
+import { isRollback, noWayBack, type Versions } from '../../agents/model/rollout.ts';
 import type { StateUpdate } from '../../agents/model/state-change.ts';
-import { isRollback, noWayBack, type Versions } from '../../agents/model/version-change.ts';
-import { parseExactly } from '../../lib/exact-json.ts';
+import { parseExactly } from '../../lib/json.ts';
 import { reasonBytes } from '../../lib/text.ts';
 import type { LineLimits } from '../runner/line-limits.ts';
 import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';

@@ -1,7 +1,7 @@
 import { resultTooLarge, whatIsTooLarge } from '../../agents/hosting/state-size.ts';
 import type { StateUpdate } from '../../agents/model/state-change.ts';
 import { limits } from '../../kernel/model/settings.ts';
-import { joined, noBytes } from '../../lib/bytes.ts';
+import { joined, noBytes } from '../../lib/text.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
 import { type Part, readChange, readResult, readState, type StateForm, type Success } from './process-protocol.ts';
 

@@ -1,8 +1,7 @@
 import { decodeMerge } from '../../agents/hosting/merge-payload.ts';
-import type { Versions } from '../../agents/model/version-change.ts';
+import type { Versions } from '../../agents/model/rollout.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { parseExactly, plainNumber } from '../../lib/exact-json.ts';
-import { type Fields, isObject, isWhole } from '../../lib/plain-json.ts';
+import { type Fields, isObject, isWhole, parseExactly, plainNumber } from '../../lib/json.ts';
 import { cutText, toBytes } from '../../lib/text.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { asLinePart, jsonBytes } from './json-line.ts';

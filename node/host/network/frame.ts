@@ -1,4 +1,4 @@
-import { briefBytes } from '../../kernel/wire/brief-bytes.ts';
+import { briefBytes } from '../../kernel/wire/pools.ts';
 import { FrameScanner } from '../../lib/framing.ts';
 
 /** The header of a frame announces more bytes than are allowed. None of the frame's body was kept. */

@@ -1,6 +1,6 @@
 import type { Connection, Stream } from '@libp2p/interface';
-import { briefBytesMax } from '../../kernel/wire/brief-bytes.ts';
-import { type Precedence, SendQueue } from '../../kernel/wire/send-queue.ts';
+import { type Precedence, SendQueue } from '../../kernel/wire/flow-control.ts';
+import { briefBytesMax } from '../../kernel/wire/pools.ts';
 import { encodeFrames, framedBytes } from '../../lib/framing.ts';
 import { AnswerCheck } from './answer-check.ts';
 import type { SendTurns } from './send-turns.ts';

@@ -1,4 +1,4 @@
-import type { TaskTimes } from '../../agents/tasks/task-time.ts';
+import type { TaskTimes } from '../../agents/tasks/agent-outputs.ts';
 
 /** Limits for an agent that runs as a process or in a container. */
 export interface LineLimits extends TaskTimes {

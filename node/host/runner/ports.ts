@@ -1,8 +1,8 @@
-import type { VersionChange } from '../../agents/model/version-change.ts';
+import type { VersionChange } from '../../agents/model/rollout.ts';
 import type { EffectOf, Write } from '../../kernel/interface/effect.ts';
 import type { DialFailure, EventOf } from '../../kernel/interface/event.ts';
+import type { Precedence } from '../../kernel/wire/flow-control.ts';
 import type { NodeId, Topic } from '../../kernel/wire/message.ts';
-import type { Precedence } from '../../kernel/wire/send-queue.ts';
 
 /** Events from the network for the live host. Frames are raw bytes: the host decodes and checks them. */
 export interface TransportEvents {

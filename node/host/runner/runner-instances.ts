@@ -1,4 +1,4 @@
-import { type TaskTimes, taskTimeMs, timeIsOver, whyLate } from '../../agents/tasks/task-time.ts';
+import { type TaskTimes, taskTimeMs, timeIsOver, whyLate } from '../../agents/tasks/agent-outputs.ts';
 import type { ReturnCause } from '../../kernel/interface/event.ts';
 import type { OnReport, OrderOf } from './ports.ts';
 

@@ -1,7 +1,7 @@
 import type { Worker } from 'node:worker_threads';
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
-import { type TaskTimes, timeIsOver } from '../../agents/tasks/task-time.ts';
-import { joined, noBytes } from '../../lib/bytes.ts';
+import { type TaskTimes, timeIsOver } from '../../agents/tasks/agent-outputs.ts';
+import { joined, noBytes } from '../../lib/text.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
 import { memoryIsOver, Overrun } from '../runner/overrun.ts';
 import { PrintedLines } from '../runner/printed-lines.ts';

@@ -1,4 +1,4 @@
-import { type TaskTimes, whyLate } from '../../agents/tasks/task-time.ts';
+import { type TaskTimes, whyLate } from '../../agents/tasks/agent-outputs.ts';
 import type { ThreadBoard } from './thread-board.ts';
 import type { Work } from './thread-slot.ts';
 

@@ -1,6 +1,6 @@
 import { pathToFileURL } from 'node:url';
 import type { Worker } from 'node:worker_threads';
-import { isRollback } from '../../agents/model/version-change.ts';
+import { isRollback } from '../../agents/model/rollout.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
 import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
 import { type InstanceName, newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';

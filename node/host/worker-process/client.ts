@@ -1,5 +1,5 @@
 import type { ReturnCause } from '../../kernel/interface/event.ts';
-import { joined, noBytes } from '../../lib/bytes.ts';
+import { joined, noBytes } from '../../lib/text.ts';
 import { localeOf } from '../runner/agent-locale.ts';
 import { chunkBytes } from '../runner/chunk-bytes.ts';
 import type { CodeFile, OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';

@@ -1,7 +1,7 @@
 import { writeSync } from 'node:fs';
 import { Socket } from 'node:net';
 import type { EventOf } from '../../kernel/interface/event.ts';
-import { noBytes } from '../../lib/bytes.ts';
+import { noBytes } from '../../lib/text.ts';
 import type { RunnerReport } from '../runner/ports.ts';
 import { InstanceMap } from '../runner/runner-instances.ts';
 import { fromMachineMs } from '../threads/machine-clock.ts';

@@ -1,4 +1,4 @@
-import { closes, endOfString, opens } from '../../lib/plain-json.ts';
+import { closes, endOfString, opens } from '../../lib/json.ts';
 
 const [quote, comma, colon, space] = [0x22, 0x2c, 0x3a, 0x20];
 

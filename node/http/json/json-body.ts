@@ -1,8 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { errors } from '../../kernel/model/errors.ts';
-import { hasLongNumber, parseExactly } from '../../lib/exact-json.ts';
-import { isNestedTooDeeply, nestedTooDeeply } from '../../lib/plain-json.ts';
+import { hasLongNumber, isNestedTooDeeply, nestedTooDeeply, parseExactly } from '../../lib/json.ts';
 
 declare module 'fastify' {
   interface FastifyRequest {

@@ -1,6 +1,6 @@
 import { type Static, Type } from 'typebox';
 import { isolations, partitions } from '../../agents/model/agent-spec.ts';
-import { interpreterPattern } from '../../agents/model/type-capability.ts';
+import { interpreterPattern } from '../../agents/model/agent-type.ts';
 import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../kernel/interface/operation.ts';
 import { taskPattern } from '../../kernel/interface/operation-check.ts';

@@ -2,9 +2,9 @@ import type { Static } from 'typebox';
 import { countsText } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentLoss } from '../../agents/model/agent-loss.ts';
+import type { CrashLoop } from '../../agents/model/agent-spec.ts';
 import type { BranchEntry } from '../../agents/model/branch.ts';
-import type { CrashLoop } from '../../agents/model/crash-loop.ts';
-import type { FailuresView, FenceView, StuckView } from '../../agents/model/holder-views.ts';
+import type { FailuresView, FenceView, StuckView } from '../../agents/model/inspection.ts';
 import type { BranchOutputs } from '../../agents/model/mailbox.ts';
 import type { MigrationView } from '../../agents/model/migration.ts';
 import type {

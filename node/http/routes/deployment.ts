@@ -1,5 +1,5 @@
+import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
 import type { RemoteOptions } from '../../agents/model/remote-spec.ts';
-import { hasCode, runtimeOf } from '../../agents/model/type-capability.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
 import { numberedLengthMax } from '../../kernel/interface/operation-check.ts';
 import { errors } from '../../kernel/model/errors.ts';

@@ -1,8 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
-import type { AgentSpec, CodeSpec } from '../../agents/model/agent-spec.ts';
-import type { GroupCondition, GroupView } from '../../agents/model/group.ts';
-import { hasCode, runtimeOf } from '../../agents/model/type-capability.ts';
+import type { AgentSpec, CodeSpec, GroupCondition, GroupView } from '../../agents/model/agent-spec.ts';
+import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
 import type { GroupOperation } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';

@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import type { RebalanceView } from '../../agents/model/rebalance.ts';
+import type { RebalanceView } from '../../agents/model/migration.ts';
 import { number, orNull, text } from '../json/fields.ts';
 import { RebalanceBody } from '../json/schemas.ts';
 import { base, perform, type Route, read } from './route.ts';

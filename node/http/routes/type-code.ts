@@ -1,5 +1,5 @@
-import { readContainerSpec } from '../../agents/model/container-spec.ts';
-import type { TypeRuntime } from '../../agents/model/type-capability.ts';
+import type { TypeRuntime } from '../../agents/model/agent-type.ts';
+import { readContainerSpec } from '../../agents/model/agent-type.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import type { DeployBody } from '../json/schemas.ts';
 

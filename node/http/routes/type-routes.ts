@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
+import { runtimeOf } from '../../agents/model/agent-type.ts';
 import type { RolloutEnd, RolloutView, TypeView } from '../../agents/model/rollout.ts';
-import { runtimeOf } from '../../agents/model/type-capability.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { list, mapOf, number, orNull, text } from '../json/fields.ts';
 import { ReadQuery, TypeParams, UpgradeBody } from '../json/schemas.ts';

@@ -1,6 +1,6 @@
 import type { PastState } from '../../agents/model/inspection.ts';
 import { FairQuota } from '../../lib/fair-quota.ts';
-import type { RecentLists } from '../../lib/recent-lists.ts';
+import type { RecentLists } from '../../lib/recent.ts';
 import type { EventCode } from '../model/event-codes.ts';
 import { limits, type Quotas, type Settings } from '../model/settings.ts';
 import type { NodeId, Profile } from '../wire/message.ts';

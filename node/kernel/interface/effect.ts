@@ -1,10 +1,10 @@
 import { isRaftMessage } from '../../../consensus/message.ts';
 import type { RemoteTarget } from '../../agents/model/remote-spec.ts';
-import type { RunnableCode, VersionChange } from '../../agents/model/version-change.ts';
+import type { RunnableCode, VersionChange } from '../../agents/model/rollout.ts';
 import type { Registrant } from '../../features/registrants/registrant.ts';
 import type { KeyRing } from '../model/keys.ts';
+import type { Precedence } from '../wire/flow-control.ts';
 import type { Message, NodeId, Topic, TraceContext } from '../wire/message.ts';
-import type { Precedence } from '../wire/send-queue.ts';
 import type { Outcome } from './operation.ts';
 import type { Report } from './report.ts';
 import type { SpanNumber, SpanParent, SpanWork } from './span.ts';

@@ -2,19 +2,30 @@ import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentLoss } from '../../agents/model/agent-loss.ts';
-import type { CodeSpec, Deployment, Partition } from '../../agents/model/agent-spec.ts';
+import type {
+  CodeSpec,
+  CrashLoop,
+  Deployment,
+  GroupCondition,
+  GroupSpec,
+  GroupView,
+  Partition,
+} from '../../agents/model/agent-spec.ts';
 import type { NamedRequest } from '../../agents/model/asked-before.ts';
-import type { BranchEntry } from '../../agents/model/branch.ts';
-import type { CrashLoop } from '../../agents/model/crash-loop.ts';
-import type { DeletionConsent } from '../../agents/model/deletion.ts';
-import type { GroupCondition, GroupSpec, GroupView } from '../../agents/model/group.ts';
-import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents/model/holder-views.ts';
-import type { Beginning, ChangingStep, Delivery } from '../../agents/model/inspection.ts';
+import type { BranchEntry, DeletionConsent } from '../../agents/model/branch.ts';
+import type {
+  Beginning,
+  ChangingStep,
+  Delivery,
+  FailuresView,
+  FenceView,
+  StateSize,
+  StuckView,
+} from '../../agents/model/inspection.ts';
 import type { BranchOutputs } from '../../agents/model/mailbox.ts';
-import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
+import type { MigrationEnd, MigrationView, RebalanceView, RebalanceWish } from '../../agents/model/migration.ts';
 import type { NodeCode } from '../../agents/model/node-code.ts';
 import type { Plan, PlanApplied, PlanOperation } from '../../agents/model/plan.ts';
-import type { RebalanceView, RebalanceWish } from '../../agents/model/rebalance.ts';
 import type { TypeView } from '../../agents/model/rollout.ts';
 import type { AuditFilter, AuditPage } from '../../core/model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';

@@ -20,14 +20,11 @@ import { commandsOf } from '../state/join-apply.ts';
 import { nameOf } from '../state/member-name.ts';
 import { adoptState, type DecodedState, loadState } from '../state/state-snapshot.ts';
 import type { NodeId } from '../wire/message.ts';
-import { Compaction } from './compaction.ts';
-import { Installation } from './installation.ts';
-import { LogCounter } from './log-counter.ts';
-import { LogFreshness } from './log-freshness.ts';
-import { LogRecords, type StoredLog } from './log-records.ts';
+import { LogCounter, LogRecords, type StoredLog } from './log-records.ts';
 import { Proposals } from './proposals.ts';
 import { keys, writeEntry, writeJson } from './records.ts';
-import { Timeouts } from './timeouts.ts';
+import { Compaction, Installation } from './snapshots.ts';
+import { LogFreshness, Timeouts } from './timeouts.ts';
 
 export interface DecisionEvents {
   /** A command was applied; `agents` lists the agents that it changed. */

@@ -1,8 +1,11 @@
 import type { Configuration } from '../../../consensus/configuration.ts';
-import type { Entry, EntryName, HardState, LogBase, Persist, Snapshot } from '../../../consensus/raft.ts';
-import { joined } from '../../lib/bytes.ts';
-import { fromBytes, fromJson } from '../../lib/text.ts';
+import type { Entry, EntryName, HardState, LogBase, Persist, Raft, Snapshot } from '../../../consensus/raft.ts';
+import { fromBytes, fromJson, joined } from '../../lib/text.ts';
+import type { LogCounts } from '../interface/counts.ts';
 import type { Write } from '../interface/effect.ts';
+import { Histogram } from '../interface/histogram.ts';
+import type { CommandOf } from '../state/command.ts';
+import type { NodeId } from '../wire/message.ts';
 import { Entry as EntryCodec } from '../wire/messages.ts';
 import { keys, writeEntry, writeJson } from './records.ts';
 
@@ -153,4 +156,36 @@ export function readLog(records: ReadonlyMap<string, Uint8Array>): StoredLog {
   const { index, term, configuration, base } = snapshotRecord;
   const data = snapshotDataOf(snapshotRecord, (key) => records.get(key));
   return { hardState, committed, entries, base, snapshot: { index, term, configuration, data }, snapshotKeys };
+}
+
+/** Counts and measures what happens in the log, for metrics. No decision depends on it. */
+export class LogCounter {
+  readonly #commitTimes = new Histogram();
+  readonly #moves = { planned: 0, unplanned: 0 };
+  #termChanges = 0;
+
+  /** `ms`: time since this node proposed the command. */
+  onCommitted(ms: number): void {
+    this.#commitTimes.observe(ms);
+  }
+
+  onTermChanged(): void {
+    this.#termChanges += 1;
+  }
+
+  /** `from`: the agent's host before the command; undefined when the agent had none. */
+  onPlaced({ host, migration }: CommandOf<'agentPlace'>, from: NodeId | undefined): void {
+    if (from !== undefined && from !== host) this.#moves[migration === undefined ? 'unplanned' : 'planned'] += 1;
+  }
+
+  counts(raft: Raft): LogCounts {
+    return {
+      entries: raft.lastIndex - raft.base.index,
+      bytes: raft.logBytes,
+      snapshotBytes: raft.snapshotBytes,
+      termChanges: this.#termChanges,
+      commitTimes: this.#commitTimes.value(),
+      moves: { ...this.#moves },
+    };
+  }
 }

@@ -1,7 +1,6 @@
 import type { Entry } from '../../../consensus/raft.ts';
 import { toJson } from '../../lib/text.ts';
 import type { Write } from '../interface/effect.ts';
-import { briefText } from '../wire/brief-bytes.ts';
 import type { TaskResult } from '../wire/message.ts';
 import {
   type KnownDisk as DiskOfStart,
@@ -9,6 +8,7 @@ import {
   HolderRecord,
   TaskResult as TaskResultCodec,
 } from '../wire/messages.ts';
+import { briefText } from '../wire/pools.ts';
 
 /** Pads a number with zeros, so that keys sort in numeric order. */
 const pad = (n: number): string => String(n).padStart(16, '0');

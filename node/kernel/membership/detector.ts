@@ -1,8 +1,8 @@
 import { type Context, reportLocally } from '../interface/context.ts';
 import { limits } from '../model/settings.ts';
 import type { MessageOf, NodeId, Rumor } from '../wire/message.ts';
+import { neighboursOf, type Ring } from './overlay.ts';
 import type { Peers } from './peers.ts';
-import { neighboursOf, type Ring } from './ring.ts';
 
 /** Up to this many watched nodes, this node probes each of them every `probeIntervalMs`. */
 const eagerWatchersMax = 4;

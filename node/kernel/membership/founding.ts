@@ -2,7 +2,7 @@ import { type Context, reportLocally } from '../interface/context.ts';
 import { keys, writeJson } from '../log/records.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import type { Peers } from './peers.ts';
-import { chooseFounders } from './voters.ts';
+import { chooseFounders } from './voter-changes.ts';
 
 /** More requests for pledges than a process makes before it is restarted. */
 const roundsPerBoot = 2 ** 24;

@@ -13,11 +13,11 @@ import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';
 import type { Credentials, Denial } from './credentials.ts';
 import type { Detector } from './detector.ts';
-import type { GoneMembers } from './gone-members.ts';
 import { exitCodeOutdated, howToRejoin, type KnownDisks } from './known-disks.ts';
 import type { LoadBoard } from './load-board.ts';
+import { type Ring, ringWith } from './overlay.ts';
 import type { Peers } from './peers.ts';
-import { type Ring, ringWith } from './ring.ts';
+import type { GoneMembers } from './removed-nodes.ts';
 
 const lookIntervalMs = 5_000;
 const startLengthMax = 64;

@@ -4,9 +4,8 @@ import type { DialFailure } from '../interface/event.ts';
 import { limits, logVersionOf } from '../model/settings.ts';
 import type { Contact, MessageOf, NodeId, Profile } from '../wire/message.ts';
 import { heldMsMax } from './admission-batches.ts';
-import { DialBackoff } from './dial-backoff.ts';
+import { DialBackoff, UnreachedMembers } from './dialing.ts';
 import { Overlay } from './overlay.ts';
-import { UnreachedMembers } from './unreached-members.ts';
 
 const strangerKeptMs = 60_000;
 const contactsSentMax = 256;

@@ -1,6 +1,6 @@
 import { rejectedText } from '../../../strategies/rejections.ts';
 import type { ModuleErrorCode } from '../../kernel/declared.ts';
-import { timeText } from '../../lib/time-text.ts';
+import { timeText } from '../../lib/text.ts';
 
 /**
  * Definition of an error that a user, an operator or another node can get. Each module has a table like the one below.

@@ -1,5 +1,5 @@
 import type { RaftOptions } from '../../../consensus/options.ts';
-import { type TaskLimits, taskLimits } from '../../agents/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../agents/model/task.ts';
 import { auditLimits } from '../../core/model/access/audit.ts';
 import type { ModuleQuota } from '../../kernel/declared.ts';
 

@@ -2,8 +2,8 @@ import { noModules, type Registry } from '../../kernel/registry.ts';
 import type { Context } from '../interface/context.ts';
 import type { Operation } from '../interface/operation.ts';
 import { encodeOperation } from '../interface/operation-codec.ts';
+import { SendWindows } from '../wire/flow-control.ts';
 import type { NodeId } from '../wire/message.ts';
-import { SendWindows } from '../wire/send-windows.ts';
 
 interface Command {
   operation: Operation;

@@ -4,7 +4,7 @@ import type { Instance } from '../../agents/hosting/instance.ts';
 import { stateOutcome } from '../../agents/hosting/state-reads.ts';
 import { encodeMailbox } from '../../agents/model/mailbox.ts';
 import type { Kept } from '../../agents/replication/holder.ts';
-import type { Cancelled } from '../../agents/tasks/task-host.ts';
+import type { Cancelled } from '../../agents/tasks/task-queue.ts';
 import { fromBytes } from '../../lib/text.ts';
 import type { Context } from '../interface/context.ts';
 import type { Done, FromHost, OperationOf, Results } from '../interface/operation.ts';

@@ -1,8 +1,8 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Autonomy } from '../../agents/branches/autonomy.ts';
-import { askFork, keeperOf } from '../../agents/branches/forks.ts';
+import { askFork, keeperOf } from '../../agents/branches/branch-store.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
-import { kindOf as kindOfTask } from '../../agents/model/task-id.ts';
+import { kindOf as kindOfTask } from '../../agents/model/task.ts';
 import { isCreatedOnUse, isPending } from '../../agents/registry/agent-silence.ts';
 import { whyClusterPaused } from '../../agents/registry/pauses.ts';
 import { checkQuery, type Queries } from '../../agents/requests/code-queries.ts';
@@ -34,7 +34,7 @@ import { atSite } from '../../features/sites/state/site-names.ts';
 import type { ModuleOperation } from '../../kernel/declared.ts';
 import type { RunningModules } from '../../kernel/module.ts';
 import { noModules, type OperationKind, type Registry } from '../../kernel/registry.ts';
-import type { Fields } from '../../lib/plain-json.ts';
+import type { Fields } from '../../lib/json.ts';
 import type { Context } from '../interface/context.ts';
 import type {
   Consistency,

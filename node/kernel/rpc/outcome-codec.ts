@@ -1,6 +1,5 @@
 import { isInbox } from '../../core/hub/inbox-name.ts';
-import { joined } from '../../lib/bytes.ts';
-import { fromBytes, fromJson, toBytes, toJson, whyIn } from '../../lib/text.ts';
+import { fromBytes, fromJson, joined, toBytes, toJson, whyIn } from '../../lib/text.ts';
 import type { Operation, Outcome } from '../interface/operation.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';

@@ -15,7 +15,7 @@ import {
 import type { AtSite } from '../../features/sites/state/site-names.ts';
 import { delayAfter } from '../../lib/backoff.ts';
 import { KeyOrder } from '../../lib/key-order.ts';
-import { textHash } from '../../lib/text-hash.ts';
+import { textHash } from '../../lib/text.ts';
 import type { Context } from '../interface/context.ts';
 import type { Done, Operation, OperationOf, Outcome, Results, TaskOperation } from '../interface/operation.ts';
 import { encodeOperation } from '../interface/operation-codec.ts';

@@ -1,4 +1,4 @@
-import { unclearedBy } from '../../agents/registry/closures.ts';
+import { unclearedBy } from '../../agents/registry/branch-apply.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { type RequesterLine, retryIdOf } from '../model/requester.ts';
 import { type Applied, type Result, unreported } from './applied.ts';

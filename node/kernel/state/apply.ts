@@ -3,11 +3,6 @@ import { offers } from '../../../strategies/capability.ts';
 import { reasonText } from '../../../strategies/reason.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import { type AgentSpec, agentSpecOf, type CodeSpec, type Isolation } from '../../agents/model/agent-spec.ts';
-import { askedBefore } from '../../agents/model/asked-before.ts';
-import { epochHistoryAfter } from '../../agents/model/branch.ts';
-import { firstVersion } from '../../agents/model/mailbox.ts';
-import { nodeCodeOf } from '../../agents/model/node-code.ts';
-import { remoteNeeds } from '../../agents/model/remote-spec.ts';
 import {
   hasCode,
   isSameCode,
@@ -16,11 +11,14 @@ import {
   neededCapabilities,
   runtimeName,
   runtimeOf,
-} from '../../agents/model/type-capability.ts';
-import type { TypeCode } from '../../agents/model/version-change.ts';
-import { applyAcceptLoss, whyOvertaken } from '../../agents/registry/accept-loss-apply.ts';
-import { branchAppliers } from '../../agents/registry/branch-apply.ts';
-import { closureAppliers } from '../../agents/registry/closures.ts';
+} from '../../agents/model/agent-type.ts';
+import { askedBefore } from '../../agents/model/asked-before.ts';
+import { epochHistoryAfter } from '../../agents/model/branch.ts';
+import { firstVersion } from '../../agents/model/mailbox.ts';
+import { nodeCodeOf } from '../../agents/model/node-code.ts';
+import { remoteNeeds } from '../../agents/model/remote-spec.ts';
+import type { TypeCode } from '../../agents/model/rollout.ts';
+import { branchAppliers, closureAppliers } from '../../agents/registry/branch-apply.ts';
 import { crashLoopAppliers } from '../../agents/registry/crash-loop-apply.ts';
 import {
   forgetGroup,
@@ -34,15 +32,22 @@ import {
   migrationAfterPlacement,
   migrationAppliers,
   needsAfterPlacement,
+  rebalanceAppliers,
 } from '../../agents/registry/migration-apply.ts';
 import { whyClusterPaused } from '../../agents/registry/pauses.ts';
 import { notePlans, planAppliers, whyOutdated } from '../../agents/registry/plan-apply.ts';
 import { agentsToPreempt, preempt, withoutAll } from '../../agents/registry/preemption.ts';
-import { rebalanceAppliers } from '../../agents/registry/rebalance-apply.ts';
+import { applyAcceptLoss, whyOvertaken } from '../../agents/registry/recovery.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from '../../agents/registry/rollout-apply.ts';
 import { topicsAppliers } from '../../agents/registry/topics.ts';
-import { oldestUnused, versionOf, whyNotKind, withCode, withPresent } from '../../agents/registry/type-version.ts';
-import { asTarget } from '../../agents/registry/version-order.ts';
+import {
+  asTarget,
+  oldestUnused,
+  versionOf,
+  whyNotKind,
+  withCode,
+  withPresent,
+} from '../../agents/registry/type-version.ts';
 import { blobsType } from '../../core/model/flows/blob-shards.ts';
 import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
 import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';

@@ -1,15 +1,11 @@
 import { type Entry, entryKinds } from '../../../consensus/entry.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentRecoverCommand } from '../../agents/model/agent-loss.ts';
-import type { Deployment } from '../../agents/model/agent-spec.ts';
+import type { CrashLoopCommand, Deployment, GroupCommand, GroupMark } from '../../agents/model/agent-spec.ts';
 import type { NamedRequest } from '../../agents/model/asked-before.ts';
-import type { BranchCommand, StepName } from '../../agents/model/branch.ts';
-import type { CrashLoopCommand } from '../../agents/model/crash-loop.ts';
-import type { Clearance, ClosureCommand } from '../../agents/model/deletion.ts';
-import type { GroupCommand, GroupMark } from '../../agents/model/group.ts';
-import type { MigrationCommand } from '../../agents/model/migration.ts';
+import type { BranchCommand, Clearance, ClosureCommand, StepName } from '../../agents/model/branch.ts';
+import type { MigrationCommand, RebalanceCommand } from '../../agents/model/migration.ts';
 import type { PlanCommand } from '../../agents/model/plan.ts';
-import type { RebalanceCommand } from '../../agents/model/rebalance.ts';
 import type { RolloutCommand } from '../../agents/model/rollout.ts';
 import type { TopicsCommand } from '../../agents/registry/topics.ts';
 import type { Change } from '../../core/model/access/audit.ts';

@@ -1,5 +1,5 @@
+import type { GroupRecord } from '../../agents/model/agent-spec.ts';
 import type { RememberedRequest } from '../../agents/model/asked-before.ts';
-import type { GroupRecord } from '../../agents/model/group.ts';
 import type { PlannedMove } from '../../agents/model/plan.ts';
 import type { Upgrade } from '../../agents/model/rollout.ts';
 import { AgentTable } from '../../agents/registry/agent-table.ts';
@@ -10,9 +10,8 @@ import type { StoredRegistrants } from '../../features/registrants/table.ts';
 import type { SiteMove } from '../../features/sites/model/move.ts';
 import type { StoredHome } from '../../features/sites/state/home-state.ts';
 import type { StoredSites } from '../../features/sites/state/site-table.ts';
-import { joined } from '../../lib/bytes.ts';
 import { parseInSteps } from '../../lib/json-steps.ts';
-import { fromBytes, toBytes, toJson } from '../../lib/text.ts';
+import { fromBytes, joined, toBytes, toJson } from '../../lib/text.ts';
 import type { Report } from '../interface/effect.ts';
 import type { Drain } from '../model/drain.ts';
 import { type ClusterKeys, noKeys } from '../model/keys.ts';

@@ -6,7 +6,7 @@ import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
-import { joined } from '../../../node/lib/bytes.ts';
+import { joined } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';

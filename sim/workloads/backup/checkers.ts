@@ -6,8 +6,7 @@ import type { Effect, EffectOf, Write } from '../../../node/kernel/interface/eff
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import { keys, tableOf } from '../../../node/kernel/log/records.ts';
 import type { Checkpoint, Message, NodeId } from '../../../node/kernel/wire/message.ts';
-import { joined } from '../../../node/lib/bytes.ts';
-import { fromBytes } from '../../../node/lib/text.ts';
+import { fromBytes, joined } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { CounterState } from '../../world/counter.ts';
 import { resultPrefix } from '../../world/oracle/written.ts';

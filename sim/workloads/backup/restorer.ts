@@ -13,7 +13,7 @@ import type { Operation, Outcome, Results } from '../../../node/kernel/interface
 import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
-import { joined } from '../../../node/lib/bytes.ts';
+import { joined } from '../../../node/lib/text.ts';
 import type { Random } from '../../engine/random.ts';
 import { PatientClient, retried } from '../../world/clients.ts';
 import type { World } from '../../world/world.ts';

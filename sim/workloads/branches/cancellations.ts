@@ -1,5 +1,5 @@
 import { isBranch, readInstanceName } from '../../../node/agents/model/branch.ts';
-import { kindOf } from '../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
 import { isOver } from '../../../node/agents/tasks/result-table.ts';
 import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import type { OperationOf, Outcome, Results } from '../../../node/kernel/interface/operation.ts';

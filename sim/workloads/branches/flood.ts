@@ -1,5 +1,5 @@
 import { instanceName } from '../../../node/agents/model/branch.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import type { Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import { keys } from '../../../node/kernel/log/records.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';

@@ -1,8 +1,8 @@
 import type { Report } from '../../../node/kernel/interface/effect.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { limits, type Settings } from '../../../node/kernel/model/settings.ts';
+import { backlogBytesMin } from '../../../node/kernel/wire/flow-control.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { backlogBytesMin } from '../../../node/kernel/wire/send-queue.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';

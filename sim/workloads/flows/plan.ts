@@ -1,4 +1,4 @@
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import { blobLimits } from '../../../node/features/blobs/protocol.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Random } from '../../engine/random.ts';

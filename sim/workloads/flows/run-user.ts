@@ -1,4 +1,4 @@
-import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../node/agents/model/task.ts';
 import type { Answers, Command, CommandResult, Query } from '../../../node/features/flows/model/requests.ts';
 import type { ApprovalView, RunDetail } from '../../../node/features/flows/model/views.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';

@@ -1,4 +1,4 @@
-import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../node/agents/model/task.ts';
 import { shardName } from '../../../node/core/model/flows/blob-shards.ts';
 import { partBytes } from '../../../node/features/blobs/parts.ts';
 import { blobLimits } from '../../../node/features/blobs/protocol.ts';

@@ -1,6 +1,6 @@
-import { kindOf } from '../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
-import { dropsReportedMax } from '../../../node/agents/tasks/message-drops.ts';
+import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
 import { containerOf, inboxOf, isInbox } from '../../../node/core/hub/inbox-name.ts';
 import type { InboxState, Sent } from '../../../node/core/hub/inbox-state.ts';
 import { type Content, hubLimits, type Priority } from '../../../node/core/hub/message.ts';

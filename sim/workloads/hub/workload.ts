@@ -1,4 +1,4 @@
-import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../node/agents/model/task.ts';
 import { inboxOf, isInbox, operatorsInbox } from '../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxStatus } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, taskPriorities } from '../../../node/core/hub/message.ts';

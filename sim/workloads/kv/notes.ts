@@ -2,7 +2,7 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
+import { noBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';

@@ -1,4 +1,4 @@
-import { kindOf } from '../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
 import type { Address } from '../../../node/agents/tasks/agent-outputs.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../../node/lib/text.ts';

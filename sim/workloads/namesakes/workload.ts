@@ -1,4 +1,4 @@
-import { kindOf } from '../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorBody, ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

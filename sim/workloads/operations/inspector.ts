@@ -1,5 +1,5 @@
+import { rebalanceWishes } from '../../../node/agents/model/migration.ts';
 import type { Plan, PlanAsked } from '../../../node/agents/model/plan.ts';
-import { rebalanceWishes } from '../../../node/agents/model/rebalance.ts';
 import type { Operation, OperationOf, Outcome } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';

@@ -6,7 +6,7 @@ import type {
   Outcome,
   Results,
 } from '../../../node/kernel/interface/operation.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
+import { noBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';

@@ -1,8 +1,7 @@
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
-import { toBytes } from '../../../node/lib/text.ts';
+import { noBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';

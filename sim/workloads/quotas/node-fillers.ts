@@ -3,8 +3,7 @@ import type { AgentView, Operation, Outcome, Results } from '../../../node/kerne
 import { keys } from '../../../node/kernel/log/records.ts';
 import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
-import { toBytes } from '../../../node/lib/text.ts';
+import { noBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';

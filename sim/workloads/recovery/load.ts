@@ -1,8 +1,7 @@
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
-import { fromBytes } from '../../../node/lib/text.ts';
+import { fromBytes, noBytes } from '../../../node/lib/text.ts';
 import type { Random } from '../../engine/random.ts';
 import { type Attempt, type Demand, type Demanding, demandOf, type Majority } from '../../world/demand.ts';
 import type { World } from '../../world/world.ts';

@@ -1,4 +1,4 @@
-import { noWayBack } from '../../../node/agents/model/version-change.ts';
+import { noWayBack } from '../../../node/agents/model/rollout.ts';
 import type { Inspection } from '../../../node/features/backup/host/recover/advice.ts';
 import type { OperationOf, OperationType, Results } from '../../../node/kernel/interface/operation.ts';
 import { keys } from '../../../node/kernel/log/records.ts';

@@ -1,4 +1,4 @@
-import { dropsReportedMax } from '../../../node/agents/tasks/message-drops.ts';
+import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
 import type { Results } from '../../../node/kernel/interface/operation.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';

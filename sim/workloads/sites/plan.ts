@@ -1,4 +1,4 @@
-import type { TaskLimits } from '../../../node/agents/model/task-limits.ts';
+import type { TaskLimits } from '../../../node/agents/model/task.ts';
 import { defaultSettings, type Settings, timeoutProfiles } from '../../../node/kernel/model/settings.ts';
 import { Random } from '../../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../../faults/catalog.ts';

@@ -4,7 +4,7 @@ import type { EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import type { TaskResult } from '../../../node/kernel/wire/messages.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
+import { noBytes } from '../../../node/lib/text.ts';
 import type { Observer } from '../../engine/checker.ts';
 import type { CounterState } from '../counter.ts';
 import type { World } from '../world.ts';

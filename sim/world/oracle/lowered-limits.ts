@@ -1,4 +1,4 @@
-import { type TaskLimits, taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../../node/agents/model/task.ts';
 import type { ErrorBody } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings, limits, type Quotas, type Settings } from '../../../node/kernel/model/settings.ts';
 

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ActingManager } from '../../../node/agents/branches/acting-manager.ts';
-import { AutonomyBoard } from '../../../node/agents/branches/autonomy-board.ts';
+import { ActingManager, AutonomyBoard } from '../../../node/agents/branches/acting-manager.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import { LoadBoard } from '../../../node/kernel/membership/load-board.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { BranchReports } from '../../../node/agents/branches/branch-reports.ts';
 import type { BranchStore } from '../../../node/agents/branches/branch-store.ts';
+import { BranchReports } from '../../../node/agents/branches/branch-store.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { KeptBranch } from '../../../node/agents/branches/branch-store.ts';
-import { askFork, keeperOf } from '../../../node/agents/branches/forks.ts';
+import { askFork, keeperOf } from '../../../node/agents/branches/branch-store.ts';
 import type { BranchEnd, BranchEntry } from '../../../node/agents/model/branch.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';

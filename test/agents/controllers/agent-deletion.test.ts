@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { AgentDeletion } from '../../../node/agents/controllers/agent-deletion.ts';
+import { AgentDeletion } from '../../../node/agents/controllers/deletion-guard.ts';
 import type { Holder } from '../../../node/agents/replication/holder.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';

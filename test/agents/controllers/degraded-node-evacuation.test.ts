@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DegradedNodeEvacuation } from '../../../node/agents/controllers/degraded-node-evacuation.ts';
+import { DegradedNodeEvacuation } from '../../../node/agents/controllers/drain-controller.ts';
 import type { MigrationController } from '../../../node/agents/controllers/migration-controller.ts';
 import type { Health } from '../../../node/agents/placement/health.ts';
 import { Placer } from '../../../node/agents/placement/placer.ts';

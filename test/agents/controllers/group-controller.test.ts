@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { GroupSpec } from '../../../node/agents/model/group.ts';
+import type { GroupSpec } from '../../../node/agents/model/agent-spec.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { createAgent } from '../../kernel/create-agent.ts';

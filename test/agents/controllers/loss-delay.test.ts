@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { LossDelay } from '../../../node/agents/controllers/loss-delay.ts';
+import { LossDelay } from '../../../node/agents/controllers/work-queue.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';

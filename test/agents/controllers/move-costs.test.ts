@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { moveCostsOf } from '../../../node/agents/controllers/move-costs.ts';
+import { LogAges } from '../../../node/agents/controllers/cluster-stability.ts';
+import { moveCostsOf } from '../../../node/agents/controllers/rebalancer.ts';
 import { type AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
-import { LogAges } from '../../../node/lib/log-ages.ts';
 
 const placement = { epoch: 5, host: 'n1', boot: 1, holders: ['n1'] };
 

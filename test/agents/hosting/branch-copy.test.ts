@@ -1,20 +1,19 @@
 import { describe, expect, test } from 'vitest';
+import { StateTrail } from '../../../node/agents/hosting/agent-history.ts';
 import {
   type BranchCopy,
   doneByBoth,
   joinMailboxes,
   ownPart,
   toTakeOver,
-} from '../../../node/agents/hosting/branch-copy.ts';
+} from '../../../node/agents/hosting/branch-merges.ts';
 import { decodeMerge, encodeMerge } from '../../../node/agents/hosting/merge-payload.ts';
-import { StateTrail } from '../../../node/agents/hosting/state-trail.ts';
 import { emptyMailbox, encodeMailbox, type Mailbox } from '../../../node/agents/model/mailbox.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { ResultTable } from '../../../node/agents/tasks/result-table.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
-import { joined } from '../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { fromBytes, joined, toBytes } from '../../../node/lib/text.ts';
 
 const result = (task: string, sequence: number, more: Partial<TaskResult> = {}): TaskResult => ({
   task,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { FormerHoldings, mayLetGo } from '../../../node/agents/hosting/former-holdings.ts';
+import { FormerHoldings, mayLetGo } from '../../../node/agents/hosting/holder-reports.ts';
 import type { Holder } from '../../../node/agents/replication/holder.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';

@@ -1,13 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import type { Assignment } from '../../../node/agents/hosting/assignment.ts';
+import type { Assignment, InstanceEvents } from '../../../node/agents/hosting/assignment.ts';
 import { Instance } from '../../../node/agents/hosting/instance.ts';
-import type { InstanceEvents } from '../../../node/agents/hosting/instance-events.ts';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
-import { kindOf } from '../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
 import { Holder } from '../../../node/agents/replication/holder.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
-import { MailWakeups } from '../../../node/agents/tasks/mail-wakeups.ts';
+import { MailWakeups } from '../../../node/agents/tasks/delivery.ts';
 import { type Context } from '../../../node/kernel/interface/context.ts';
 import type { Effect, EffectOf } from '../../../node/kernel/interface/effect.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';

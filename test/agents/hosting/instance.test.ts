@@ -1,17 +1,16 @@
 import { describe, expect, test } from 'vitest';
+import type { InstanceEvents } from '../../../node/agents/hosting/assignment.ts';
 import { Instance } from '../../../node/agents/hosting/instance.ts';
-import type { InstanceEvents } from '../../../node/agents/hosting/instance-events.ts';
 import { emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
-import { kindOf } from '../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
 import { Holder } from '../../../node/agents/replication/holder.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
-import { MailWakeups } from '../../../node/agents/tasks/mail-wakeups.ts';
+import { MailWakeups } from '../../../node/agents/tasks/delivery.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
-import { joined, noBytes } from '../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
 
 /** An agent that this node takes over from itself, while the only holder's seal is being written. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MessageSenders } from '../../../node/agents/hosting/message-senders.ts';
+import { MessageSenders } from '../../../node/agents/hosting/hosting.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import { HomeState } from '../../../node/features/sites/state/home-state.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { Refusals, type Refused } from '../../../node/agents/hosting/refusals.ts';
+import { Refusals, type Refused } from '../../../node/agents/hosting/instance-runner.ts';
 import { reasonBytes } from '../../../node/lib/text.ts';
 
 const nothing = new Uint8Array(0);

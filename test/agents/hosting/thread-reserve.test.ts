@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ThreadReserve } from '../../../node/agents/hosting/thread-reserve.ts';
+import { ThreadReserve } from '../../../node/agents/hosting/preparations.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import type { Drain } from '../../../node/kernel/model/drain.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Assignment } from '../../../node/agents/hosting/assignment.ts';
-import { WindDown } from '../../../node/agents/hosting/wind-down.ts';
+import { WindDown } from '../../../node/agents/hosting/handover.ts';
 import { windDown as limits, nodeCodeSource } from '../../../node/agents/model/node-code.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';

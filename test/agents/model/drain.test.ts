@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { drainsProgress } from '../../../node/agents/controllers/drain-progress.ts';
-import type { LackingHolder } from '../../../node/agents/model/holder-views.ts';
+import type { LackingHolder } from '../../../node/agents/model/inspection.ts';
 import { chooseHolders, drainingKept, holdsUpDrain } from '../../../node/agents/placement/placement.ts';
 import { Placer } from '../../../node/agents/placement/placer.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';

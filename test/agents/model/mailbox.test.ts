@@ -2,8 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { AgentState } from '../../../node/agents/hosting/agent-state.ts';
 import type { Mailbox } from '../../../node/agents/model/mailbox.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import { joined } from '../../../node/lib/bytes.ts';
-import { toBytes } from '../../../node/lib/text.ts';
+import { joined, toBytes } from '../../../node/lib/text.ts';
 
 const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 

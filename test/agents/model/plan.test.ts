@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, test } from 'vitest';
-import { moveCostsOf } from '../../../node/agents/controllers/move-costs.ts';
+import { moveCostsOf } from '../../../node/agents/controllers/rebalancer.ts';
 import { type Plan, type PlanAsked, plannedMax } from '../../../node/agents/model/plan.ts';
+import { plannerInputOf, profileSeen } from '../../../node/agents/placement/placer.ts';
 import { makePlan, type PlanGrounds } from '../../../node/agents/placement/plan-maker.ts';
-import { plannerInputOf, profileSeen } from '../../../node/agents/placement/planner-input.ts';
 import type { LoadBoard } from '../../../node/kernel/membership/load-board.ts';
 import type { ConclaveError } from '../../../node/kernel/model/errors.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';

@@ -7,7 +7,7 @@ import {
   messageId,
   replyIdOf,
   timerTaskId,
-} from '../../../node/agents/model/task-id.ts';
+} from '../../../node/agents/model/task.ts';
 
 const message = messageId('my-agent:7', 31, 0, 2);
 

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { FirstReservations } from '../../../node/agents/placement/first-reservations.ts';
+import { FirstReservations, reservedNodeOf } from '../../../node/agents/placement/first-reservations.ts';
 import { Placer } from '../../../node/agents/placement/placer.ts';
-import { reservedNodeOf } from '../../../node/agents/placement/together.ts';
-import { byPriority } from '../../../node/agents/registry/priority.ts';
+import { byPriority } from '../../../node/agents/registry/preemption.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';

@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { type AgentToPlace, chooseHolders } from '../../../node/agents/placement/placement.ts';
-import { couldBeFurtherApart, Places, whatIsFurtherApart } from '../../../node/agents/placement/spread.ts';
+import {
+  type AgentToPlace,
+  chooseHolders,
+  couldBeFurtherApart,
+  Places,
+  whatIsFurtherApart,
+} from '../../../node/agents/placement/placement.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 
 const agent: AgentToPlace = { id: 'a', type: 't', strategy: 'least_loaded', capabilities: [], holdersWanted: 3 };

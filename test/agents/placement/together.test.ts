@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { reservedNodeOf, Together } from '../../../node/agents/placement/together.ts';
+import { reservedNodeOf, Together } from '../../../node/agents/placement/first-reservations.ts';
 import { waitsForOthers } from '../../../node/agents/registry/group-apply.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';

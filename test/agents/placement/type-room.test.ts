@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { needsRoom } from '../../../node/agents/placement/type-room.ts';
+import { needsRoom } from '../../../node/agents/placement/deployment.ts';
 import type { TypeRoom } from '../../../node/features/backup/restore/restore.ts';
 import { restoreAppliers } from '../../../node/features/backup/restore/restore-apply.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';

@@ -3,7 +3,7 @@ import {
   type ContainerSpec,
   readContainerSpec,
   whatIsWrongWithContainer,
-} from '../../../node/agents/model/container-spec.ts';
+} from '../../../node/agents/model/agent-type.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { NumberedNames } from '../../../node/agents/registry/numbered-names.ts';
+import { NumberedNames } from '../../../node/agents/registry/agent-table.ts';
 
 test('the free names are those that a search from 1 finds, after any names were taken and released', async () => {
   const base = fc.constantFrom('a', 'a-1');

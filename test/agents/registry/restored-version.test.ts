@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { workOf } from '../../../node/agents/hosting/assignment.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { changeFor, isRollback } from '../../../node/agents/model/version-change.ts';
+import { changeFor, isRollback } from '../../../node/agents/model/rollout.ts';
 import { codeOf, versionOf } from '../../../node/agents/registry/type-version.ts';
 import { readCheckpoint } from '../../../node/features/backup/restore/checkpoint.ts';
 import { declarationOf, declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { MigrationController } from '../../../node/agents/controllers/migration-controller.ts';
 import { RolloutController } from '../../../node/agents/controllers/rollout-controller.ts';
-import { noWayBack } from '../../../node/agents/model/version-change.ts';
+import { noWayBack } from '../../../node/agents/model/rollout.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';

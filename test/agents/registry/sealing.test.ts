@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
-import { hasRecoveryQuorum } from '../../../node/agents/registry/sealing.ts';
+import { hasRecoveryQuorum } from '../../../node/agents/registry/recovery.ts';
 import { recoveryQuorumOf } from '../../../node/kernel/model/quorum.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 

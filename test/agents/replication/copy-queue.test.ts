@@ -4,8 +4,8 @@ import { Replication } from '../../../node/agents/replication/replication.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { SendWindows } from '../../../node/kernel/wire/flow-control.ts';
 import type { MessageOf } from '../../../node/kernel/wire/message.ts';
-import { SendWindows } from '../../../node/kernel/wire/send-windows.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
 

@@ -4,8 +4,8 @@ import { Replication } from '../../../node/agents/replication/replication.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
+import { SendWindows } from '../../../node/kernel/wire/flow-control.ts';
 import type { MessageOf, NodeId } from '../../../node/kernel/wire/message.ts';
-import { SendWindows } from '../../../node/kernel/wire/send-windows.ts';
 
 /** A host copies an agent's state to `n2`, which the test plays. */
 function hostOf(sequence: number) {

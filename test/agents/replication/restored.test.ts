@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { restore } from '../../../node/agents/replication/restored.ts';
 import { keys, writeResult } from '../../../node/kernel/log/records.ts';
 import { HolderRecord } from '../../../node/kernel/wire/messages.ts';
-import { noBytes } from '../../../node/lib/bytes.ts';
+import { noBytes } from '../../../node/lib/text.ts';
 
 test.each([0, 3])("a result beyond its holder's step in table %i is a stray", (table) => {
   const record = HolderRecord.encode({ sealedEpoch: 9, epoch: 9, sequence: 2, state: noBytes, table });

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { Holder } from '../../../node/agents/replication/holder.ts';
 import { restore } from '../../../node/agents/replication/restored.ts';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
+import { encodeManifest, StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { piecesFor } from '../../../node/agents/replication/state-copy.ts';
-import { encodeManifest } from '../../../node/agents/replication/state-manifest.ts';
 import { type Context } from '../../../node/kernel/interface/context.ts';
 import type { Write } from '../../../node/kernel/interface/effect.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';

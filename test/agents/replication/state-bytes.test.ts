@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ChangeLog } from '../../../node/agents/hosting/change-log.ts';
+import { ChangeLog } from '../../../node/agents/hosting/agent-state.ts';
 import { changeBetween, fits } from '../../../node/agents/model/state-change.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 

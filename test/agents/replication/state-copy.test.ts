@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
+import { decodeManifest, encodeManifest, StateBytes } from '../../../node/agents/replication/state-bytes.ts';
 import { FetchWindow, piecesFor, StateCopy } from '../../../node/agents/replication/state-copy.ts';
-import { decodeManifest, encodeManifest } from '../../../node/agents/replication/state-manifest.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';

@@ -1,6 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { mergeTaskOf, messageId, replyIdOf } from '../../../node/agents/model/task-id.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { mergeTaskOf, messageId, replyIdOf, taskLimits } from '../../../node/agents/model/task.ts';
 import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
 import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';

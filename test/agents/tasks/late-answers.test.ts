@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { emptyMailbox } from '../../../node/agents/model/mailbox.ts';
-import { kindOf, lateAnswerIdOf, replyIdOf } from '../../../node/agents/model/task-id.ts';
-import { howToTake } from '../../../node/agents/tasks/late-answers.ts';
+import { kindOf, lateAnswerIdOf, replyIdOf } from '../../../node/agents/model/task.ts';
+import { howToTake } from '../../../node/agents/tasks/task-answers.ts';
 import type { TaskAside, TaskResult } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Host } from '../../kernel/mail-host.ts';

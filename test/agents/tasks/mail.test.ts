@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { resultIn } from '../../../node/agents/model/blob-references.ts';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
+import { taskTimeMs } from '../../../node/agents/tasks/agent-outputs.ts';
+import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
 import { receiverWaitMs } from '../../../node/agents/tasks/mail.ts';
-import { dropsReportedMax } from '../../../node/agents/tasks/message-drops.ts';
-import { taskTimeMs } from '../../../node/agents/tasks/task-time.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../node/lib/text.ts';

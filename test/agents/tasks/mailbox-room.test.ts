@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { commandTaskId } from '../../../node/agents/model/task-id.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { commandTaskId, taskLimits } from '../../../node/agents/model/task.ts';
 import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { Host } from '../../kernel/mail-host.ts';

@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, expect, test } from 'vitest';
 import type { AgentMessage } from '../../../node/agents/model/mailbox.ts';
-import { agentsIn, messageId, readMessageId } from '../../../node/agents/model/task-id.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
-import { MessageMarks } from '../../../node/agents/tasks/message-marks.ts';
+import { agentsIn, messageId, readMessageId, taskLimits } from '../../../node/agents/model/task.ts';
+import { MessageMarks } from '../../../node/agents/tasks/delivery.ts';
 import { isOver, ResultTable } from '../../../node/agents/tasks/result-table.ts';
 import { encode, frameBytesMax } from '../../../node/kernel/interface/codec.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';

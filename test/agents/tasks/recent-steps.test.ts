@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import { Stage } from '../../kernel/agent-tasks-stage.ts';
 
 /** An agent that did a task, and then this number of others, ten per millisecond. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ResultAges } from '../../../node/agents/tasks/result-ages.ts';
+import { ResultAges } from '../../../node/agents/tasks/result-table.ts';
 
 const hourMs = 3_600_000;
 

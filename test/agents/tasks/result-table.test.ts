@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { mergeTaskOf } from '../../../node/agents/model/task-id.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { mergeTaskOf, taskLimits } from '../../../node/agents/model/task.ts';
 import { ResultTable } from '../../../node/agents/tasks/result-table.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 

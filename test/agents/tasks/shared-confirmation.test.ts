@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SharedConfirmation } from '../../../node/agents/tasks/shared-confirmation.ts';
+import { SharedConfirmation } from '../../../node/agents/tasks/agent-tasks.ts';
 
 test('answers that arrive during a confirmation share the next one, and get its outcome alone', () => {
   const rounds: { done(): void; failed(): void }[] = [];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { kindOf } from '../../../node/agents/model/task-id.ts';
-import { hasOwnTime, messageAskMs } from '../../../node/agents/tasks/task-time.ts';
+import { kindOf } from '../../../node/agents/model/task.ts';
+import { hasOwnTime, messageAskMs } from '../../../node/agents/tasks/agent-outputs.ts';
 
 const message = kindOf('~m:a:7-1-0-0');
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { reasonBytes, toBytes, whyIn } from '../../../node/lib/text.ts';
 import { Stage, text } from '../../kernel/agent-tasks-stage.ts';

@@ -6,8 +6,7 @@ import { Shard } from '../../../node/features/blobs/shard.ts';
 import type { ShardRoom } from '../../../node/features/blobs/shard-state.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
-import { joined, noBytes } from '../../../node/lib/bytes.ts';
-import { toBytes } from '../../../node/lib/text.ts';
+import { joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 
 /** Shards without a cluster. Their states are the bytes that their changes make, and time moves by hand. */
 export class ShardStage {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { messageId } from '../../../node/agents/model/task-id.ts';
+import { messageId } from '../../../node/agents/model/task.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { flow, type Run } from '../../../sdk/flow/flow.ts';

@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
-import { commandTaskId } from '../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../node/agents/model/task.ts';
 import { nodeCodeTypes } from '../../../node/core/requests/flows/node-code-types.ts';
 import { OpenedBackup } from '../../../node/features/backup/host/restore/opened-backup.ts';
 import { declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
@@ -12,8 +12,7 @@ import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command } from '../../../node/kernel/state/command.ts';
 import { encodeState } from '../../../node/kernel/state/state-snapshot.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
-import { joined, noBytes } from '../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { flow } from '../../../sdk/flow/flow.ts';
 import { sampleRecords } from '../backup/sample.ts';
 import { SmallCluster } from './small-cluster.ts';

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeAgentStep } from '../../../node/agents/hosting/node-agent.ts';
-import { messageId, replyIdOf } from '../../../node/agents/model/task-id.ts';
+import { messageId, replyIdOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
 import { readReport } from '../../../node/features/flows/host/reports.ts';
 import { FlowAgent, type FlowAgentInit } from '../../../node/features/flows/hosting/flow-agent.ts';
@@ -17,8 +17,7 @@ import { FlowService } from '../../../node/features/flows/service/flow-service.t
 import type { NodeCodeType } from '../../../node/kernel/interface/flow-operations.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
-import { joined, noBytes } from '../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../node/lib/text.ts';
+import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';
 import { Executor } from '../../../sdk/flow/executor.ts';
 import type { Flow } from '../../../sdk/flow/flow.ts';
 import type { Racer } from '../../../sdk/flow/watched-promise.ts';

@@ -1,8 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { whyRounded } from '../../../node/features/flows/model/value.ts';
-import { parseExactly } from '../../../node/lib/exact-json.ts';
-import { whyNotJson } from '../../../node/lib/plain-json.ts';
+import { parseExactly, whyNotJson } from '../../../node/lib/json.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { flow, type Run } from '../../../sdk/flow/flow.ts';
 import { strictJson } from '../../../sdk/flow/json.ts';

@@ -1,7 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
-import { commandTaskId } from '../../../node/agents/model/task-id.ts';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { commandTaskId, taskLimits } from '../../../node/agents/model/task.ts';
 import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { countsOf, type InboxCommand, type InboxState } from '../../../node/core/hub/inbox-state.ts';
 import { hubLimits, type Post } from '../../../node/core/hub/message.ts';

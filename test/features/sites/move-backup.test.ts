@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AgentRecord } from '../../../node/agents/registry/agent-record.ts';
+import type { AgentRecord } from '../../../node/agents/registry/agent-table.ts';
 import { declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import { needs, Pair, type Side } from './pair.ts';
 

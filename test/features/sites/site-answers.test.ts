@@ -3,7 +3,7 @@ import { resultIn } from '../../../node/agents/model/blob-references.ts';
 import { outcomeFromSite } from '../../../node/features/sites/site-answers.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
-import type { Fields } from '../../../node/lib/plain-json.ts';
+import type { Fields } from '../../../node/lib/json.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 
 const task = { type: 'task', agent: 'eu-1:a', task: 't', payload: toBytes('{}'), ttlMs: 1_000 } as const;

@@ -1,6 +1,6 @@
 import { ensureOwnBase } from '../../../docker/base-image.ts';
 import { connectEngine } from '../../../docker/engine.ts';
-import type { ContainerSpec } from '../../../node/agents/model/container-spec.ts';
+import type { ContainerSpec } from '../../../node/agents/model/agent-type.ts';
 
 /** The socket of the tests' engine, if it is local. */
 export const engineSocket = /^unix:\/\/(\/.+)$/.exec(process.env['DOCKER_HOST'] ?? '')?.[1] ?? '/var/run/docker.sock';

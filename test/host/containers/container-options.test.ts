@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { readContainerSpec } from '../../../node/agents/model/container-spec.ts';
+import { readContainerSpec } from '../../../node/agents/model/agent-type.ts';
 import { containerOptions } from '../../../node/host/containers/container-options.ts';
 
 const marks = { agent: 'a', epoch: '7', node: 'n', instance: 'i' };

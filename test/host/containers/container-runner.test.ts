@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import tar from 'tar-stream';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { connectEngine, type Engine, readProgress } from '../../../docker/engine.ts';
-import type { ContainerSpec } from '../../../node/agents/model/container-spec.ts';
+import type { ContainerSpec } from '../../../node/agents/model/agent-type.ts';
 import { type ContainerLimits, createContainerRunner } from '../../../node/host/containers/container-runner.ts';
 import { describeWithDocker } from '../../docker-engine.ts';
 import { processCounter } from '../process-agents.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import { LogFreshness } from '../../../node/kernel/log/log-freshness.ts';
+import { LogFreshness } from '../../../node/kernel/log/timeouts.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 
 /** A node's clocks, driven by hand. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { DialBackoff } from '../../../node/kernel/membership/dial-backoff.ts';
+import { DialBackoff } from '../../../node/kernel/membership/dialing.ts';
 import { nodeContext } from '../node-context.ts';
 
 /** Returns which of two dials at the same moment may begin, after two ticks that were `apartMs` apart. */

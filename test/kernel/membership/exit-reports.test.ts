@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
-import { ExitReasons } from '../../../node/kernel/membership/exit-reasons.ts';
+import { ExitReasons } from '../../../node/kernel/membership/dead-members.ts';
 import type { Peers } from '../../../node/kernel/membership/peers.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 

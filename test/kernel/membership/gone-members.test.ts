@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
-import { GoneMembers } from '../../../node/kernel/membership/gone-members.ts';
+import { GoneMembers } from '../../../node/kernel/membership/removed-nodes.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';

@@ -1,8 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { Overlay } from '../../../node/kernel/membership/overlay.ts';
-import { ringDistance } from '../../../node/kernel/membership/ring.ts';
+import { Overlay, ringDistance } from '../../../node/kernel/membership/overlay.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import { textHash } from '../../../node/lib/text-hash.ts';
+import { textHash } from '../../../node/lib/text.ts';
 
 const idsOf = (count: number): string[] => Array.from({ length: count }, (_, at) => `m${String(at).padStart(4, '0')}`);
 

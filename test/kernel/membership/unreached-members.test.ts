@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import { decode, encode } from '../../../node/kernel/interface/codec.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
-import { UnreachedMembers, unreachedKeptMs, unreachedMax } from '../../../node/kernel/membership/unreached-members.ts';
+import { UnreachedMembers, unreachedKeptMs, unreachedMax } from '../../../node/kernel/membership/dialing.ts';
 import { nodeContext } from '../node-context.ts';
 
 let context: Context;

@@ -8,7 +8,7 @@ import {
   type VoterCandidate,
   type VoterRules,
   whyNoVoter,
-} from '../../../node/kernel/membership/voters.ts';
+} from '../../../node/kernel/membership/voter-changes.ts';
 
 interface VoterPicture extends LeaderPicture {
   members: ReadonlyMap<string, VoterCandidate>;

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import type { AgentRecord } from '../../../node/agents/registry/agent-record.ts';
+import type { AgentRecord } from '../../../node/agents/registry/agent-table.ts';
 import { AgentOrder } from '../../../node/agents/requests/agent-order.ts';
 import { pageOf } from '../../../node/kernel/rpc/page.ts';
 import { Random } from '../../../sim/engine/random.ts';

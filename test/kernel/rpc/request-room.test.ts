@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { RequestRoom } from '../../../node/kernel/rpc/request-room.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import { SiteTable } from '../../../node/features/sites/state/site-table.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { encodeOperation } from '../../../node/kernel/interface/operation-codec.ts';

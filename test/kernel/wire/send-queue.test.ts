@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Precedence, SendQueue } from '../../../node/kernel/wire/send-queue.ts';
+import { type Precedence, SendQueue } from '../../../node/kernel/wire/flow-control.ts';
 
 function backlogOf(...names: string[]) {
   const queue = new SendQueue<{ name: string; byteLength: number }>(1_000);

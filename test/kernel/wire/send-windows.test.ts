@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
-import { SendWindows } from '../../../node/kernel/wire/send-windows.ts';
+import { SendWindows } from '../../../node/kernel/wire/flow-control.ts';
 import { nodeContext } from '../node-context.ts';
 
 const { stepWindowBytes, holderRetryMs } = defaultSettings;

@@ -79,7 +79,7 @@ export const membership: readonly Mutant[] = [
     name: 'voter-removed-without-a-majority',
     area,
     what: 'A dead voter is removed even if the responding voters are no majority of the rest.',
-    file: 'node/kernel/membership/voters.ts',
+    file: 'node/kernel/membership/voter-changes.ts',
     edits: [
       {
         from: 'return answering >= majorityOf(remaining.length);',

@@ -8,7 +8,7 @@ export const messaging: readonly Mutant[] = [
     name: 'unsettled-messages-reported-as-settled',
     area,
     what: 'A sender reports all messages before its newest one as settled, so one that was overtaken counts as done and is lost.',
-    file: 'node/agents/tasks/message-marks.ts',
+    file: 'node/agents/tasks/delivery.ts',
     edits: [
       { from: 'Math.min(step, lowest.get(message.to) ?? step)', to: 'Math.max(step, lowest.get(message.to) ?? step)' },
     ],

@@ -8,7 +8,7 @@ export const reconciliation: readonly Mutant[] = [
     name: 'deletion-does-not-seal',
     area,
     what: 'A deletion is answered before enough holders are sealed, so a host that missed it keeps acknowledging tasks.',
-    file: 'node/agents/controllers/agent-deletion.ts',
+    file: 'node/agents/controllers/deletion-guard.ts',
     edits: [
       {
         from: 'if (holders.length > 0 && sealed.length < recoveryQuorumOf(holders.length)) return;',
@@ -21,7 +21,7 @@ export const reconciliation: readonly Mutant[] = [
     name: 'no-delay-after-an-accepted-loss',
     area,
     what: 'After an accepted loss, the agent is placed at once, while its old host, which hears nothing, still answers.',
-    file: 'node/agents/controllers/loss-delay.ts',
+    file: 'node/agents/controllers/work-queue.ts',
     edits: [
       { from: 'return !isWaiting(agent) || this.#leftMs(agent) === 0;', to: 'return agent.active !== undefined;' },
     ],
@@ -31,7 +31,7 @@ export const reconciliation: readonly Mutant[] = [
     name: 'rollback-without-state-conversion',
     area,
     what: 'An older version starts from the state of a newer one without a conversion.',
-    file: 'node/agents/model/version-change.ts',
+    file: 'node/agents/model/rollout.ts',
     edits: [{ from: 'if (from === to) return undefined;', to: 'if (from >= to) return undefined;' }],
     foundAfter: 99,
   },

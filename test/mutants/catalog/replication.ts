@@ -77,7 +77,7 @@ export const replication: readonly Mutant[] = [
     name: 'diverged-results-stay-on-disk',
     area,
     what: "A full copy does not rewrite a result whose sequence is on disk, so a restarted holder has a deposed host's task ids.",
-    file: 'node/agents/replication/stored-results.ts',
+    file: 'node/agents/replication/stored-state.ts',
     edits: [{ from: 'before === undefined || !isSame(before, result)', to: 'before === undefined' }],
     foundAfter: 18,
   },
@@ -98,7 +98,7 @@ export const replication: readonly Mutant[] = [
     name: 'lagging-holder-deletes-newer-replica',
     area,
     what: 'A new holder whose log lags deletes the replica of an epoch that it does not know yet.',
-    file: 'node/agents/hosting/former-holdings.ts',
+    file: 'node/agents/hosting/holder-reports.ts',
     edits: [{ from: ' || kept.epoch > active.epoch) return false;', to: ') return false;' }],
   },
   {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type TaskLimits, taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { type TaskLimits, taskLimits } from '../../../node/agents/model/task.ts';
 import { eventLevels } from '../../../node/kernel/model/event-codes.ts';
 import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/kernel/model/settings.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { taskLimits } from '../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../node/agents/model/task.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { writeResult } from '../../../node/kernel/log/records.ts';
 import { AcknowledgedByMajority, DurableRead, MajorityOnly } from '../../../sim/invariants/acknowledgements.ts';

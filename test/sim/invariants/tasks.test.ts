@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { dropsReportedMax } from '../../../node/agents/tasks/message-drops.ts';
+import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
 import type { Effect } from '../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../node/kernel/interface/event.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';

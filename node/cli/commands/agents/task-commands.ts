@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
 import type { agentTasksJson } from '../../../http/json/views.ts';
-import { parseExactly } from '../../../lib/exact-json.ts';
+import { parseExactly } from '../../../lib/json.ts';
 import { partOf, pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { whole } from '../../options/whole-number.ts';

@@ -1,6 +1,6 @@
 import { nodeCodeSource } from '../../../agents/model/node-code.ts';
-import { kindOf } from '../../../agents/model/task-id.ts';
-import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { kindOf } from '../../../agents/model/task.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import type { Operation } from '../../../kernel/interface/operation.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';

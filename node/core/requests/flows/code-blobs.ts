@@ -1,5 +1,5 @@
 import { blobOfSource, hashIn, largeCodeOf } from '../../../agents/model/blob-references.ts';
-import { codeIn } from '../../../agents/placement/type-room.ts';
+import { codeIn } from '../../../agents/placement/deployment.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
 

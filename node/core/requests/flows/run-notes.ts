@@ -2,7 +2,7 @@ import type { Serial } from '../../../../consensus/sessions.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
 import type { Check } from '../../../kernel/interface/operation-check.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
-import { isObject } from '../../../lib/plain-json.ts';
+import { isObject } from '../../../lib/json.ts';
 import { type RunNote, runNoteEvents } from '../../model/flows/run-note.ts';
 
 const noteLengthMax = 4_096;

@@ -1,5 +1,5 @@
 import { isFork, isOpen } from '../../../agents/model/branch.ts';
-import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';

@@ -1,6 +1,6 @@
 import type { Kept } from '../../../agents/replication/holder.ts';
 import { Checkpoint } from '../../../kernel/wire/messages.ts';
-import { joined, noBytes } from '../../../lib/bytes.ts';
+import { joined, noBytes } from '../../../lib/text.ts';
 import { backupLimits } from './cut.ts';
 
 const lengthBytes = 4;

@@ -1,6 +1,6 @@
 import { isFork } from '../../../agents/model/branch.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
-import { sealingOf } from '../../../agents/registry/sealing.ts';
+import { sealingOf } from '../../../agents/registry/recovery.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { countOf, firstKindOf } from '../restore/cluster-restore-apply.ts';

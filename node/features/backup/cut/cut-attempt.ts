@@ -1,6 +1,6 @@
 import { blobOfSource } from '../../../agents/model/blob-references.ts';
 import { isStranded } from '../../../agents/placement/placement.ts';
-import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { hasDroppedCode } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';

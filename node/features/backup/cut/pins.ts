@@ -4,7 +4,7 @@ import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { RecentSet } from '../../../lib/recent-set.ts';
+import { RecentSet } from '../../../lib/recent.ts';
 import { CheckpointBytes } from './checkpoint-bytes.ts';
 import type { AgentStep } from './contents.ts';
 import { backupLimits } from './cut.ts';

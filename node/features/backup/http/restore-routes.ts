@@ -4,8 +4,7 @@ import { idPattern, numberPattern } from '../../../http/json/schemas.ts';
 import { base, perform, type Route, read } from '../../../http/routes/route.ts';
 import type { OperationOf } from '../../../kernel/interface/operation.ts';
 import { errors } from '../../../kernel/model/errors.ts';
-import { noBytes } from '../../../lib/bytes.ts';
-import { fromJson } from '../../../lib/text.ts';
+import { fromJson, noBytes } from '../../../lib/text.ts';
 import type { RestoreStatus } from '../operations.ts';
 
 const id = (description: string) => Type.String({ pattern: idPattern, description });

@@ -1,5 +1,5 @@
 import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
-import { foreignVersion } from '../../../agents/model/version-change.ts';
+import { foreignVersion } from '../../../agents/model/rollout.ts';
 import { versionOf } from '../../../agents/registry/type-version.ts';
 import type { Source } from '../../../agents/replication/replication.ts';
 import { StateBytes } from '../../../agents/replication/state-bytes.ts';
@@ -7,7 +7,7 @@ import { originOf } from '../../../features/sites/model/move.ts';
 import { replicatedBytesMax, type Settings } from '../../../kernel/model/settings.ts';
 import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
 import { Checkpoint } from '../../../kernel/wire/messages.ts';
-import { joined } from '../../../lib/bytes.ts';
+import { joined } from '../../../lib/text.ts';
 
 /**
  * Reads the checkpoint that an agent waits for. A string says what is wrong with it. The version in the state is a number of

@@ -5,7 +5,7 @@ import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
-import { noBytes } from '../../../lib/bytes.ts';
+import { noBytes } from '../../../lib/text.ts';
 import type { ClusterRestore, RestoreTarget } from './restore.ts';
 
 const refuse = (reason: string, advice?: string): Applied => ({

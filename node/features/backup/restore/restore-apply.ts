@@ -2,7 +2,7 @@ import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
 import { remoteSpecOf } from '../../../agents/model/remote-spec.ts';
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
-import { hasRecoveryQuorum } from '../../../agents/registry/sealing.ts';
+import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { spareTypes } from '../../../agents/registry/type-version.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';

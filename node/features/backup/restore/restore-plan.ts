@@ -1,11 +1,9 @@
 import type { StepName } from '../../../agents/model/branch.ts';
 import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
-import { capabilitiesAt, codeOf, versionOf } from '../../../agents/registry/type-version.ts';
-import { isLater } from '../../../agents/registry/version-order.ts';
+import { capabilitiesAt, codeOf, isLater, versionOf } from '../../../agents/registry/type-version.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Checkpoint } from '../../../kernel/wire/message.ts';
-import { joined } from '../../../lib/bytes.ts';
-import { toJson } from '../../../lib/text.ts';
+import { joined, toJson } from '../../../lib/text.ts';
 import type { RestoreOperation } from '../operations.ts';
 import { type RestoredAgent, type RestoredRecord, type RestoreSource, restoreLimits } from './restore.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';

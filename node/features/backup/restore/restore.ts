@@ -1,5 +1,5 @@
+import type { GroupRecord } from '../../../agents/model/agent-spec.ts';
 import type { StepName } from '../../../agents/model/branch.ts';
-import type { GroupRecord } from '../../../agents/model/group.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
 import type { AuditEntry } from '../../../core/model/access/audit.ts';
 import type { ModuleRecord } from '../../../kernel/declared.ts';

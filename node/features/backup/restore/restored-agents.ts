@@ -1,7 +1,6 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import type { StepName } from '../../../agents/model/branch.ts';
-import { runnableCodeOf, versionOf } from '../../../agents/registry/type-version.ts';
-import { followedBy } from '../../../agents/registry/version-order.ts';
+import { followedBy, runnableCodeOf, versionOf } from '../../../agents/registry/type-version.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { type RestoredAgent, type RestoredCode, restoreLimits } from './restore.ts';
 

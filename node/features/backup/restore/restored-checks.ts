@@ -1,6 +1,6 @@
-import { followsMax } from '../../../agents/model/version-change.ts';
+import { followsMax } from '../../../agents/model/rollout.ts';
 import { checkDeploy, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
-import { type Fields, isListOf, isObject } from '../../../lib/plain-json.ts';
+import { type Fields, isListOf, isObject } from '../../../lib/json.ts';
 import { restoreLimits } from './restore.ts';
 
 /** The fields of a valid deployment, so that its check can judge one part of a declaration at a time. */

@@ -1,9 +1,15 @@
+import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/agent-type.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
-import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/type-capability.ts';
-import type { TypeCode } from '../../../agents/model/version-change.ts';
+import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
-import { codeOf, hasRoom, type TypeWithCode, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
-import { followsAfterArrival } from '../../../agents/registry/version-order.ts';
+import {
+  codeOf,
+  followsAfterArrival,
+  hasRoom,
+  type TypeWithCode,
+  versionOf,
+  versionWith,
+} from '../../../agents/registry/type-version.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';

@@ -1,8 +1,8 @@
 import type { Serial } from '../../../../consensus/sessions.ts';
 import type { DeletionGuard } from '../../../agents/controllers/deletion-guard.ts';
 import type { Manager } from '../../../agents/controllers/manager.ts';
-import type { Clearance } from '../../../agents/model/deletion.ts';
-import { needsRoom } from '../../../agents/placement/type-room.ts';
+import type { Clearance } from '../../../agents/model/branch.ts';
+import { needsRoom } from '../../../agents/placement/deployment.ts';
 import type { Holder } from '../../../agents/replication/holder.ts';
 import type { CodeProposals } from '../../../agents/requests/code-proposals.ts';
 import { isNeededByMove } from '../../../features/sites/state/site-names.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { largeCodeOf } from '../../../agents/model/blob-references.ts';
 import { nodeCodeOf } from '../../../agents/model/node-code.ts';
-import type { TypeCode } from '../../../agents/model/version-change.ts';
+import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { isInbox } from '../../../core/hub/inbox-name.ts';
 import type {
   CreateRunner,

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { hashIn, largeCodeOf } from '../../../agents/model/blob-references.ts';
-import type { TypeCode } from '../../../agents/model/version-change.ts';
+import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { ModuleFiles } from '../../../host/runner/module-files.ts';
 import type { CodeFile } from '../../../host/runner/ports.ts';
 import { fromBytes } from '../../../lib/text.ts';

@@ -1,11 +1,10 @@
 import { resultTooLarge } from '../../../agents/hosting/state-size.ts';
 import { isMarked, resultBlobField, resultIn, unkept, whyUnkept } from '../../../agents/model/blob-references.ts';
-import { kindOf } from '../../../agents/model/task-id.ts';
+import { kindOf } from '../../../agents/model/task.ts';
 import { ConclaveError } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
-import { joined } from '../../../lib/bytes.ts';
-import { parseExactly } from '../../../lib/exact-json.ts';
-import { fromBytes, toBytes } from '../../../lib/text.ts';
+import { parseExactly } from '../../../lib/json.ts';
+import { fromBytes, joined, toBytes } from '../../../lib/text.ts';
 import type { Blobs } from '../protocol.ts';
 
 export const hasCode = (error: unknown, code: string): error is ConclaveError =>

@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { offers } from '../../../../strategies/capability.ts';
 import { type Api, base, perform } from '../../../http/routes/route.ts';
 import type { AgentView, OperationOf } from '../../../kernel/interface/operation.ts';
-import { parseExactly } from '../../../lib/exact-json.ts';
+import { parseExactly } from '../../../lib/json.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { type RegistrantView, sizeCapabilities } from '../../registrants/registrant.ts';
 import { checkpointTasks, type EarlierConfig, type EarlierState, earlierTypePrefix } from '../agent.ts';

@@ -1,5 +1,5 @@
 import { type Api, base, perform } from '../../../http/routes/route.ts';
-import { parseExactly } from '../../../lib/exact-json.ts';
+import { parseExactly } from '../../../lib/json.ts';
 import { addressOf, sendMessage } from '../../hub/http/messages.ts';
 import { messageStatistics } from '../../hub/http/statistics.ts';
 import type { RegistrantView } from '../../registrants/registrant.ts';

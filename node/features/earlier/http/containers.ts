@@ -1,7 +1,7 @@
 import { isIPv6 } from 'node:net';
 import { type Api, base, perform } from '../../../http/routes/route.ts';
 import { ownerOf } from '../../../kernel/model/requester.ts';
-import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../../lib/json.ts';
 import type { FoundProgram } from '../../registrants/discovery.ts';
 import { type RegistrantView, type Registration, registrantLimits } from '../../registrants/registrant.ts';
 import {

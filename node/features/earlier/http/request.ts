@@ -1,7 +1,7 @@
 import type { AccessRules, Caller } from '../../../http/routes/access.ts';
 import type { Api } from '../../../http/routes/route.ts';
 import { ConclaveError, type ErrorCode } from '../../../kernel/model/errors.ts';
-import { type Fields, isNestedTooDeeply, isObject, nestedTooDeeply } from '../../../lib/plain-json.ts';
+import { type Fields, isNestedTooDeeply, isObject, nestedTooDeeply } from '../../../lib/json.ts';
 
 /** A request to a route of the earlier system. */
 export interface Call {

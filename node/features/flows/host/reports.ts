@@ -1,5 +1,5 @@
 import { withAdvice } from '../../../host/confinement/refusal-advice.ts';
-import { isObject, isWhole } from '../../../lib/plain-json.ts';
+import { isObject, isWhole } from '../../../lib/json.ts';
 import { cutText } from '../../../lib/text.ts';
 import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/executor-protocol.ts';
 import { flowLimits } from '../../flows/model/limits.ts';

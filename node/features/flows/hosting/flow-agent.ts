@@ -7,7 +7,7 @@ import {
   kindOf,
   type MessageName,
   type TaskKind,
-} from '../../../agents/model/task-id.ts';
+} from '../../../agents/model/task.ts';
 import type { TimerSetting } from '../../../agents/tasks/agent-outputs.ts';
 import { isId } from '../../../kernel/interface/operation-check.ts';
 import { ConclaveError, errors, toErrorBody } from '../../../kernel/model/errors.ts';

@@ -1,4 +1,4 @@
-import { flushTaskPrefix as prefix } from '../../../agents/model/task-id.ts';
+import { flushTaskPrefix as prefix } from '../../../agents/model/task.ts';
 import type { Outcome } from '../../../kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
 import type { FlowPorts } from './ports.ts';

@@ -1,10 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { type AgentSpec, agentSpecOf } from '../../../agents/model/agent-spec.ts';
-import { type DeletionConsent, deletionLimits } from '../../../agents/model/deletion.ts';
-import type { GroupView } from '../../../agents/model/group.ts';
+import { type AgentSpec, agentSpecOf, type GroupView } from '../../../agents/model/agent-spec.ts';
+import { interpreterCapability } from '../../../agents/model/agent-type.ts';
+import { type DeletionConsent, deletionLimits } from '../../../agents/model/branch.ts';
 import type { TypeView } from '../../../agents/model/rollout.ts';
-import { interpreterCapability } from '../../../agents/model/type-capability.ts';
 import { constraintsIn, nameIn } from '../../../http/json/constraints-json.ts';
 import { type GroupBody, holdersDefault } from '../../../http/json/schemas.ts';
 import { strategyDefault, strategyText } from '../../../http/json/strategy-text.ts';

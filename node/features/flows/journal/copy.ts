@@ -1,4 +1,4 @@
-import { joined, noBytes } from '../../../lib/bytes.ts';
+import { joined, noBytes } from '../../../lib/text.ts';
 import { Journal, type JournalInit } from './journal.ts';
 import { onReply, type Reply, takeMessages } from './links.ts';
 

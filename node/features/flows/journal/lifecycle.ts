@@ -1,4 +1,4 @@
-import { textHash } from '../../../lib/text-hash.ts';
+import { textHash } from '../../../lib/text.ts';
 import type { Failure, OperationSpec } from '../model/executor-protocol.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';

@@ -1,5 +1,5 @@
 import type { Sending } from '../../../agents/tasks/agent-outputs.ts';
-import { isObject } from '../../../lib/plain-json.ts';
+import { isObject } from '../../../lib/json.ts';
 import { bytesOf } from '../model/value.ts';
 import { addUsage, deny, grant, idVia, pause as pauseReservation, release, writeOff } from './budget.ts';
 import { cancelRun } from './cancellation.ts';

@@ -1,6 +1,5 @@
 import type { StateChange } from '../../../agents/model/state-change.ts';
-import { joined, noBytes } from '../../../lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../lib/text.ts';
+import { fromBytes, joined, noBytes, toBytes } from '../../../lib/text.ts';
 import type { JournalRecord } from './records.ts';
 
 /** Whole lines of the state. */

@@ -1,4 +1,4 @@
-import { timeText } from '../../../lib/time-text.ts';
+import { timeText } from '../../../lib/text.ts';
 import { type FlowSpec, type Manifest, type Schedule, settingsOf } from '../model/manifest.ts';
 import { lastTime, nextTime, whatIsWrongWithSchedule } from '../model/schedule.ts';
 import type { Journal } from './journal.ts';

@@ -1,6 +1,6 @@
 import type { NodeCodeType } from '../../../kernel/interface/flow-operations.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
-import { textHash } from '../../../lib/text-hash.ts';
+import { textHash } from '../../../lib/text.ts';
 import { type FlowSpec, type Manifest, manifestIn } from './manifest.ts';
 
 export type FlowAgentEntry = NodeCodeType['agents'][number];

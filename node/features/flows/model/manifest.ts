@@ -1,6 +1,6 @@
 import { nodeCodeSource, settingsIn } from '../../../agents/model/node-code.ts';
 import { isId } from '../../../kernel/interface/operation-check.ts';
-import { isObject, isWhole } from '../../../lib/plain-json.ts';
+import { isObject, isWhole } from '../../../lib/json.ts';
 import { type BlobRef, blobRefPattern } from '../../blobs/protocol.ts';
 import { flowLimits } from './limits.ts';
 import { isInline } from './value.ts';

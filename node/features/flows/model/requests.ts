@@ -1,4 +1,4 @@
-import type { FlowWork, unfinishedQuery } from '../../../agents/model/deletion.ts';
+import type { FlowWork, unfinishedQuery } from '../../../agents/model/branch.ts';
 import type { ErrorBody } from '../../../kernel/model/errors.ts';
 import type { BlobRef } from '../../blobs/protocol.ts';
 import type { Value } from './value.ts';

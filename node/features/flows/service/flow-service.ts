@@ -1,4 +1,4 @@
-import { commandTaskId } from '../../../agents/model/task-id.ts';
+import { commandTaskId } from '../../../agents/model/task.ts';
 import type { RunNote } from '../../../core/model/flows/run-note.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import { isId } from '../../../kernel/interface/operation-check.ts';

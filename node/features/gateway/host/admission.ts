@@ -1,4 +1,4 @@
-import { type Fields, isObject, objectsIn } from '../../../lib/plain-json.ts';
+import { type Fields, isObject, objectsIn } from '../../../lib/json.ts';
 import { lostOutputOf } from '../../flows/model/demand.ts';
 import type { CallDemand, ModelCall, Verdict } from '../../flows/model/model-call.ts';
 import type { Provider } from '../schemas.ts';

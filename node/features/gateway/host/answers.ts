@@ -1,4 +1,4 @@
-import { type Fields, isObject, objectsIn } from '../../../lib/plain-json.ts';
+import { type Fields, isObject, objectsIn } from '../../../lib/json.ts';
 import { countIn, type ModelRequest } from './model-request.ts';
 import { tokensIn } from './token-estimate.ts';
 

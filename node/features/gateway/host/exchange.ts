@@ -1,7 +1,7 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { interrupted } from '../../../kernel/interface/span.ts';
-import { type Fields, isWhole } from '../../../lib/plain-json.ts';
+import { type Fields, isWhole } from '../../../lib/json.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
 import type { Blobs } from '../../blobs/protocol.ts';
 import type { ModelCall } from '../../flows/model/model-call.ts';

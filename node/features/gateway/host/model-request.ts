@@ -1,4 +1,4 @@
-import { type Fields, isNestedTooDeeply, isObject, nestedTooDeeply, objectsIn } from '../../../lib/plain-json.ts';
+import { type Fields, isNestedTooDeeply, isObject, nestedTooDeeply, objectsIn } from '../../../lib/json.ts';
 import { Refusal } from './replies.ts';
 import { estimateInput, type InputEstimate } from './token-estimate.ts';
 

@@ -1,4 +1,4 @@
-import type { Fields } from '../../../lib/plain-json.ts';
+import type { Fields } from '../../../lib/json.ts';
 import { usualOutputMax } from '../../flows/model/demand.ts';
 import type { Provider } from '../schemas.ts';
 import type { ModelRequest } from './model-request.ts';

@@ -1,4 +1,4 @@
-import type { Fields } from '../../../lib/plain-json.ts';
+import type { Fields } from '../../../lib/json.ts';
 import type { Provider } from '../schemas.ts';
 import { errorIn } from './answers.ts';
 import { jsonIn } from './model-request.ts';

@@ -3,7 +3,7 @@ import { createHash, createHmac, randomBytes, randomUUID, timingSafeEqual } from
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../../lib/json.ts';
 import type { OutgoingHttp } from '../../../outgoing/outgoing-http.ts';
 import type { Blobs } from '../../blobs/protocol.ts';
 import type { StepHeader } from '../../flows/model/executor-protocol.ts';

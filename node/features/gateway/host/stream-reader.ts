@@ -1,4 +1,4 @@
-import { type Fields, isObject, objectsIn } from '../../../lib/plain-json.ts';
+import { type Fields, isObject, objectsIn } from '../../../lib/json.ts';
 import { errorIn, failureIn, isTruncated, type Tokens, tokensOf } from './answers.ts';
 import { fieldsIn, type ModelRequest } from './model-request.ts';
 

@@ -1,4 +1,4 @@
-import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../../lib/json.ts';
 
 /** The input of a request in tokens, before a provider has counted it. */
 export interface InputEstimate {

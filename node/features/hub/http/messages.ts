@@ -7,8 +7,7 @@ import {
   randomUUID,
 } from 'node:crypto';
 import { CompactEncrypt, decodeProtectedHeader } from 'jose';
-import { commandTaskId } from '../../../agents/model/task-id.ts';
-import { taskLimits } from '../../../agents/model/task-limits.ts';
+import { commandTaskId, taskLimits } from '../../../agents/model/task.ts';
 import { containerOf, inboxOf, isInbox, operatorsInbox } from '../../../core/hub/inbox-name.ts';
 import {
   type Fingerprint,
@@ -24,7 +23,7 @@ import { type Caller, checkRole } from '../../../http/routes/access.ts';
 import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { ownerOf } from '../../../kernel/model/requester.ts';
-import { whyNotJson } from '../../../lib/plain-json.ts';
+import { whyNotJson } from '../../../lib/json.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
 import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';

@@ -9,7 +9,7 @@ import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import type { NodeView } from '../../../kernel/interface/operation.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { text } from '../../../kernel/schema.ts';
-import { noBytes } from '../../../lib/bytes.ts';
+import { noBytes } from '../../../lib/text.ts';
 import type { RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
 import { type CallAnswer, callLimits, callMethods, headersIn, hub, proxiedHeader, tooLarge } from '../module.ts';

@@ -1,5 +1,5 @@
 import type { Span, SpanContext, Tracer } from '@opentelemetry/api';
-import { kindOf } from '../../../agents/model/task-id.ts';
+import { kindOf } from '../../../agents/model/task.ts';
 import type { Effect, EffectOf } from '../../../kernel/interface/effect.ts';
 import type { Event, EventOf } from '../../../kernel/interface/event.ts';
 import { interrupted, type SpanNumber, type SpanParent } from '../../../kernel/interface/span.ts';

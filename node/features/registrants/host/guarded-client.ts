@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
 import { isIP, type LookupFunction } from 'node:net';
 import type { WebSocket } from 'ws';
-import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../../lib/json.ts';
 import { type AddressGuard, CallFailed } from './address-guard.ts';
 
 export interface CallOptions {

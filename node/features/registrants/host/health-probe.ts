@@ -1,4 +1,4 @@
-import type { Fields } from '../../../lib/plain-json.ts';
+import type { Fields } from '../../../lib/json.ts';
 import type { ReachFailure, Registrant } from '../registrant.ts';
 import { CallFailed } from './address-guard.ts';
 import { type GuardedClient, objectIn } from './guarded-client.ts';

@@ -1,4 +1,4 @@
-import { remoteStartMsMax } from '../../../agents/model/type-capability.ts';
+import { remoteStartMsMax } from '../../../agents/model/agent-type.ts';
 import { LineRunner } from '../../../host/json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../../../host/runner/line-limits.ts';
 import type { OnReport, Runner } from '../../../host/runner/ports.ts';

@@ -2,7 +2,7 @@ import type { Operation, Outcome } from '../../../kernel/interface/operation.ts'
 import { isTtl } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
-import type { Fields } from '../../../lib/plain-json.ts';
+import type { Fields } from '../../../lib/json.ts';
 import { notAllowed } from '../log/allowance-check.ts';
 import { agentOfHome } from '../log/move-orders.ts';
 import { type CrossingType, crossing, fieldsOf, tryAgain } from '../site-route.ts';

@@ -1,7 +1,7 @@
 import { frameBytesMax } from '../../../kernel/interface/codec.ts';
 import { type ErrorBody, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
-import { type Fields, isObject } from '../../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../../lib/json.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../../lib/text.ts';
 import { sitesErrors } from '../codes.ts';
 import type { Account, Receipt, SiteCall } from '../model/account.ts';

@@ -1,5 +1,5 @@
-import { hasCode } from '../../../agents/model/type-capability.ts';
-import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/type-room.ts';
+import { hasCode } from '../../../agents/model/agent-type.ts';
+import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/deployment.ts';
 import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import { refuse } from '../../../kernel/state/applied.ts';

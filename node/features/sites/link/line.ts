@@ -1,5 +1,5 @@
 import type { Context } from '../../../kernel/interface/context.ts';
-import { isWhole } from '../../../lib/plain-json.ts';
+import { isWhole } from '../../../lib/json.ts';
 import { siteLimits } from '../model/limits.ts';
 import { encodeFrame, type HomeFrame, type SiteFrame } from './frames.ts';
 

@@ -1,7 +1,7 @@
 import type { Operation } from '../../../kernel/interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
-import type { Fields } from '../../../lib/plain-json.ts';
+import type { Fields } from '../../../lib/json.ts';
 import { restoreChecks } from '../../backup/operations.ts';
 import { restoredCodeOf } from '../../backup/restore/restored-agents.ts';
 import { hasLanded } from '../log/move-apply.ts';

@@ -1,5 +1,5 @@
-import { isSameCode } from '../../../agents/model/type-capability.ts';
-import type { TypeCode } from '../../../agents/model/version-change.ts';
+import { isSameCode } from '../../../agents/model/agent-type.ts';
+import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { capabilitiesAt, versionOf, versionWith } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
@@ -7,7 +7,7 @@ import type { Decisions } from '../../../kernel/log/decisions.ts';
 import type { ErrorBody, ErrorCode } from '../../../kernel/model/errors.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
-import { isObject } from '../../../lib/plain-json.ts';
+import { isObject } from '../../../lib/json.ts';
 import { skippedIndexMax } from '../../backup/restore/restore.ts';
 import { restoredAgentOf, restoredCodeOf } from '../../backup/restore/restored-agents.ts';
 import { hasLanded, sealedCopyOf, siteOfMove } from '../log/move-apply.ts';

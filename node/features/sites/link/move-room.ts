@@ -1,5 +1,5 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
-import { runtimeOf } from '../../../agents/model/type-capability.ts';
+import { runtimeOf } from '../../../agents/model/agent-type.ts';
 import { agentToPlace, whyNoDeployment } from '../../../agents/placement/deployment.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Mover } from '../model/move.ts';

@@ -1,7 +1,7 @@
 import type { Constraints } from '../../../../strategies/need.ts';
 import type { AgentSpec, CodeSpec } from '../../../agents/model/agent-spec.ts';
+import { isSameCode, runtimeOf, type TypeRuntime } from '../../../agents/model/agent-type.ts';
 import { nodeCodeOf } from '../../../agents/model/node-code.ts';
-import { isSameCode, runtimeOf, type TypeRuntime } from '../../../agents/model/type-capability.ts';
 import { agentPriorityDefault } from '../../../kernel/model/settings.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { type Allowance, runtimeKind } from '../model/allowance.ts';

@@ -1,4 +1,4 @@
-import { hasCode } from '../../../agents/model/type-capability.ts';
+import { hasCode } from '../../../agents/model/agent-type.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Command } from '../../../kernel/state/command.ts';

@@ -1,5 +1,5 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
-import { isSameCode, isSameRuntime, isThread } from '../../../agents/model/type-capability.ts';
+import { isSameCode, isSameRuntime, isThread } from '../../../agents/model/agent-type.ts';
 import { versionWith } from '../../../agents/registry/type-version.ts';
 import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';

@@ -1,6 +1,6 @@
 import { agentSpecOf, type CodeSpec } from '../../../agents/model/agent-spec.ts';
+import { hasCode, runtimeOf } from '../../../agents/model/agent-type.ts';
 import { rolloutDefaults } from '../../../agents/model/rollout.ts';
-import { hasCode, runtimeOf } from '../../../agents/model/type-capability.ts';
 import type { Applied } from '../../../kernel/state/applied.ts';
 import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { Order, OrderOf } from '../model/intent.ts';

@@ -1,4 +1,4 @@
-import type { TypeRuntime } from '../../../agents/model/type-capability.ts';
+import type { TypeRuntime } from '../../../agents/model/agent-type.ts';
 
 export const runtimes = ['worker', 'process', 'container', 'remote'] as const;
 export type Runtime = (typeof runtimes)[number];

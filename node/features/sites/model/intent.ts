@@ -1,7 +1,6 @@
-import type { CodeSpec } from '../../../agents/model/agent-spec.ts';
+import type { CodeSpec, GroupCondition, GroupSpec } from '../../../agents/model/agent-spec.ts';
 import type { NamedRequest } from '../../../agents/model/asked-before.ts';
-import type { DeletionConsent } from '../../../agents/model/deletion.ts';
-import type { GroupCondition, GroupSpec } from '../../../agents/model/group.ts';
+import type { DeletionConsent } from '../../../agents/model/branch.ts';
 import type { MoveOrder } from './move.ts';
 
 /** `isFallback`: home added the code by itself, so a site that offers the type runs its own code instead. */

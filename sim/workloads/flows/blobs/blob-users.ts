@@ -1,4 +1,4 @@
-import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../../node/agents/model/task.ts';
 import { shardName, shardsMax } from '../../../../node/core/model/flows/blob-shards.ts';
 import { partBytes } from '../../../../node/features/blobs/parts.ts';
 import { type BlobPlace, refOf, type WantedBlob } from '../../../../node/features/blobs/protocol.ts';

@@ -1,5 +1,5 @@
 import type { RunDetail, RunEvent } from '../../../../node/features/flows/model/views.ts';
-import { timeText } from '../../../../node/lib/time-text.ts';
+import { timeText } from '../../../../node/lib/text.ts';
 import { Violation } from '../../../engine/checker.ts';
 import type { AcknowledgedByMajority } from '../../../invariants/acknowledgements.ts';
 import { type FactOf, type FlowChecker, marksIn } from '../facts.ts';

@@ -1,4 +1,4 @@
-import type { GroupView } from '../../../../node/agents/model/group.ts';
+import type { GroupView } from '../../../../node/agents/model/agent-spec.ts';
 import { nodeCodeOf } from '../../../../node/agents/model/node-code.ts';
 import type { RolloutEnd, TypeView } from '../../../../node/agents/model/rollout.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { withFields } from '../../../../node/features/gateway/host/model-request.ts';
-import type { Fields } from '../../../../node/lib/plain-json.ts';
+import type { Fields } from '../../../../node/lib/json.ts';
 import { before, chunk, completion, events, json, question, type Send, streamed } from './scripted-provider.ts';
 
 const capIn = (body: Fields = {}): number => Number(body['max_completion_tokens'] ?? body['max_tokens'] ?? 0);

@@ -5,7 +5,7 @@ import { json as readJson } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 import type { NodeGatewayInit } from '../../../../node/features/gateway/host/node-gateway.ts';
 import type { Provider } from '../../../../node/features/gateway/schemas.ts';
-import type { Fields } from '../../../../node/lib/plain-json.ts';
+import type { Fields } from '../../../../node/lib/json.ts';
 import { openStage } from './stage.ts';
 
 export type Send = (response: ServerResponse, body: Fields) => unknown;

@@ -3,8 +3,7 @@ import type { Cut } from '../../../../node/features/backup/cut/cut.ts';
 import { cutRecords } from '../../../../node/features/backup/host/cut-records.ts';
 import { OpenedBackup } from '../../../../node/features/backup/host/restore/opened-backup.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { joined } from '../../../../node/lib/bytes.ts';
-import { fromBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, joined } from '../../../../node/lib/text.ts';
 import { Cluster } from '../../cluster.ts';
 
 const clusterKey = 'c'.repeat(43);

@@ -6,8 +6,7 @@ import type { AgentView, Operation, Outcome, Results } from '../../../../node/ke
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
-import { joined } from '../../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, joined, toBytes } from '../../../../node/lib/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
 import { counter } from '../../../../sim/world/counter.ts';

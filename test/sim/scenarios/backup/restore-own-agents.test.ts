@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../../node/agents/model/task.ts';
 import { inboxType, operatorsInbox } from '../../../../node/core/hub/inbox-name.ts';
 import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
 import type { Outcome, TaskOperation } from '../../../../node/kernel/interface/operation.ts';

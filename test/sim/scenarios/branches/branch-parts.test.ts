@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { kindOf } from '../../../../node/agents/model/task-id.ts';
+import { kindOf } from '../../../../node/agents/model/task.ts';
 import type { AgentView, Outcome, Results, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { readTally, type TallyTask } from '../../../../sim/workloads/branches/tally.ts';
 import { Cluster } from '../../cluster.ts';

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { BranchRoom } from '../../../../node/agents/branches/branch-room.ts';
+import { BranchRoom } from '../../../../node/agents/branches/branch-runs.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 /** Cuts off a node that holds the states of two autonomous agents with one port; returns what it runs and refuses. */

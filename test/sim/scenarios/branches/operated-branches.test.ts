@@ -5,8 +5,7 @@ import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailb
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
-import { joined } from '../../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, joined, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';

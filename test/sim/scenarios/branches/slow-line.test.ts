@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
+import { backlogBytesMin } from '../../../../node/kernel/wire/flow-control.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { unreachedKeptMs } from '../../../../node/kernel/membership/unreached-members.ts';
+import { unreachedKeptMs } from '../../../../node/kernel/membership/dialing.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';

@@ -1,6 +1,6 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../../node/agents/model/task.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';

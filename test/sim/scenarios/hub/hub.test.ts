@@ -1,6 +1,6 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
-import { commandTaskId } from '../../../../node/agents/model/task-id.ts';
+import { commandTaskId } from '../../../../node/agents/model/task.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
 import { declarationsOf } from '../../../../node/features/backup/restore/restore-plan.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { GroupView } from '../../../../node/agents/model/group.ts';
+import type { GroupView } from '../../../../node/agents/model/agent-spec.ts';
 import type { Plan } from '../../../../node/agents/model/plan.ts';
 import type { Operation, StatusView } from '../../../../node/kernel/interface/operation.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';

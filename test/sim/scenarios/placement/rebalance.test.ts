@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RebalanceView, RebalanceWish } from '../../../../node/agents/model/rebalance.ts';
+import type { RebalanceView, RebalanceWish } from '../../../../node/agents/model/migration.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
 import type { WorkloadSettings } from '../../../../sim/workloads/counters/counters.ts';
 import { Cluster } from '../../cluster.ts';

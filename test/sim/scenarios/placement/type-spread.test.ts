@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RebalanceView } from '../../../../node/agents/model/rebalance.ts';
+import type { RebalanceView } from '../../../../node/agents/model/migration.ts';
 import type { ExplanationView, Operation } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

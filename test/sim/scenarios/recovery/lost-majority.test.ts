@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { readSurvivor, redeployedOf } from '../../../../node/features/backup/host/recover/survivor.ts';
-import { noBytes } from '../../../../node/lib/bytes.ts';
-import { toBytes } from '../../../../node/lib/text.ts';
+import { noBytes, toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { inspect, recover } from '../../../../sim/workloads/recovery/command.ts';
 import { interruptCatchUp } from '../../../../sim/workloads/recovery/faults.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
+import { backlogBytesMin } from '../../../../node/kernel/wire/flow-control.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { World } from '../../../../sim/world/world.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../../node/agents/model/task.ts';
 import type { AgentOutputs } from '../../../../node/agents/tasks/agent-outputs.ts';
 import type { Operation, Results } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { backlogBytesMin } from '../../../../node/kernel/wire/send-queue.ts';
+import { backlogBytesMin } from '../../../../node/kernel/wire/flow-control.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { deploymentOf } from '../../../../sim/world/clients.ts';
 import { World } from '../../../../sim/world/world.ts';

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import type { TimerSetting } from '../../../../node/agents/tasks/agent-outputs.ts';
 import type { Results } from '../../../../node/kernel/interface/operation.ts';
-import { noBytes } from '../../../../node/lib/bytes.ts';
-import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
+import { fromBytes, noBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

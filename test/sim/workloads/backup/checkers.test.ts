@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { emptyMailbox, encodeMailbox } from '../../../../node/agents/model/mailbox.ts';
 import { writeResult } from '../../../../node/kernel/log/records.ts';
 import type { TaskResult } from '../../../../node/kernel/wire/message.ts';
-import { joined } from '../../../../node/lib/bytes.ts';
+import { joined } from '../../../../node/lib/text.ts';
 import { Paused, Restored, SoundBackup } from '../../../../sim/workloads/backup/checkers.ts';
 import { bytes, report } from '../../invariants/planted.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../../node/agents/model/task.ts';
 import type { TaskOperation } from '../../../../node/kernel/interface/operation.ts';
 import { keys } from '../../../../node/kernel/log/records.ts';
 import { HolderRecord } from '../../../../node/kernel/wire/messages.ts';

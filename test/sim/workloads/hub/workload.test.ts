@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../../node/agents/model/task.ts';
 import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
 import { hubLimits } from '../../../../node/core/hub/message.ts';
 import { emptyInbox, handleInboxTask } from '../../../../node/features/hub/inbox.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isRollback } from '../../../../node/agents/model/version-change.ts';
+import { isRollback } from '../../../../node/agents/model/rollout.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { counter } from '../../../../sim/world/counter.ts';
 import { needs } from '../../../features/sites/pair.ts';

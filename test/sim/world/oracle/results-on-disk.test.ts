@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { taskLimits } from '../../../../node/agents/model/task-limits.ts';
+import { taskLimits } from '../../../../node/agents/model/task.ts';
 import { writeResult } from '../../../../node/kernel/log/records.ts';
-import { noBytes } from '../../../../node/lib/bytes.ts';
+import { noBytes } from '../../../../node/lib/text.ts';
 import { ForgottenResults } from '../../../../sim/world/oracle/results-on-disk.ts';
 
 const { resultsMax } = taskLimits;

@@ -1,15 +1,14 @@
 import { entryKinds } from '../../../../../consensus/entry.ts';
-import { kindOf } from '../../../../agents/model/task-id.ts';
-import { taskLimits } from '../../../../agents/model/task-limits.ts';
+import { kindOf, taskLimits } from '../../../../agents/model/task.ts';
 import { type Restored, type RestoredHolder, restore, stateOnDisk } from '../../../../agents/replication/restored.ts';
-import { StoredResults } from '../../../../agents/replication/stored-results.ts';
+import { StoredResults } from '../../../../agents/replication/stored-state.ts';
 import { publicKeysFile } from '../../../../host/network/key-files.ts';
 import { defaultSettings } from '../../../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState } from '../../../../kernel/state/cluster-state.ts';
 import { decodeCommand } from '../../../../kernel/state/command.ts';
 import { encodeState } from '../../../../kernel/state/state-snapshot.ts';
 import { Checkpoint } from '../../../../kernel/wire/messages.ts';
-import { noBytes } from '../../../../lib/bytes.ts';
+import { noBytes } from '../../../../lib/text.ts';
 import { modules } from '../../../../modules.ts';
 import { backupHead } from '../../cut/backup-head.ts';
 import { contentsOf } from '../../cut/chosen-steps.ts';

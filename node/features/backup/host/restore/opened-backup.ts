@@ -5,9 +5,8 @@ import { logVersion, replicatedBytesMax } from '../../../../kernel/model/setting
 import { ClusterState } from '../../../../kernel/state/cluster-state.ts';
 import { loadState } from '../../../../kernel/state/state-snapshot.ts';
 import { Checkpoint } from '../../../../kernel/wire/messages.ts';
-import { joined } from '../../../../lib/bytes.ts';
-import type { Fields } from '../../../../lib/plain-json.ts';
-import { toJson } from '../../../../lib/text.ts';
+import type { Fields } from '../../../../lib/json.ts';
+import { joined, toJson } from '../../../../lib/text.ts';
 import { migrateSnapshot } from '../../../../migrations/snapshots.ts';
 import { modules } from '../../../../modules.ts';
 import { journalOfCopy } from '../../../flows/journal/copy.ts';

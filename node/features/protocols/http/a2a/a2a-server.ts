@@ -3,8 +3,7 @@ import type { ServerResponse } from 'node:http';
 import { A2A_ERROR_CODE, toJsonRpcError, VersionNotSupportedError } from '@a2a-js/sdk/errors';
 import { JsonRpcTransportHandler, ServerCallContext } from '@a2a-js/sdk/server';
 import { eventText, SseWriter } from '../../../../http/streams/sse.ts';
-import { parseExactly } from '../../../../lib/exact-json.ts';
-import { isObject } from '../../../../lib/plain-json.ts';
+import { isObject, parseExactly } from '../../../../lib/json.ts';
 import type { A2aExchange } from '../exchange.ts';
 import { a2aErrorOf, TaskHandler } from './task-handler.ts';
 

@@ -1,8 +1,7 @@
 import { createHash } from 'node:crypto';
 import { type Message, type Part, Role } from '@a2a-js/sdk';
 import { type A2AError, ContentTypeNotSupportedError, RequestMalformedError } from '@a2a-js/sdk/errors';
-import { parseExactly } from '../../../../lib/exact-json.ts';
-import { isObject } from '../../../../lib/plain-json.ts';
+import { isObject, parseExactly } from '../../../../lib/json.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
 
 const contextLengthMax = 256;

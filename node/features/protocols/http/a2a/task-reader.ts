@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Artifact, StreamResponse, Task, TaskStatus } from '@a2a-js/sdk';
 import { A2AError } from '@a2a-js/sdk/errors';
-import { parseExactly } from '../../../../lib/exact-json.ts';
+import { parseExactly } from '../../../../lib/json.ts';
 import { flowLimits } from '../../../flows/model/limits.ts';
 import { readApprovalId } from '../../../flows/model/requests.ts';
 import type { RunAddress, RunSummary } from '../../../flows/model/views.ts';

@@ -1,4 +1,5 @@
 // The entry of dist/mcp.mjs.
+
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import {
@@ -10,7 +11,7 @@ import {
 } from '@modelcontextprotocol/server';
 import project from '../../../../../package.json' with { type: 'json' };
 import { isTraceContext } from '../../../../kernel/model/trace-context.ts';
-import { parseExactly } from '../../../../lib/exact-json.ts';
+import { parseExactly } from '../../../../lib/json.ts';
 import type { McpExchange } from '../exchange.ts';
 import { isOffered, lacksRight, type RouteTool, requestOf, toolsOf } from './tools.ts';
 

@@ -1,6 +1,6 @@
 import type { Tool } from '@modelcontextprotocol/server';
 import { type Caller, hasScope, isAllowed } from '../../../../http/routes/access.ts';
-import { plainNumber } from '../../../../lib/exact-json.ts';
+import { plainNumber } from '../../../../lib/json.ts';
 import type { ToolRoute } from '../exchange.ts';
 import { type ToolChoice, toolTable } from './tool-table.ts';
 

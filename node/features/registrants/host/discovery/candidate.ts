@@ -1,4 +1,4 @@
-import { type Fields, isObject } from '../../../../lib/plain-json.ts';
+import { type Fields, isObject } from '../../../../lib/json.ts';
 import type { FoundProgram } from '../../discovery.ts';
 
 /** What is known of a program before it is asked. With an obstacle it is only listed. */

@@ -4,7 +4,7 @@ import { EngineError } from '../../../../../docker/engine-api.ts';
 import { readLines } from '../../../../../sdk/flow/line-splitter.ts';
 import type { DockerEngine } from '../../../../host/containers/docker-engine.ts';
 import { delayAfter } from '../../../../lib/backoff.ts';
-import type { Fields } from '../../../../lib/plain-json.ts';
+import type { Fields } from '../../../../lib/json.ts';
 import { type Candidate, candidateOf, fieldsOf, isOffered, labelsOf } from './candidate.ts';
 
 export interface NetworkWatchInit {

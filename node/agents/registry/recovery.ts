@@ -1,8 +1,17 @@
+import { majorityOf } from '../../../consensus/quorum.ts';
 import { errors } from '../../kernel/model/errors.ts';
+import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
 import { type Applied, accepted } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
-import { type AgentLoss, type AgentRecoverCommand, isOvertaken, lostText } from '../model/agent-loss.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import {
+  type AgentLoss,
+  type AgentRecoverCommand,
+  isOvertaken,
+  lostText,
+  restoredAtIndexOf,
+} from '../model/agent-loss.ts';
 
 /**
  * Applies an operator's decision to let an agent go on without a majority of its holders. Deterministic, like `apply`.
@@ -43,4 +52,23 @@ export function applyAcceptLoss(
 export function whyOvertaken(agent: AgentRecord, loss?: number): string | undefined {
   if (!isOvertaken(agent) || agent.loss?.index === loss) return undefined;
   return 'an operator has decided about the agent in the meantime';
+}
+
+type Sealed = Pick<AgentRecord, 'active' | 'loss' | 'wentOnAt'>;
+
+/**
+ * How many holders of the last active epoch the next epoch has to seal. After a recovery of the cluster, these holders
+ * may be the rest of a larger set: two of four that acknowledged together need not have the same state, so both are
+ * sealed.
+ */
+export const sealingOf = (agent: Sealed): Quorum =>
+  (agent.active?.epoch ?? 0) < (restoredAtIndexOf(agent) ?? 0) ? majorityOf : recoveryQuorumOf;
+
+/**
+ * Whether enough holders are available to recover the agent without an operator. An agent that never answered needs
+ * none.
+ */
+export function hasRecoveryQuorum(agent: Sealed, isThere: (node: NodeId) => boolean): boolean {
+  const holders = agent.active?.holders ?? [];
+  return holders.length === 0 || holders.filter(isThere).length >= sealingOf(agent)(holders.length);
 }
