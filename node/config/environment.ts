@@ -1,11 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { cpus, hostname } from 'node:os';
 import { isAbsolute } from 'node:path';
-import { imagePattern, interpreterPattern } from '../agents/model/agent-type.ts';
-import { type DiscoverySettings, placesOf } from '../features/registrants/discovery.ts';
-import { readDiscovery } from '../features/registrants/host/discovery-settings.ts';
-import { readRegistrantNetworks } from '../features/registrants/host/settings.ts';
-import { readSiteLinks, type SiteLinkSettings } from '../features/sites/host/settings.ts';
+import {
+  imageCapability,
+  imagePattern,
+  interpreterCapability,
+  interpreterPattern,
+} from '../agents/model/agent-type.ts';
 import { type TimeoutProfile, timeoutProfileNames } from '../kernel/model/settings.ts';
 import type { Profile } from '../kernel/wire/message.ts';
 import { nameText, nodeNameOfHost, nodeNamePattern, nodeNameRule, whatIsWrongWithName } from '../lib/name-text.ts';
@@ -39,6 +40,7 @@ function machineName(): string {
 export interface Environment extends AdminSettings {
   /** For the variables of features, which their host parts read. */
   read: VariableReader;
+  variables: Variables;
   dataDirectory: string;
   name: string;
   listen: string[];
@@ -79,20 +81,12 @@ export interface Environment extends AdminSettings {
   confinement: ConfinementSettings;
   /** Settings for agents in containers: the engine's socket, and the allowed images. */
   containers: { socketPath: string; images: string[]; owner: string | undefined } | undefined;
-  discovery: DiscoverySettings | undefined;
-  /** The file with the credentials and the passphrase for scheduled backups. */
-  backupSecretsFile: string | undefined;
-  siteLinks: SiteLinkSettings;
   /** The variables for connections to outside services, unchecked: the proxies, and the region of S3. */
   outgoingVariables: Variables;
-  /** The networks in which this node may call registered containers. */
-  registrantNetworks: string[];
   onDamage: OnDamage;
   /** Time from a request to stop until the process has ended at the latest. */
   stopTimeoutS: number;
   logLevel: LogLevel;
-  /** The variables for traces, unchecked; undefined without the address of a collector. */
-  tracingVariables: Variables | undefined;
 }
 
 interface AddressKind {
@@ -181,7 +175,7 @@ function readOrigins(parts: string[]): string[] {
   throw new EnvironmentError('CONCLAVE_CORS_ORIGINS', problem, 'https://desk.example.com');
 }
 
-type Variables = Readonly<Record<string, string | undefined>>;
+export type Variables = Readonly<Record<string, string | undefined>>;
 
 /**
  * Returns the intended value of a variable: without the carriage return that a file saved on Windows has at the end of
@@ -211,12 +205,6 @@ function checkNodeName(name: string): string {
   throw new EnvironmentError('CONCLAVE_NAME', problem, 'node-1');
 }
 
-function tracingVariablesIn(variables: Variables): Variables | undefined {
-  const { OTEL_EXPORTER_OTLP_ENDPOINT: base, OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: whole } = variables;
-  if (!base?.trim() && !whole?.trim()) return undefined;
-  return Object.fromEntries(Object.entries(variables).filter(([name]) => /^(OTEL|CONCLAVE_OTLP)_/.test(name)));
-}
-
 type Read = (name: string, other: string) => string;
 
 /** A node that joins by invitation writes its key files itself. Throws `EnvironmentError`. */
@@ -234,18 +222,26 @@ function readKeyFiles(variables: Variables, text: Read, needed: Read) {
 /** Reads the capabilities that the operator named, and the settings that add further ones. */
 function readCapabilities(
   variables: Variables,
-  text: (name: string, otherwise: string) => string,
   list: (name: string) => string[],
-): Pick<Environment, 'capabilities' | 'interpreters' | 'containers' | 'discovery'> {
+): Pick<Environment, 'capabilities' | 'interpreters' | 'containers'> {
   const interpreters = readInterpreters(list('CONCLAVE_INTERPRETERS'));
   const images = list('CONCLAVE_CONTAINER_IMAGES');
   const containers = readContainers(variables['CONCLAVE_CONTAINERS'], images, variables['CONCLAVE_CONTAINER_OWNER']);
-  const discovery = readDiscovery(text, list);
-  const named = new Set(
-    list('CONCLAVE_CAPABILITIES').map((one) => readName('CONCLAVE_CAPABILITIES', one, 'gpu,cuda=12.4')),
-  );
-  const added = interpreters.size + images.length + (discovery ? placesOf(discovery).length : 0);
-  return { capabilities: [...named].slice(0, capabilitiesMax - added), interpreters, containers, discovery };
+  const named = list('CONCLAVE_CAPABILITIES').map((one) => readName('CONCLAVE_CAPABILITIES', one, 'gpu,cuda=12.4'));
+  return { capabilities: [...new Set(named)], interpreters, containers };
+}
+
+/** All capabilities of a node. Those that the operator named yield to those for what the node can run. */
+export function capabilitiesOf(
+  { capabilities, interpreters, containers }: Environment,
+  ofFeatures: readonly string[],
+): string[] {
+  const added = [
+    ...interpreters.keys().map(interpreterCapability),
+    ...(containers?.images ?? []).map(imageCapability),
+    ...ofFeatures,
+  ];
+  return [...capabilities.slice(0, capabilitiesMax - added.length), ...added];
 }
 
 /** Functions that read one variable each. They throw `EnvironmentError` for an invalid value. */
@@ -293,6 +289,7 @@ export function readEnvironment(given: Variables): Environment {
   const name = checkNodeName(text('CONCLAVE_NAME', nodeNameOfHost(hostname())));
   return {
     read,
+    variables,
     dataDirectory: needed('CONCLAVE_DATA', '/data'),
     name,
     listen: addresses('CONCLAVE_LISTEN', '/ip4/0.0.0.0/tcp/7000', listened),
@@ -310,20 +307,16 @@ export function readEnvironment(given: Variables): Environment {
     site: readName('CONCLAVE_SITE', text('CONCLAVE_SITE', 'default'), 'eu-west'),
     machine: readName('CONCLAVE_MACHINE', text('CONCLAVE_MACHINE', machineName()), 'rack-7'),
     machineCores: text('CONCLAVE_MACHINE', '') === '' ? cpus().length || undefined : undefined,
-    ...readCapabilities(variables, text, list),
+    ...readCapabilities(variables, list),
     confinement: readConfinement(variables, list('CONCLAVE_GRANTS'), isOn('CONCLAVE_UNSAFE_UNCONFINED')),
     offer: readOffer(list),
     agentsMax: whole('CONCLAVE_AGENTS_MAX', 1_000, 1, 100_000),
     typesDirectory: variables['CONCLAVE_TYPES'],
     agentVariablesFile: variables['CONCLAVE_AGENT_ENV_FILE'] || undefined,
     strategiesDirectory: variables['CONCLAVE_STRATEGIES'] || undefined,
-    registrantNetworks: readRegistrantNetworks(text('CONCLAVE_REGISTRANT_NETWORKS', '')),
-    backupSecretsFile: text('CONCLAVE_BACKUP_SECRETS_FILE', '') || undefined,
     stopTimeoutS: whole('CONCLAVE_STOP_TIMEOUT', stopTimeoutSDefault, stopTimeoutSDefault, 86_400),
-    siteLinks: readSiteLinks(variables, list),
     outgoingVariables: Object.fromEntries(Object.entries(variables).filter(([name]) => outgoingName.test(name))),
     onDamage: oneOf('CONCLAVE_ON_DAMAGE', onDamages, 'rejoin'),
     logLevel: oneOf('CONCLAVE_LOG_LEVEL', logLevels, 'info'),
-    tracingVariables: tracingVariablesIn(variables),
   };
 }

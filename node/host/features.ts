@@ -1,21 +1,84 @@
+import { backupHost } from '../features/backup/host.ts';
+import { blobsHost } from '../features/blobs/host.ts';
 import { earlierHost } from '../features/earlier/host.ts';
+import { flowsHost } from '../features/flows/host.ts';
+import { gatewayHost } from '../features/gateway/host.ts';
 import { hubHost } from '../features/hub/host.ts';
+import { observabilityHost } from '../features/observability/host.ts';
+import { protocolsHost } from '../features/protocols/host.ts';
+import { registrantsHost } from '../features/registrants/host.ts';
 import { sitesHost } from '../features/sites/host.ts';
 import { webhookHost } from '../features/webhook/host.ts';
-import type { HostKernel, HostPart } from './host-part.ts';
+import type { AskForClient, CreateRunner, HostKernel, HostPart, HostSetup, RunnerHooks } from './host-part.ts';
+import type { Runners } from './runner-by-kind.ts';
 
-/** The host's part of each feature, in the order in which they are called. */
-const list = [sitesHost, earlierHost, webhookHost, hubHost] as const;
+/** The host's part of each feature, in the order in which they start and are called. */
+const list = [
+  observabilityHost,
+  blobsHost,
+  gatewayHost,
+  flowsHost,
+  protocolsHost,
+  registrantsHost,
+  earlierHost,
+  sitesHost,
+  backupHost,
+  webhookHost,
+  hubHost,
+] as const;
 
-type Services = ReturnType<(typeof list)[number]> extends infer Part ? AllOf<Part> : never;
+type Services = AllOf<Awaited<ReturnType<(typeof list)[number]['start']>>>;
 /** The intersection of the `services` of a union of parts. */
 type AllOf<Part> = (Part extends { services: infer S } ? (services: S) => void : never) extends (all: infer All) => void
   ? All
   : never;
 
-export function createHostParts(kernel: HostKernel) {
-  const parts: readonly HostPart[] = list.map((create) => create(kernel));
-  const effects: NonNullable<HostPart['effects']> = Object.assign({}, ...parts.map((part) => part.effects));
-  const services: Services = Object.assign({}, ...parts.map((part) => part.services));
-  return { parts, effects, services };
+/** Checks the settings of all features, and returns the function that starts them. Throws `EnvironmentError`. */
+export async function configureFeatures(setup: HostSetup) {
+  const configs: unknown[] = [];
+  for (const feature of list) configs.push(await feature.configure?.(setup));
+  return async (kernel: Omit<HostKernel, 'partOf' | 'mask'>): Promise<HostParts> => {
+    const parts = new HostParts();
+    const whole: HostKernel = {
+      ...kernel,
+      partOf: (feature) => parts.all[list.indexOf(feature as never)] as never,
+      mask: parts.mask,
+    };
+    for (const [at, feature] of list.entries()) parts.all.push(await feature.start(whole, configs[at] as never));
+    return parts;
+  };
+}
+
+/** The started parts of one node, combined. */
+export class HostParts {
+  readonly all: HostPart[] = [];
+
+  readonly mask = (text: string): string => this.all.reduce((masked, part) => part.mask?.(masked) ?? masked, text);
+
+  merged<K extends 'settings' | 'profile' | 'effects' | 'loop'>(key: K): NonNullable<HostPart[K]> {
+    return Object.assign({}, ...this.all.map((part) => part[key]));
+  }
+
+  get services(): Services {
+    return Object.assign({}, ...this.all.map((part) => part.services));
+  }
+
+  get capabilities(): string[] {
+    return this.all.flatMap((part) => part.profile?.capabilities ?? []);
+  }
+
+  runners(hooks: RunnerHooks): Partial<Runners> {
+    return Object.assign({}, ...this.all.map((part) => part.runners?.(hooks)));
+  }
+
+  aroundRunner(innermost: CreateRunner): CreateRunner {
+    return this.all.reduceRight<CreateRunner>(
+      (create, { aroundRunner }) => (aroundRunner ? (onReport) => aroundRunner(create, onReport) : create),
+      innermost,
+    );
+  }
+
+  aroundAsk(innermost: AskForClient): AskForClient {
+    return this.all.reduceRight((next, part) => part.aroundAsk?.(next) ?? next, innermost);
+  }
 }

@@ -2,51 +2,100 @@ import type { Server } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
 import type { Environment } from '../config/environment.ts';
-import type { Dialects } from '../features/registrants/host/dialect.ts';
-import type { GuardedClient } from '../features/registrants/host/guarded-client.ts';
 import type { EffectOf, ModuleEffectType, Report } from '../kernel/interface/effect.ts';
 import type { Metric } from '../kernel/interface/metric.ts';
 import type { EventCode } from '../kernel/model/event-codes.ts';
 import type { Settings } from '../kernel/model/settings.ts';
-import type { LiveHost } from './live-host.ts';
+import type { Profile } from '../kernel/wire/message.ts';
+import type { LiveHost, LiveHostInit } from './live-host.ts';
+import type { Resources } from './resources.ts';
+import type { OnReport, Runner } from './runner/ports.ts';
+import type { Runners } from './runner-by-kind.ts';
 
-/** What the effects of a feature get of a live node. */
-export interface HostKernel {
+/** Reports an event of this node, which the other nodes receive as well. */
+export type ReportEvent = (kind: EventCode, what: string, details: Record<string, unknown>) => void;
+export type CreateRunner = (onReport: OnReport) => Runner;
+export type AskForClient = LiveHost['askForClient'];
+
+/** What a feature gets before the node has touched its data directory. */
+export interface HostSetup {
   environment: Environment;
-  /** There is none yet while the parts are created, which is when they read and check their variables. */
+  /** The variables of the process, as they were given. */
+  processVariables: NodeJS.ProcessEnv;
+  /** The variables of CONCLAVE_AGENT_ENV_FILE. */
+  agentVariables: Readonly<Record<string, string>>;
+  /** The place of a file beside the program. */
+  bundleUrl(path: string): URL;
+}
+
+/** What a feature gets of a live node. */
+export interface HostKernel extends HostSetup {
+  resources: Resources;
+  /** Undefined until all parts have started. */
   host(): LiveHost;
+  /** The part of a feature that comes earlier in the list. */
+  partOf<Part extends HostPart>(feature: HostFeature<never, Part>): Part;
   log: Logger;
-  /** Reports an event of this node, which the other nodes receive as well. */
-  reportEvent(kind: EventCode, what: string, details: Record<string, unknown>): void;
+  /** Hides the values of secrets in a text. */
+  mask(text: string): string;
+  reportEvent: ReportEvent;
   /** An event as the API shows it. */
   eventJson(report: Report): unknown;
   /** This node's HTTP API, which may have to be loaded first. */
   routes(): FastifyInstance | Promise<FastifyInstance>;
-  /** The place of a file beside the program. */
-  bundleUrl(path: string): URL;
   /** Loads a bundle beside the program, so that a node without the feature spends neither time nor memory on it. */
   importModule<T>(url: string): Promise<T>;
 }
 
+export interface RunnerHooks {
+  onReport: OnReport;
+  /** Logs a line that an agent has printed, and keeps it for the inspection. */
+  log(agent: string | undefined, text: string): void;
+}
+
 /** The part of a feature that has sockets, files or clocks. The simulator has its own counterpart of each. */
 export interface HostPart {
-  /** Reads the feature's files, before the node touches its data directory. */
-  open?(): Promise<void>;
   /** The settings that the feature's module finds in its context. */
-  settings?(): Partial<Settings>;
+  settings?: Partial<Settings>;
+  /** What the node tells other nodes about the feature. `capabilities` are added to the node's own. */
+  profile?: Partial<Profile>;
   /** Carries out the effects of the feature's module. Each type has one owner. */
   effects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
+  /** The options of the event loop that a feature provides. Each has one owner. */
+  loop?: Pick<LiveHostInit, 'probeRegistrant' | 'spans'>;
   /** What the feature's routes find in their `Api`. */
   services?: object;
-  /** How the runner of `remote` agents calls the registrants of the feature's protocols. */
-  dialects?(client: GuardedClient): Dialects;
+  /** The runners for the feature's kinds of agents. */
+  runners?(hooks: RunnerHooks): Partial<Runners>;
+  /** Middleware around all runners. That of the first feature in the list gets an order first. */
+  aroundRunner?(create: CreateRunner, onReport: OnReport): Runner;
+  /** Middleware around the operations of the API, in the same order. */
+  aroundAsk?(next: AskForClient): AskForClient;
+  mask?(text: string): string;
   /** Called before the API listens. */
   attach?(server: Server): void;
   /** Opens the feature's own ports, before the node starts. */
   listen?(): Promise<void>;
+  /** The event loop runs. */
+  onStarted?(): void;
+  /** The cluster has admitted this start of the node. */
+  onAdmitted?(): void;
   everySecond?(): void;
   /** Called with each event of this node, those of the log included. */
   onReport?(report: Report): void;
   metrics?(): Metric[];
-  stop?(): Promise<void>;
+  /** `apiClosed`: settles when the API has answered its last request. */
+  stop?(apiClosed: Promise<unknown>): Promise<void>;
 }
+
+export interface HostFeature<Config, Part extends HostPart> {
+  /** Reads and checks the feature's variables and files. Throws `EnvironmentError`, and changes nothing. */
+  configure?(setup: HostSetup): unknown;
+  start(kernel: HostKernel, config: Config): Part | Promise<Part>;
+}
+
+/** Infers the types of a feature's configuration and of its part. */
+export const defineHost = <Config, Part extends HostPart>(feature: {
+  configure?(setup: HostSetup): Config | Promise<Config>;
+  start(kernel: HostKernel, config: Config): Part | Promise<Part>;
+}): HostFeature<Config, Part> => feature;

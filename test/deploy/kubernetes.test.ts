@@ -86,7 +86,7 @@ describe('the files for Kubernetes', () => {
 
   it('a pod has the volume with the file that a setting names', () => {
     const { volumes, containers } = statefulSetIn(allOptions.file).spec.template.spec;
-    expect(readEnvironment(variablesOf(allOptions.file, 'conclave-0')).backupSecretsFile).toBe('/files/backup.env');
+    expect(variablesOf(allOptions.file, 'conclave-0')['CONCLAVE_BACKUP_SECRETS_FILE']).toBe('/files/backup.env');
     expect(containers[0].volumeMounts).toContainEqual({ name: 'files', mountPath: '/files', readOnly: true });
     expect(volumes).toContainEqual({ name: 'files', secret: { secretName: 'conclave-files', defaultMode: 288 } });
   });

@@ -1,7 +1,14 @@
+import { EnvironmentError } from '../../config/environment-error.ts';
+import { defineHost, type HostPart } from '../../host/host-part.ts';
+import { ClusterState } from '../../kernel/state/cluster-state.ts';
+import { modules } from '../../modules.ts';
+import { blobsHost } from '../blobs/host.ts';
+import { observabilityHost } from '../observability/host.ts';
 import { AgentAccess } from './host/agent-access.ts';
 import type { NodeGateway, NodeGatewayInit } from './host/node-gateway.ts';
 import type { Caller } from './host/server.ts';
 import type { SealedSecret, SecretName } from './schemas.ts';
+import { gatewayBypassIn } from './settings.ts';
 import { gatewayOf, isVariable } from './state.ts';
 
 export interface GatewayOnDemandInit extends Omit<NodeGatewayInit, 'runsHere'> {
@@ -64,3 +71,38 @@ export class GatewayOnDemand {
     return this.#loading;
   }
 }
+
+/** The runs on this node, whose budgets the gateway keeps. */
+interface Runs extends Pick<NodeGatewayInit, 'beginModelCall'> {
+  readonly isInUse: boolean;
+}
+
+export const gatewayHost = defineHost({
+  configure({ agentVariables }) {
+    const bypass = gatewayBypassIn(agentVariables);
+    if (bypass !== undefined) throw new EnvironmentError('CONCLAVE_AGENT_ENV_FILE', bypass.problem, bypass);
+  },
+  start({ environment, agentVariables, resources, host, partOf, importModule, log }) {
+    let runs: Runs | undefined;
+    const gateway = new GatewayOnDemand({
+      load: () => importModule('./gateway.mjs'),
+      self: resources.transport.self,
+      identity: resources.identity.raw,
+      state: () => host().node?.state ?? new ClusterState(modules),
+      ask: (operation) => host().ask(operation),
+      beginModelCall: async (...request) => runs?.beginModelCall(...request),
+      blobs: partOf(blobsHost).services.blobs,
+      startModelSpan: partOf(observabilityHost).tracing?.startModelSpan,
+      fileVariables: agentVariables,
+      proxyVariables: environment.outgoingVariables,
+      warn: (text) => log.warn(text),
+    });
+    const part = {
+      services: { sealSecret: gateway.sealSecret },
+      mask: gateway.mask,
+      aroundRunner: (create, onReport) => gateway.agents.around(create, onReport),
+      everySecond: () => gateway.follow(runs?.isInUse === true),
+    } satisfies HostPart;
+    return { ...part, gateway, serve: (served: Runs): void => void (runs = served) };
+  },
+});

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { FastifyInstance } from 'fastify';
-import type { HostKernel, HostPart } from '../../host/host-part.ts';
+import { defineHost, type HostPart } from '../../host/host-part.ts';
 import type { CallRequest } from '../../kernel/interface/effect.ts';
 import type { Outcome } from '../../kernel/interface/operation.ts';
 import { refusal } from '../../kernel/model/errors.ts';
@@ -63,18 +63,16 @@ export async function serveCall(
   }
 }
 
-export function hubHost({ host, routes, bundleUrl }: HostKernel) {
-  let inboxSource: string | undefined;
-  return {
-    async open() {
-      inboxSource = await readFile(bundleUrl('./inbox.mjs'), 'utf8');
-    },
-    settings: () => ({ inboxSource }),
-    effects: {
-      serveCall: ({ request, call, ttlMs }) =>
-        void serveCall(routes(), call, ttlMs).then((outcome) =>
-          host().dispatch({ type: 'callServed', request, outcome }),
-        ),
-    },
-  } satisfies HostPart;
-}
+export const hubHost = defineHost({
+  configure: ({ bundleUrl }) => readFile(bundleUrl('./inbox.mjs'), 'utf8'),
+  start: ({ host, routes }, inboxSource) =>
+    ({
+      settings: { inboxSource },
+      effects: {
+        serveCall: ({ request, call, ttlMs }) =>
+          void serveCall(routes(), call, ttlMs).then((outcome) =>
+            host().dispatch({ type: 'callServed', request, outcome }),
+          ),
+      },
+    }) satisfies HostPart,
+});

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { VariableReader } from '../../config/environment.ts';
 import { EnvironmentError } from '../../config/environment-error.ts';
-import type { HostKernel, HostPart } from '../../host/host-part.ts';
+import { defineHost, type HostKernel, type HostPart } from '../../host/host-part.ts';
 import { gauge, type Metric } from '../../kernel/interface/metric.ts';
 import { type EventLevel, eventLevels } from '../../kernel/model/event-codes.ts';
 import { fileText } from '../../lib/file-text.ts';
@@ -81,16 +81,20 @@ export function backlogMetrics(
   ];
 }
 
-export function webhookHost(kernel: HostKernel) {
-  const settings = readWebhook(kernel.environment.read);
-  let sender: WebhookSender | undefined;
-  return {
-    async open() {
-      if (settings !== undefined)
-        sender = createSender(kernel, { url: settings.url, keys: await readWebhookKeys(settings.secretFile) });
-    },
-    settings: () => ({ webhookLevel: settings?.level }),
-    onReport: (report) => sender?.onReport(report),
-    metrics: () => [...backlogMetrics(kernel.host().node?.state.of(webhook), Date.now()), ...(sender?.metrics() ?? [])],
-  } satisfies HostPart;
-}
+export const webhookHost = defineHost({
+  async configure({ environment }) {
+    const settings = readWebhook(environment.read);
+    return settings && { ...settings, keys: await readWebhookKeys(settings.secretFile) };
+  },
+  start(kernel, config) {
+    const sender = config && createSender(kernel, { url: config.url, keys: config.keys });
+    return {
+      settings: { webhookLevel: config?.level },
+      onReport: (report) => sender?.onReport(report),
+      metrics: () => [
+        ...backlogMetrics(kernel.host().node?.state.of(webhook), Date.now()),
+        ...(sender?.metrics() ?? []),
+      ],
+    } satisfies HostPart;
+  },
+});

@@ -1,0 +1,37 @@
+import type { Variables } from '../../config/environment.ts';
+import { defineHost, type HostKernel } from '../../host/host-part.ts';
+import type { startTracing, Tracing } from './host/tracing.ts';
+
+/** The variables for traces, unchecked; undefined without the address of a collector. */
+function tracingVariablesIn(variables: Variables): Variables | undefined {
+  const { OTEL_EXPORTER_OTLP_ENDPOINT: base, OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: whole } = variables;
+  if (!base?.trim() && !whole?.trim()) return undefined;
+  return Object.fromEntries(Object.entries(variables).filter(([name]) => /^(OTEL|CONCLAVE_OTLP)_/.test(name)));
+}
+
+/** Loads the bundle with the SDK of OpenTelemetry, if the node has the address of a collector. */
+async function loadTracing(kernel: HostKernel): Promise<Tracing | undefined> {
+  const { environment, processVariables, resources, mask, log } = kernel;
+  const variables = tracingVariablesIn(environment.variables);
+  if (variables === undefined) return undefined;
+  const bundle = await kernel.importModule<{ startTracing: typeof startTracing }>('./tracing.mjs');
+  return bundle.startTracing({
+    variables,
+    environment: processVariables,
+    node: { id: resources.transport.self, name: environment.name, site: environment.site },
+    mask,
+    log: (level, text) => log[level](text),
+  });
+}
+
+export const observabilityHost = defineHost({
+  async start(kernel) {
+    const tracing = await loadTracing(kernel);
+    return {
+      tracing,
+      loop: { spans: tracing?.spans },
+      services: { startSpan: tracing?.startRequest },
+      stop: (apiClosed: Promise<unknown>) => apiClosed.then(tracing?.stop),
+    };
+  },
+});
