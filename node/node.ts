@@ -21,6 +21,7 @@ import { Restores } from './features/backup/restore/restores.ts';
 import type { ScheduledBackups } from './features/backup/schedule.ts';
 import { RegistrantProbes } from './features/registrants/probes.ts';
 import type { Registrant } from './features/registrants/registrant.ts';
+import type { ModuleMessageType } from './kernel/declared.ts';
 import { type Context, queuedBytes, reportLocally } from './kernel/interface/context.ts';
 import type { Effect } from './kernel/interface/effect.ts';
 import type { Event, EventOf, EventType, ModuleEventType } from './kernel/interface/event.ts';
@@ -113,8 +114,8 @@ const quietTicks = 3;
 /** A handler for each type of event, except those that modules handle. */
 type EventHandlers = { [K in Exclude<EventType, ModuleEventType>]: (event: EventOf<K>) => void };
 
-/** Messages other than `hello`, `removed` and those of Raft. */
-type PartMessageType = Exclude<MessageType, 'hello' | 'removed' | RaftMessageType>;
+/** Messages other than `hello`, `removed`, and those of Raft and of modules. */
+type PartMessageType = Exclude<MessageType, 'hello' | 'removed' | RaftMessageType | ModuleMessageType>;
 
 /** Messages that a host sends to the leader. */
 type ForLeader = 'activate' | 'relinquish' | 'prepared' | 'crashReport' | 'refusing' | 'holdersReport';
@@ -505,7 +506,7 @@ export class Node {
       const before = this.#decisions.state.index;
       const proposed = this.#decisions.raft.lastIndex;
       this.#membership.admitDeferred();
-      this.#manager.reconcile();
+      if (this.#manager.reconcile()) this.#features.lead();
       this.#keys.reconcile();
       this.#decisions.flush();
       this.#operator.tick();
@@ -642,7 +643,13 @@ export class Node {
     if (showsContact.has(message.type)) this.#detector.onHeard(from);
     this.#connections.onMessage(from, message.type);
     if (isRaftMessage(message)) this.#decisions.raft.receive(from, message, this.#context.nowMs);
-    else (this.#onMessageOf[message.type] as (from: NodeId, body: Message['body']) => void)(from, message.body);
+    else this.#dispatch(from, message);
+  }
+
+  #dispatch(from: NodeId, message: Message): void {
+    const handle = this.#onMessageOf[message.type as PartMessageType];
+    if (handle === undefined) this.#features.onMessage(from, message);
+    else handle(from, message.body as never);
   }
 
   #onHello(from: NodeId, cluster: string, hello: MessageOf<'hello'>): void {
@@ -863,6 +870,7 @@ export class Node {
       this.#queries.onDecided(agent);
       this.#requests.onDecided(agent);
     }
+    this.#features.onApplied(applied);
   }
 
   /**
@@ -886,6 +894,7 @@ export class Node {
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#autonomy.reports.onSnapshotInstalled(before);
     this.#operator.onSnapshotInstalled();
+    this.#features.onSnapshotInstalled();
   }
 
   #onLeadershipChanged(): void {
@@ -916,7 +925,7 @@ export class Node {
   /** Sends a message to another node, or handles it at once if it is for this one. */
   #sendTo(node: NodeId, message: Extract<Message, { type: PartMessageType }>): void {
     if (node !== this.#context.self) this.#context.out.sendUrgent(node, message);
-    else (this.#onMessageOf[message.type] as (from: NodeId, body: Message['body']) => void)(node, message.body);
+    else this.#dispatch(node, message);
   }
 
   readonly #submit = (origin: NodeId, ask: MessageOf<'taskAsk'>): void =>

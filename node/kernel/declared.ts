@@ -28,6 +28,7 @@ export type ModuleOperation<D = Declaration> = D extends { type: infer T } ? { t
 export type ModuleResults = { [D in Declaration as D['type']]: TypeIn<D, 'output'> };
 export type ModuleCommand = TypeIn<Modules, 'command'>;
 export type ModuleRecord = TypeIn<Field<'records'>, 'record'>;
+export type ModuleMessageType = Extract<Field<'messages'>, readonly string[]>[number];
 export type ModuleErrorCode = KeysOf<Field<'errors'>>;
 export type ModuleEventCode = KeysOf<Field<'events'>>;
 export type ModuleQuota = KeysOf<Field<'quotas'>>;

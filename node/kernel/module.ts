@@ -3,7 +3,8 @@ import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
 import type { Hosting } from '../agents/hosting/hosting.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
 import type { Restores } from '../features/backup/restore/restores.ts';
-import type { Typed, TypeIn } from './declared.ts';
+import type { Controller, PerTerm } from './controller.ts';
+import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';
 import type { EventOf, ModuleEventType } from './interface/event.ts';
@@ -19,7 +20,7 @@ import type { EntryNodes } from './rpc/entry-nodes.ts';
 import type { Applied } from './state/applied.ts';
 import type { AgentRecord, ClusterState } from './state/cluster-state.ts';
 import type { Command as AnyCommand, Draft } from './state/command.ts';
-import type { NodeId } from './wire/message.ts';
+import type { Message, MessageOf, MessageType, NodeId } from './wire/message.ts';
 
 /**
  * What a module declares. It has no handlers, so the kernel's unions can be derived from its type while the handlers
@@ -28,6 +29,8 @@ import type { NodeId } from './wire/message.ts';
 export interface Declared extends Pick<AnyModule, 'name' | 'state' | 'errors' | 'events' | 'operations' | 'records'> {
   /** The heading of the module's routes in OpenAPI and in docs/api.md. */
   title: string;
+  /** The messages between nodes that `Hooks.messages` handles. Each type has one owner. */
+  messages?: readonly MessageType[];
   /** Limits that the simulator may lower, with their defaults. `state` gets the lowered ones. */
   quotas?: Readonly<Record<string, number>>;
   /**
@@ -143,6 +146,17 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   intercept?: { [T in Intercepted]?: (operation: OperationOf<T>, by: Attributed, done: Done<T>) => boolean };
   /** Handles the events of the module's host. Each type has one owner. */
   events?: { [T in ModuleEventType]?: (event: EventOf<T>) => void };
+  /** Handles the declared messages, from admitted nodes of this cluster. */
+  messages?: { [T in ModuleMessageType]?: (from: NodeId, body: MessageOf<T>) => void };
+  /** This node has applied a command with an event. Not called for the events of a module that `isHighVolume`. */
+  onApplied?(event: Extract<Applied, { ok: true }>): void;
+  /** A snapshot has replaced the state, so `onApplied` has missed events. */
+  onSnapshotInstalled?(): void;
+  /**
+   * The module's control loop. It runs after each pass of the leader's own loops, so after each change of the state and a
+   * few times a second, and is dropped at the end of the term.
+   */
+  lead?: PerTerm<Controller>;
   /** Called about every `Settings.tickMs`, and less often while the node is idle. */
   tick?(): void;
   /** Called after each batch of events, and again while the log grows or advances because of it. */
@@ -173,6 +187,7 @@ export class RunningModules {
   readonly #handlers: Record<string, AnyHandler> = {};
   readonly #targets: Record<string, (input: Operation, attempts: number) => NodeId | undefined> = {};
   readonly #events: Record<string, (event: EventOf<ModuleEventType>) => void> = {};
+  readonly #messages: Record<string, (from: NodeId, body: Message['body']) => void> = {};
 
   /** Apart from the constructor, since modules use the parts of the node that call them. */
   start(kernel: Omit<Kernel, 'state'>): void {
@@ -181,10 +196,11 @@ export class RunningModules {
     this.#hooks = state.modules.list.map(
       (module) => module.start({ ...kernel, state: state.slices[module.name] ?? state } as never) as Hooks,
     );
-    for (const { handle, targets, events } of this.#hooks) {
+    for (const { handle, targets, events, messages } of this.#hooks) {
       Object.assign(this.#handlers, handle);
       Object.assign(this.#targets, targets);
       Object.assign(this.#events, events);
+      Object.assign(this.#messages, messages);
     }
   }
 
@@ -222,6 +238,22 @@ export class RunningModules {
 
   readonly onEvent = (event: EventOf<ModuleEventType>): void => this.#events[event.type]?.(event);
 
+  onMessage(from: NodeId, { type, body }: Message): void {
+    this.#messages[type]?.(from, body);
+  }
+
+  onApplied(event: Extract<Applied, { ok: true }>): void {
+    for (const hooks of this.#hooks) hooks.onApplied?.(event);
+  }
+
+  onSnapshotInstalled(): void {
+    for (const hooks of this.#hooks) hooks.onSnapshotInstalled?.();
+  }
+
+  lead(): void {
+    for (const hooks of this.#hooks) hooks.lead?.current.reconcile();
+  }
+
   tick(): void {
     for (const hooks of this.#hooks) hooks.tick?.();
   }
@@ -237,6 +269,7 @@ export class RunningModules {
   }
 
   onLeadershipChanged(): void {
+    if (!this.#log.mayLead()) for (const hooks of this.#hooks) hooks.lead?.end();
     for (const hooks of this.#hooks) hooks.onLeadershipChanged?.();
   }
 

@@ -104,19 +104,23 @@ export class Manager {
     this.#dirty = true;
   }
 
-  /** Runs one pass of the control loops if it is due and this node leads. Other nodes only observe. */
-  reconcile(): void {
+  /** Runs one pass of the control loops if it is due and this node leads. Other nodes only observe. Returns whether it ran. */
+  reconcile(): boolean {
     const { context, decisions, stability } = this.#init;
-    if (!decisions.isReady()) return this.#follow();
+    if (!decisions.isReady()) {
+      this.#follow();
+      return false;
+    }
     const { term } = this;
     term.scheduler.repeatActivations();
     stability.observe();
     term.health.observe();
-    if (!this.#dirty && decisions.decidedIndex === this.#index && context.nowMs < this.#nextMs) return;
+    if (!this.#dirty && decisions.decidedIndex === this.#index && context.nowMs < this.#nextMs) return false;
     this.#dirty = false;
     this.#index = decisions.decidedIndex;
     this.#nextMs = context.nowMs + passEveryMs;
     term.reconcile();
+    return true;
   }
 
   /** Follows, on a node that does not lead, what it could not find out later if it became the leader. */

@@ -1,4 +1,3 @@
-import { noKeys } from '../../../core/model/access/keys.ts';
 import type { Home } from '../../../features/sites/model/home.ts';
 import type { Site } from '../../../features/sites/model/site.ts';
 import { noKeys } from '../../../kernel/model/keys.ts';
