@@ -5,43 +5,6 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 
-const marksMax = 1_024;
-
-/**
- * Minimum ages of log entries by this node's own clock, whichever node led when they were written: wall clocks differ
- * and can be set. An entry counts as new when this node first reads it, so its age is never overstated.
- */
-export class LogAges {
-  readonly #stepMs: number;
-  /** Log indexes up to which this node had read the log, each with the time, ms. */
-  readonly #marks: { index: number; atMs: number }[] = [];
-
-  /** `spanMs`: the longest age that is measured; the precision is about 1/500 of it. */
-  constructor(spanMs: number) {
-    this.#stepMs = (2 * spanMs) / marksMax;
-  }
-
-  /** Records up to which index this node has read the log. Call it often. */
-  note(index: number, nowMs: number): void {
-    const last = this.#marks.at(-1);
-    if (last !== undefined && (index <= last.index || nowMs - last.atMs < this.#stepMs)) return;
-    this.#marks.push({ index, atMs: nowMs });
-    if (this.#marks.length > marksMax) this.#marks.shift();
-  }
-
-  /** Minimum age of the entry at a log index, ms. */
-  of(index: number, nowMs: number): number {
-    let low = 0;
-    let high = this.#marks.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#marks[middle]?.index ?? 0) < index) low = middle + 1;
-      else high = middle;
-    }
-    return nowMs - (this.#marks[low]?.atMs ?? nowMs);
-  }
-}
-
 /** The leader's observations of nodes and agents that are not in the log. */
 export interface LeaderObservations {
   /** The nodes that this leader does not hear at present, or that another node suspects. */
@@ -162,5 +125,42 @@ export class ClusterStability {
     // block rebalancing.
     const isLeft = decision !== undefined && decision.node === undefined;
     return !isLeft && crashLoop === undefined && !observations.isStuck(agent);
+  }
+}
+
+const marksMax = 1_024;
+
+/**
+ * Minimum ages of log entries by this node's own clock, whichever node led when they were written: wall clocks differ
+ * and can be set. An entry counts as new when this node first reads it, so its age is never overstated.
+ */
+export class LogAges {
+  readonly #stepMs: number;
+  /** Log indexes up to which this node had read the log, each with the time, ms. */
+  readonly #marks: { index: number; atMs: number }[] = [];
+
+  /** `spanMs`: the longest age that is measured; the precision is about 1/500 of it. */
+  constructor(spanMs: number) {
+    this.#stepMs = (2 * spanMs) / marksMax;
+  }
+
+  /** Records up to which index this node has read the log. Call it often. */
+  note(index: number, nowMs: number): void {
+    const last = this.#marks.at(-1);
+    if (last !== undefined && (index <= last.index || nowMs - last.atMs < this.#stepMs)) return;
+    this.#marks.push({ index, atMs: nowMs });
+    if (this.#marks.length > marksMax) this.#marks.shift();
+  }
+
+  /** Minimum age of the entry at a log index, ms. */
+  of(index: number, nowMs: number): number {
+    let low = 0;
+    let high = this.#marks.length;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#marks[middle]?.index ?? 0) < index) low = middle + 1;
+      else high = middle;
+    }
+    return nowMs - (this.#marks[low]?.atMs ?? nowMs);
   }
 }

@@ -11,80 +11,6 @@ import {
 } from '../model/state-change.ts';
 import { cut, StateBytes, type StatePart } from '../replication/state-bytes.ts';
 
-/**
- * Collects the chunks that a runner sends ahead of a state or change that is too large for one message. They are kept
- * outside the agent's state, since other steps may be recorded before the report that they belong to arrives.
- */
-export class StateChunks {
-  readonly #partBytesMax: number;
-  #parts: StatePart[] = [];
-  #bytes = 0;
-
-  constructor(partBytesMax: number) {
-    this.#partBytesMax = partBytesMax;
-  }
-
-  /** Returns the bytes of all chunks so far. */
-  add(bytes: Uint8Array): number {
-    this.#parts.push(...cut(bytes, this.#partBytesMax));
-    this.#bytes += bytes.byteLength;
-    return this.#bytes;
-  }
-
-  /** Removes the chunks and returns them. */
-  take(): readonly StatePart[] {
-    const parts = this.#parts;
-    this.#parts = [];
-    this.#bytes = 0;
-    return parts;
-  }
-}
-
-/** The length of all chunks together, in bytes. */
-export const lengthOfChunks = (chunks: readonly StatePart[] = []): number =>
-  chunks.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
-
-export interface ChangeLogLimits {
-  changesMax: number;
-  bytesMax: number;
-}
-
-/**
- * The latest changes of an agent's state, each with the sequence of its step. The oldest are dropped when a limit is
- * reached.
- */
-export class ChangeLog {
-  readonly #limits: ChangeLogLimits;
-  readonly #changes: { sequence: number; change: StateChange }[] = [];
-  #bytes = 0;
-  /** All changes after this sequence are kept. */
-  #since: number;
-
-  constructor(since: number, limits: ChangeLogLimits) {
-    this.#since = since;
-    this.#limits = limits;
-  }
-
-  add(sequence: number, change: StateChange): void {
-    this.#changes.push({ sequence, change });
-    this.#bytes += change.inserted.byteLength;
-    const { changesMax, bytesMax } = this.#limits;
-    while (this.#changes.length > changesMax || this.#bytes > bytesMax) {
-      const oldest = this.#changes.shift();
-      if (oldest === undefined) break;
-      this.#bytes -= oldest.change.inserted.byteLength;
-      this.#since = oldest.sequence;
-    }
-  }
-
-  /** The changes after a sequence, oldest first; undefined when some of them were dropped. */
-  after(sequence: number): StateChange[] | undefined {
-    if (sequence < this.#since) return undefined;
-    const from = this.#changes.findLastIndex((entry) => entry.sequence <= sequence) + 1;
-    return this.#changes.slice(from).map(({ change }) => change);
-  }
-}
-
 type AgentStateSettings = Pick<
   Settings,
   'statePartBytes' | 'stateChangesMax' | 'stateChangesBytesMax' | 'stateChunkBytes'
@@ -263,3 +189,77 @@ export class AgentState {
 
 const withChunks = (chunks: readonly StatePart[], rest: Uint8Array): Uint8Array =>
   joined([...chunks.map(({ bytes }) => bytes), rest]);
+
+/**
+ * Collects the chunks that a runner sends ahead of a state or change that is too large for one message. They are kept
+ * outside the agent's state, since other steps may be recorded before the report that they belong to arrives.
+ */
+export class StateChunks {
+  readonly #partBytesMax: number;
+  #parts: StatePart[] = [];
+  #bytes = 0;
+
+  constructor(partBytesMax: number) {
+    this.#partBytesMax = partBytesMax;
+  }
+
+  /** Returns the bytes of all chunks so far. */
+  add(bytes: Uint8Array): number {
+    this.#parts.push(...cut(bytes, this.#partBytesMax));
+    this.#bytes += bytes.byteLength;
+    return this.#bytes;
+  }
+
+  /** Removes the chunks and returns them. */
+  take(): readonly StatePart[] {
+    const parts = this.#parts;
+    this.#parts = [];
+    this.#bytes = 0;
+    return parts;
+  }
+}
+
+/** The length of all chunks together, in bytes. */
+export const lengthOfChunks = (chunks: readonly StatePart[] = []): number =>
+  chunks.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
+
+export interface ChangeLogLimits {
+  changesMax: number;
+  bytesMax: number;
+}
+
+/**
+ * The latest changes of an agent's state, each with the sequence of its step. The oldest are dropped when a limit is
+ * reached.
+ */
+export class ChangeLog {
+  readonly #limits: ChangeLogLimits;
+  readonly #changes: { sequence: number; change: StateChange }[] = [];
+  #bytes = 0;
+  /** All changes after this sequence are kept. */
+  #since: number;
+
+  constructor(since: number, limits: ChangeLogLimits) {
+    this.#since = since;
+    this.#limits = limits;
+  }
+
+  add(sequence: number, change: StateChange): void {
+    this.#changes.push({ sequence, change });
+    this.#bytes += change.inserted.byteLength;
+    const { changesMax, bytesMax } = this.#limits;
+    while (this.#changes.length > changesMax || this.#bytes > bytesMax) {
+      const oldest = this.#changes.shift();
+      if (oldest === undefined) break;
+      this.#bytes -= oldest.change.inserted.byteLength;
+      this.#since = oldest.sequence;
+    }
+  }
+
+  /** The changes after a sequence, oldest first; undefined when some of them were dropped. */
+  after(sequence: number): StateChange[] | undefined {
+    if (sequence < this.#since) return undefined;
+    const from = this.#changes.findLastIndex((entry) => entry.sequence <= sequence) + 1;
+    return this.#changes.slice(from).map(({ change }) => change);
+  }
+}

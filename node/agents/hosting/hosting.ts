@@ -18,93 +18,6 @@ import { FormerHoldings, HolderReports, holdersOf } from './holder-reports.ts';
 import { Instance } from './instance.ts';
 import { Preparations, ThreadReserve } from './preparations.ts';
 
-/** The most senders that an agent forgets at a time; each takes one step. */
-const forgottenAtOnce = 8;
-
-/**
- * Lets the agents on this node forget message senders that were deleted. A sender is forgotten only after
- * `sendersGoneMs`, when every copy of its messages that may still arrive has expired.
- */
-export class MessageSenders {
-  readonly #context: Context;
-  readonly #state: Pick<ClusterState, 'agents' | 'index' | 'home'>;
-  /** When this node first noticed that a sender is gone. */
-  #goneMs = new Map<string, number>();
-  #lookMs = 0;
-
-  constructor(context: Context, state: Pick<ClusterState, 'agents' | 'index' | 'home'>) {
-    this.#context = context;
-    this.#state = state;
-  }
-
-  tick(instances: () => readonly Pick<Instance, 'name' | 'isActive' | 'senders' | 'forgetSender'>[]): void {
-    const { nowMs, settings } = this.#context;
-    if (nowMs < this.#lookMs) return;
-    this.#lookMs = nowMs + settings.sendersGoneMs / 8;
-    const before = this.#goneMs;
-    this.#goneMs = new Map();
-    for (const instance of instances()) {
-      // At a site, the senders of an agent of home may be at home, where this log does not see them.
-      if (!instance.isActive || this.#state.home.agents.has(instance.name)) continue;
-      let forgotten = 0;
-      for (const sender of instance.senders()) {
-        if (!this.#isGone(sender)) continue;
-        const sinceMs = before.get(sender) ?? nowMs;
-        this.#goneMs.set(sender, sinceMs);
-        if (nowMs - sinceMs < settings.sendersGoneMs || forgotten === forgottenAtOnce) continue;
-        forgotten += 1;
-        instance.forgetSender(sender);
-      }
-    }
-  }
-
-  /**
-   * Whether the log says that the sender was deleted. A sender whose creation this node has not applied yet is not
-   * gone.
-   */
-  #isGone(sender: string): boolean {
-    const { agents, created } = agentsIn(sender);
-    if (this.#state.index < created) return false;
-    return agents.every((name) => {
-      const agent = this.#state.agents.get(name);
-      return agent?.created !== created && agent?.origin?.formerly.includes(created) !== true;
-    });
-  }
-}
-
-/**
- * Reports a replica on this node that is newer than the step from which an operator let the agent continue while this
- * node was missing. The replica is kept until the node becomes a holder in a later epoch, which overwrites it.
- */
-export class Leftovers {
-  readonly #context: Context;
-  readonly #holder: Holder;
-  readonly #reportedIndexes = new Map<string, number>();
-
-  constructor(context: Context, holder: Holder) {
-    this.#context = context;
-    this.#holder = holder;
-  }
-
-  /** Checks the replica after a log entry about the agent. */
-  onDecided(id: string, agent: AgentRecord | undefined): void {
-    if (agent?.loss === undefined) {
-      this.#reportedIndexes.delete(id);
-      return;
-    }
-    const { index, epoch, sequence } = agent.loss;
-    if (this.#reportedIndexes.get(id) === index) return;
-    this.#reportedIndexes.set(id, index);
-    const kept = this.#holder.kept(id);
-    if (kept === undefined || !isLeftover(agent.loss, kept)) return;
-    const text =
-      `this node has step ${kept.sequence} of epoch ${kept.epoch} of ${id}. An operator accepted a loss, and the agent continued from step ` +
-      `${sequence} of epoch ${epoch}, so the step here is ignored`;
-    const details = { agent: id, epoch: kept.epoch, sequence: kept.sequence, bytes: kept.state.length };
-    reportLocally(this.#context, 'agentLeftover', text, { ...details, wentOnFrom: { epoch, sequence } });
-  }
-}
-
 /** Callbacks of the agents that run on this node, or are about to move here. */
 export interface HostingEvents extends InstanceEvents {
   /** Reports to the leader which steps the holders of the agents on this node have. */
@@ -503,3 +416,90 @@ export const runnerEvents = (hosting: () => Hosting) => ({
   agentFailed: (event: EventOf<'agentFailed'>) => hosting().onFailed(event),
   agentPrepared: (event: EventOf<'agentPrepared'>) => hosting().onPrepared(event),
 });
+
+/**
+ * Reports a replica on this node that is newer than the step from which an operator let the agent continue while this
+ * node was missing. The replica is kept until the node becomes a holder in a later epoch, which overwrites it.
+ */
+export class Leftovers {
+  readonly #context: Context;
+  readonly #holder: Holder;
+  readonly #reportedIndexes = new Map<string, number>();
+
+  constructor(context: Context, holder: Holder) {
+    this.#context = context;
+    this.#holder = holder;
+  }
+
+  /** Checks the replica after a log entry about the agent. */
+  onDecided(id: string, agent: AgentRecord | undefined): void {
+    if (agent?.loss === undefined) {
+      this.#reportedIndexes.delete(id);
+      return;
+    }
+    const { index, epoch, sequence } = agent.loss;
+    if (this.#reportedIndexes.get(id) === index) return;
+    this.#reportedIndexes.set(id, index);
+    const kept = this.#holder.kept(id);
+    if (kept === undefined || !isLeftover(agent.loss, kept)) return;
+    const text =
+      `this node has step ${kept.sequence} of epoch ${kept.epoch} of ${id}. An operator accepted a loss, and the agent continued from step ` +
+      `${sequence} of epoch ${epoch}, so the step here is ignored`;
+    const details = { agent: id, epoch: kept.epoch, sequence: kept.sequence, bytes: kept.state.length };
+    reportLocally(this.#context, 'agentLeftover', text, { ...details, wentOnFrom: { epoch, sequence } });
+  }
+}
+
+/** The most senders that an agent forgets at a time; each takes one step. */
+const forgottenAtOnce = 8;
+
+/**
+ * Lets the agents on this node forget message senders that were deleted. A sender is forgotten only after
+ * `sendersGoneMs`, when every copy of its messages that may still arrive has expired.
+ */
+export class MessageSenders {
+  readonly #context: Context;
+  readonly #state: Pick<ClusterState, 'agents' | 'index' | 'home'>;
+  /** When this node first noticed that a sender is gone. */
+  #goneMs = new Map<string, number>();
+  #lookMs = 0;
+
+  constructor(context: Context, state: Pick<ClusterState, 'agents' | 'index' | 'home'>) {
+    this.#context = context;
+    this.#state = state;
+  }
+
+  tick(instances: () => readonly Pick<Instance, 'name' | 'isActive' | 'senders' | 'forgetSender'>[]): void {
+    const { nowMs, settings } = this.#context;
+    if (nowMs < this.#lookMs) return;
+    this.#lookMs = nowMs + settings.sendersGoneMs / 8;
+    const before = this.#goneMs;
+    this.#goneMs = new Map();
+    for (const instance of instances()) {
+      // At a site, the senders of an agent of home may be at home, where this log does not see them.
+      if (!instance.isActive || this.#state.home.agents.has(instance.name)) continue;
+      let forgotten = 0;
+      for (const sender of instance.senders()) {
+        if (!this.#isGone(sender)) continue;
+        const sinceMs = before.get(sender) ?? nowMs;
+        this.#goneMs.set(sender, sinceMs);
+        if (nowMs - sinceMs < settings.sendersGoneMs || forgotten === forgottenAtOnce) continue;
+        forgotten += 1;
+        instance.forgetSender(sender);
+      }
+    }
+  }
+
+  /**
+   * Whether the log says that the sender was deleted. A sender whose creation this node has not applied yet is not
+   * gone.
+   */
+  #isGone(sender: string): boolean {
+    const { agents, created } = agentsIn(sender);
+    if (this.#state.index < created) return false;
+    return agents.every((name) => {
+      const agent = this.#state.agents.get(name);
+      return agent?.created !== created && agent?.origin?.formerly.includes(created) !== true;
+    });
+  }
+}

@@ -16,62 +16,6 @@ import { needAt, type Placed, placesOf } from '../registry/reservations.ts';
 import { type AgentToPlace, askOf, decide, instead, lacksEngine, loadOf, statesOf, undecided } from './placement.ts';
 import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
 
-/** A node without the agents on it, as this node sees it. */
-export function profileSeen(
-  { node, profile, drain }: Member,
-  loads: LoadBoard,
-  silent: boolean,
-  degraded = false,
-): NodeProfile {
-  const { name, site, machine, capabilities, agentsMax } = profile;
-  return {
-    node,
-    name,
-    site,
-    machine,
-    capabilities,
-    agentsMax,
-    draining: drain !== undefined,
-    silent,
-    degraded,
-    ...offerOf(profile),
-    ...loadOf(loads, node),
-  };
-}
-
-/** Suffix for the target of a move; no agent's name contains it. */
-const targetMark = '>';
-
-/**
- * The name of an agent's reservation on a node. A planner knows one node for each name, and an agent that is being
- * moved has two.
- */
-export const nameAt = ({ id, placement }: Placed, node: NodeId): string =>
-  placement === undefined || placement.host === node ? id : `${id}${targetMark}`;
-
-export function reserve(planner: Planner, agent: Placed): void {
-  for (const node of placesOf(agent)) planner.reserve(nameAt(agent, node), node, needAt(agent, node));
-}
-
-export function release(planner: Planner, agent: Placed): void {
-  for (const node of placesOf(agent)) planner.release(nameAt(agent, node));
-}
-
-/**
- * Creates a separate planner with the living nodes and all reservations in the log, to try out changes without an
- * effect on anything else. The time that this takes grows with the number of agents.
- */
-export function plannerInputOf(
-  state: ClusterState,
-  loads: LoadBoard,
-  isSilent: (node: NodeId) => boolean = () => false,
-): Planner {
-  const planner = new Planner();
-  for (const member of state.alive()) planner.setNode(profileSeen(member, loads, isSilent(member.node)));
-  for (const agent of state.agents.values()) reserve(planner, agent);
-  return planner;
-}
-
 /** The age of a load report counts in steps of this length, ms. Each step makes the planner take in the node again. */
 const ageStepMs = 15_000;
 const ageStepsMax = 8;
@@ -366,4 +310,60 @@ function decisionOf(
     rejections: rejected,
     omitted: { ranked: feasible - ranked.length, rejected: count },
   };
+}
+
+/** A node without the agents on it, as this node sees it. */
+export function profileSeen(
+  { node, profile, drain }: Member,
+  loads: LoadBoard,
+  silent: boolean,
+  degraded = false,
+): NodeProfile {
+  const { name, site, machine, capabilities, agentsMax } = profile;
+  return {
+    node,
+    name,
+    site,
+    machine,
+    capabilities,
+    agentsMax,
+    draining: drain !== undefined,
+    silent,
+    degraded,
+    ...offerOf(profile),
+    ...loadOf(loads, node),
+  };
+}
+
+/** Suffix for the target of a move; no agent's name contains it. */
+const targetMark = '>';
+
+/**
+ * The name of an agent's reservation on a node. A planner knows one node for each name, and an agent that is being
+ * moved has two.
+ */
+export const nameAt = ({ id, placement }: Placed, node: NodeId): string =>
+  placement === undefined || placement.host === node ? id : `${id}${targetMark}`;
+
+export function reserve(planner: Planner, agent: Placed): void {
+  for (const node of placesOf(agent)) planner.reserve(nameAt(agent, node), node, needAt(agent, node));
+}
+
+export function release(planner: Planner, agent: Placed): void {
+  for (const node of placesOf(agent)) planner.release(nameAt(agent, node));
+}
+
+/**
+ * Creates a separate planner with the living nodes and all reservations in the log, to try out changes without an
+ * effect on anything else. The time that this takes grows with the number of agents.
+ */
+export function plannerInputOf(
+  state: ClusterState,
+  loads: LoadBoard,
+  isSilent: (node: NodeId) => boolean = () => false,
+): Planner {
+  const planner = new Planner();
+  for (const member of state.alive()) planner.setNode(profileSeen(member, loads, isSilent(member.node)));
+  for (const agent of state.agents.values()) reserve(planner, agent);
+  return planner;
 }

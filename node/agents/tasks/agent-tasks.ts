@@ -23,80 +23,6 @@ import {
 } from './task-queue.ts';
 
 /**
- * Lets many answers share a round trip in which the holders confirm the host. An answer needs a confirmation that began
- * after its task arrived, so those that arrive during one wait together for the next. The caller limits their number.
- */
-export class SharedConfirmation {
-  readonly #host: Pick<TaskHost, 'confirm'>;
-  #waiting: ((isConfirmed: boolean) => void)[] = [];
-  #isUnderWay = false;
-
-  constructor(host: Pick<TaskHost, 'confirm'>) {
-    this.#host = host;
-  }
-
-  await(done: (isConfirmed: boolean) => void): void {
-    this.#waiting.push(done);
-    if (!this.#isUnderWay) this.#begin();
-  }
-
-  #begin(): void {
-    const batch = this.#waiting;
-    this.#waiting = [];
-    this.#isUnderWay = batch.length > 0;
-    if (!this.#isUnderWay) return;
-    const end = (isConfirmed: boolean): void => {
-      for (const done of batch) done(isConfirmed);
-      this.#begin();
-    };
-    this.#host.confirm(
-      () => end(true),
-      () => end(false),
-    );
-  }
-}
-
-/** Approximate number of time marks for all known steps. */
-const marksMax = 64;
-/** Allowance for network delay, ms: a repeated request may have travelled that much longer than the first one. */
-const slackMs = 1_000;
-
-/**
- * The time since which an agent's host knows every step. A task that was first sent after it and is not among the known
- * steps was not done; an older task may have been done and forgotten. The time is this host's own clock and says
- * nothing about what another host did before.
- */
-export class RecentSteps {
-  /** `sequence` was the newest step at the time `atMs`. */
-  readonly #marks: { sequence: number; atMs: number }[];
-  readonly #stepsBetweenMarks: number;
-  #isCut = false;
-
-  /** Begins now. `newest`: the last step of the previous host. */
-  constructor({ nowMs, settings }: Context, newest = 0) {
-    this.#stepsBetweenMarks = Math.ceil(settings.resultsMax / marksMax);
-    this.#marks = [{ sequence: newest, atMs: nowMs }];
-  }
-
-  /** Notes that all steps from `oldest` to `newest` are known now. To be called often. */
-  note(nowMs: number, { oldest, newest }: { oldest: number; newest: number }): void {
-    const last = this.#marks.at(-1);
-    if (last === undefined || newest - last.sequence >= this.#stepsBetweenMarks) {
-      this.#marks.push({ sequence: newest, atMs: nowMs });
-    }
-    while ((this.#marks[0]?.sequence ?? oldest) + 1 < oldest) {
-      this.#marks.shift();
-      this.#isCut = true;
-    }
-  }
-
-  /** Whether every step since the time `ms` is known. */
-  reachBackTo(ms: number): boolean {
-    return !this.#isCut || (this.#marks[0]?.atMs ?? Number.POSITIVE_INFINITY) <= ms - slackMs;
-  }
-}
-
-/**
  * Number of tasks that start with a durable record after a takeover: the task that ended the last instance may come
  * again.
  */
@@ -664,4 +590,78 @@ export class AgentTasks {
 function retryAfterMs(count: number, meanTaskMs: number): number {
   const ms = Math.round((count / 2) * meanTaskMs);
   return Math.min(retryMsMax, Math.max(retryMsMin, ms));
+}
+
+/**
+ * Lets many answers share a round trip in which the holders confirm the host. An answer needs a confirmation that began
+ * after its task arrived, so those that arrive during one wait together for the next. The caller limits their number.
+ */
+export class SharedConfirmation {
+  readonly #host: Pick<TaskHost, 'confirm'>;
+  #waiting: ((isConfirmed: boolean) => void)[] = [];
+  #isUnderWay = false;
+
+  constructor(host: Pick<TaskHost, 'confirm'>) {
+    this.#host = host;
+  }
+
+  await(done: (isConfirmed: boolean) => void): void {
+    this.#waiting.push(done);
+    if (!this.#isUnderWay) this.#begin();
+  }
+
+  #begin(): void {
+    const batch = this.#waiting;
+    this.#waiting = [];
+    this.#isUnderWay = batch.length > 0;
+    if (!this.#isUnderWay) return;
+    const end = (isConfirmed: boolean): void => {
+      for (const done of batch) done(isConfirmed);
+      this.#begin();
+    };
+    this.#host.confirm(
+      () => end(true),
+      () => end(false),
+    );
+  }
+}
+
+/** Approximate number of time marks for all known steps. */
+const marksMax = 64;
+/** Allowance for network delay, ms: a repeated request may have travelled that much longer than the first one. */
+const slackMs = 1_000;
+
+/**
+ * The time since which an agent's host knows every step. A task that was first sent after it and is not among the known
+ * steps was not done; an older task may have been done and forgotten. The time is this host's own clock and says
+ * nothing about what another host did before.
+ */
+export class RecentSteps {
+  /** `sequence` was the newest step at the time `atMs`. */
+  readonly #marks: { sequence: number; atMs: number }[];
+  readonly #stepsBetweenMarks: number;
+  #isCut = false;
+
+  /** Begins now. `newest`: the last step of the previous host. */
+  constructor({ nowMs, settings }: Context, newest = 0) {
+    this.#stepsBetweenMarks = Math.ceil(settings.resultsMax / marksMax);
+    this.#marks = [{ sequence: newest, atMs: nowMs }];
+  }
+
+  /** Notes that all steps from `oldest` to `newest` are known now. To be called often. */
+  note(nowMs: number, { oldest, newest }: { oldest: number; newest: number }): void {
+    const last = this.#marks.at(-1);
+    if (last === undefined || newest - last.sequence >= this.#stepsBetweenMarks) {
+      this.#marks.push({ sequence: newest, atMs: nowMs });
+    }
+    while ((this.#marks[0]?.sequence ?? oldest) + 1 < oldest) {
+      this.#marks.shift();
+      this.#isCut = true;
+    }
+  }
+
+  /** Whether every step since the time `ms` is known. */
+  reachBackTo(ms: number): boolean {
+    return !this.#isCut || (this.#marks[0]?.atMs ?? Number.POSITIVE_INFINITY) <= ms - slackMs;
+  }
 }
