@@ -32,7 +32,6 @@ const orders = {
     'lib',
     'kernel/wire',
     'kernel/model|agents/model|core/model',
-    'core/hub',
     'kernel/interface',
     'kernel/state|agents/registry|core/state-machine',
     'kernel/log',

@@ -8,6 +8,7 @@ import { Decisions } from '../node/kernel/log/decisions.ts';
 import type { Detector } from '../node/kernel/membership/detector.ts';
 import { LoadBoard } from '../node/kernel/membership/load-board.ts';
 import { defaultSettings, limits, logVersion } from '../node/kernel/model/settings.ts';
+import { noModules } from '../node/kernel/registry.ts';
 import type { ClusterState } from '../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../node/kernel/state/command.ts';
 import type { NodeId, Profile } from '../node/kernel/wire/message.ts';
@@ -69,6 +70,7 @@ export class LeaderAlone {
       boot: 1,
       start: 'start',
       profile: profileOf(self),
+      modules: noModules,
       queuedBytes: queuedBytes(),
       pastStates: pastStates(),
       settings: { ...defaultSettings, rebalanceEveryMs: 0, votersMax: 1 },

@@ -1,7 +1,10 @@
 import { accounts } from './features/accounts/module.ts';
+import { blobs } from './features/blobs/module.ts';
+import { flows } from './features/flows/module.ts';
 import { gateway } from './features/gateway/module.ts';
 import { hub } from './features/hub/module.ts';
 import { kv } from './features/kv/module.ts';
+import { protocols } from './features/protocols/module.ts';
 import { sites } from './features/sites/module.ts';
 import { tokens } from './features/tokens/module.ts';
 import { webhook } from './features/webhook/module.ts';
@@ -11,7 +14,7 @@ import { Registry } from './kernel/registry.ts';
  * The pure part of each feature. Hooks are called, and records are restored, in this order. Add new modules at the end,
  * since an interrupted restore skips the batches of records by their numbers.
  */
-const list = [kv, tokens, accounts, sites, gateway, webhook, hub] as const;
+const list = [kv, tokens, accounts, sites, gateway, webhook, hub, blobs, flows, protocols] as const;
 
 export const modules = new Registry(list);
 

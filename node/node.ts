@@ -5,16 +5,13 @@ import { Manager } from './agents/controllers/manager.ts';
 import { TimeoutsController } from './agents/controllers/timeouts-controller.ts';
 import { Hosting, type HostingEvents, runnerEvents } from './agents/hosting/hosting.ts';
 import { pastStates } from './agents/model/inspection.ts';
-import type { NodeCode } from './agents/model/node-code.ts';
 import { Holder } from './agents/replication/holder.ts';
 import { restore } from './agents/replication/restored.ts';
 import { Addressing } from './agents/requests/addressing.ts';
-import { Queries } from './agents/requests/code-queries.ts';
+import { nodeCodeTypes, Queries } from './agents/requests/code-queries.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
 import { queuedTask } from './agents/tasks/task-queue.ts';
-import { largeCodeInUse } from './core/requests/flows/code-blobs.ts';
-import { nodeCodeTypes } from './core/requests/flows/node-code-types.ts';
 import { Backups } from './features/backup/cut/backups.ts';
 import { MessageHold } from './features/backup/cut/message-hold.ts';
 import { Restores } from './features/backup/restore/restores.ts';
@@ -147,11 +144,16 @@ const showsContact: ReadonlySet<MessageType> = new Set([
   'replicated',
 ]);
 
-const contextOf = ({ id, start, profile, settings, at, random }: NodeInit, boot: number, out: Outbox): Context => ({
+const contextOf = (
+  { id, start, profile, settings, modules, at, random }: NodeInit,
+  boot: number,
+  out: Outbox,
+): Context => ({
   self: id,
   boot,
   start,
   profile,
+  modules,
   queuedBytes: queuedBytes(settings?.quotas),
   pastStates: pastStates(),
   settings: { ...defaultSettings, ...settings },
@@ -372,13 +374,8 @@ export class Node {
   }
 
   /** The types whose code is part of the node's program, as far as this node has applied the log. */
-  nodeCodeTypes(code: NodeCode): NodeCodeType[] {
+  nodeCodeTypes(code: string): NodeCodeType[] {
     return nodeCodeTypes(this.#decisions.state, code);
-  }
-
-  /** The blobs with the code of ordinary agents, as far as this node has applied the log. */
-  largeCodeInUse(): string[] {
-    return largeCodeInUse(this.#decisions.state);
   }
 
   /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
@@ -600,7 +597,7 @@ export class Node {
           this.#context.out.reply(request, outcome, this.#requests.operations.isUrgent(operation));
         this.#requests.ask(
           operation,
-          this.#hold.ifForBlobs(operation, reply),
+          this.#hold.ifForStorage(this.#context.modules, operation, reply),
           (number, value) => this.#context.out.push({ type: 'progress', request, number, value }),
           trace,
           requester,

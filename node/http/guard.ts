@@ -1,8 +1,9 @@
 import type { FastifyRequest, onRequestHookHandler } from 'fastify';
 import type { Outcome } from '../kernel/interface/operation.ts';
 import { ConclaveError } from '../kernel/model/errors.ts';
+import { modules } from '../modules.ts';
 import type { BearerCheck } from './bearer.ts';
-import { type Caller, checkInboxAccess, checkRole, checkScope, hasScope } from './routes/access.ts';
+import { type Caller, checkRole, checkScope, hasScope } from './routes/access.ts';
 import type { Api, Route } from './routes/route.ts';
 import type { TokenIds } from './streams/event-tickets.ts';
 
@@ -15,6 +16,16 @@ async function typeOf(api: Api, agent: string): Promise<string | undefined> {
   throw new ConclaveError(code, 0, message, details);
 }
 
+/**
+ * Throws `roleForbids` unless an admin asks, if the path names a system type or one of its agents: their state and tasks
+ * are the data of other owners. Every reader may see where such an agent runs.
+ */
+function checkSystemAccess(caller: Caller, { method, url }: Route, path: object): void {
+  const { agent, type } = path as { agent?: string; type?: string };
+  const isSystem = modules.systemTypeOf(agent ?? type ?? '') !== undefined;
+  if (isSystem && !(method === 'GET' && /:(agent|type)$/.test(url))) checkRole(caller, { method, role: 'admin' });
+}
+
 /** Returns the hook that refuses a request unless its token, or its ticket, allows the route. */
 export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHookHandler {
   const checkTokenIds = (ids: TokenIds, request: FastifyRequest): void => {
@@ -25,7 +36,7 @@ export function guard(route: Route, api: Api, bearer: BearerCheck): onRequestHoo
   const checkCaller = (caller: Caller, request: FastifyRequest): void => {
     checkTokenIds(caller, request);
     checkRole(caller, route);
-    checkInboxAccess(caller, route, request.params as object);
+    checkSystemAccess(caller, route, request.params as object);
   };
   const check = async (request: FastifyRequest): Promise<void> => {
     const { authorization } = request.headers;

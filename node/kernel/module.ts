@@ -1,6 +1,8 @@
 import type { Decision } from '../../strategies/strategy.ts';
 import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
 import type { Hosting } from '../agents/hosting/hosting.ts';
+import type { NodeCode } from '../agents/model/node-code.ts';
+import type { SystemType } from '../agents/model/system-types.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
 import type { Restores } from '../features/backup/restore/restores.ts';
 import type { Controller, PerTerm } from './controller.ts';
@@ -69,6 +71,9 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     /** The commands on which no decision of a controller depends, so that applying one wakes none. */
     bookkeeping?: readonly Command['kind'][];
     gate?: Gate<ClusterState, AgentRecord>;
+    systemType?: SystemType<ClusterState>;
+    /** Present if the module's host runs the agents whose source is a `nodeCodeSource` with the module's name. */
+    nodeCode?: NodeCode;
     codec?: Codec<Command & { atMs: number }>;
     /** Called once, when the node starts. */
     start(kernel: Kernel<StateOf<D>>): Hooks<OperationsOf<D>, Command>;
@@ -168,7 +173,7 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   /** An instance on this node has answered a task. */
   onStep?(agent: string): void;
   /** May create an unknown agent that a request names. The error, returned if it does, has the request sent again. */
-  createOnUse?(agent: string): ConclaveError | undefined;
+  createOnUse?(agent: string, operation: Operation): ConclaveError | undefined;
   /** Messages to that node may be lost. */
   onDisconnected?(node: NodeId): void;
   /** Refuses the changes that a requester asks for, both at the entry node and at the leader. */
@@ -277,10 +282,10 @@ export class RunningModules {
     for (const hooks of this.#hooks) hooks.onStep?.(agent);
   }
 
-  createOnUse(agent: string): ConclaveError | undefined {
+  createOnUse(agent: string, operation: Operation): ConclaveError | undefined {
     return this.#hooks
       .values()
-      .map((hooks) => hooks.createOnUse?.(agent))
+      .map((hooks) => hooks.createOnUse?.(agent, operation))
       .find(Boolean);
   }
 

@@ -1,3 +1,5 @@
+import { type NodeCode, nodeCodeOf } from '../agents/model/node-code.ts';
+import type { SystemType } from '../agents/model/system-types.ts';
 import type { Fields } from '../lib/json.ts';
 import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
 import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from './model/event-codes.ts';
@@ -106,6 +108,8 @@ export interface AnyModule extends Partial<SliceOwner> {
   records?: RecordChecks;
   bookkeeping?: readonly string[];
   gate?: Gate<never, never>;
+  systemType?: SystemType<never>;
+  nodeCode?: NodeCode;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
   onLogEvent?(state: never, event: never, level: EventLevel): void;
   afterApply?(cluster: never, command: never, event: Extract<Applied, { ok: true }>): void;
@@ -137,6 +141,7 @@ export class Registry {
   readonly slices: ReadonlyMap<string, SliceOwner>;
   readonly backedUp: readonly BackedUpModule[];
   readonly gates: readonly Gate<never, never>[];
+  readonly systemTypes: readonly SystemType<unknown>[];
   readonly operations: ReadonlyMap<string, OperationKind>;
   /** The module that applies each kind of command. */
   readonly commands: ReadonlyMap<string, AnyModule>;
@@ -151,6 +156,7 @@ export class Registry {
     this.slices = merged(list.map((module) => module.state && { [module.name]: module as SliceOwner }));
     this.backedUp = list.filter((module): module is AnyModule & BackedUpModule => module.backup !== undefined);
     this.gates = list.flatMap((module) => module.gate ?? []);
+    this.systemTypes = list.flatMap((module) => (module.systemType as SystemType<unknown> | undefined) ?? []);
     this.operations = merged(list.map((module) => module.operations));
     this.commands = merged(list.map((module) => owned(module, Object.keys(module.apply ?? {}))));
     this.errors = merged<ErrorDescription>([errors, ...list.map((module) => module.errors)]);
@@ -162,6 +168,18 @@ export class Registry {
   /** The codec of bytes that are not JSON. */
   codecOf(bytes: Uint8Array): AnyModule['codec'] {
     return this.#byMark.get(String(bytes[0]))?.codec;
+  }
+
+  /** The system type of this name, or of the agent of this name. */
+  systemTypeOf(name: string): SystemType<unknown> | undefined {
+    for (const type of this.systemTypes) if (type.owns(name)) return type;
+    return undefined;
+  }
+
+  /** The traits of the node code in a type's source; undefined for users' own code. */
+  nodeCodeIn(source = ''): NodeCode | undefined {
+    const code = nodeCodeOf(source);
+    return code === undefined ? undefined : this.list.find(({ name }) => name === code)?.nodeCode;
   }
 
   ofRecord(kind: unknown): BackedUpModule | undefined {

@@ -1,4 +1,4 @@
-import { isInbox } from '../../node/core/hub/inbox-name.ts';
+import { isInbox } from '../../node/features/hub/protocol.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 
 const crashEveryMs = 10;

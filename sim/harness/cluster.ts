@@ -1,4 +1,4 @@
-import { inboxType } from '../../node/core/hub/inbox-name.ts';
+import { inboxType } from '../../node/features/hub/protocol.ts';
 import type { Operation } from '../../node/kernel/interface/operation.ts';
 import { defaultSettings, timeoutProfiles } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';

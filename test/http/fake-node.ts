@@ -466,7 +466,7 @@ const defaults: Answers & Required<Omit<Answers, ModuleOperation['type']>> = {
   },
   forkDelete: ({ agent, fork }) => ({ agent, fork }),
   inboxes: () => ({ inboxes: [], subscribers: [] }),
-  codeBlobs: () => [],
+  blobRoots: () => ({ blobs: [], agents: [] }),
   nodeCodeTypes: () => [],
   query: () => new Uint8Array(),
   noteRun: ({ note }) => ({ key: note.key }),

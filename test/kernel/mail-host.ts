@@ -11,6 +11,7 @@ import { toErrorBody } from '../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import { parseExactly } from '../../node/lib/json.ts';
 import { toBytes } from '../../node/lib/text.ts';
+import { modules } from '../../node/modules.ts';
 
 export const text = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
@@ -24,6 +25,7 @@ export class Host implements MailHost {
     nowMs: 0,
     wallMs: 1_000_000,
     settings: defaultSettings,
+    modules,
     out: { report: (report: Report) => void this.told.push(report), endSpan: () => {} },
   } as unknown as Context;
   readonly mail: Mail;

@@ -3,6 +3,7 @@ import { type Context, queuedBytes } from '../../node/kernel/interface/context.t
 import { Outbox } from '../../node/kernel/interface/outbox.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { Profile } from '../../node/kernel/wire/message.ts';
+import { modules } from '../../node/modules.ts';
 
 /** What all parts of a node share, at its start. */
 export const nodeContext = (changes: Partial<Context> = {}): Context => ({
@@ -11,6 +12,7 @@ export const nodeContext = (changes: Partial<Context> = {}): Context => ({
   start: 's',
   profile: {} as Profile,
   settings: defaultSettings,
+  modules,
   out: new Outbox(),
   random: () => 0.5,
   nowMs: 0,

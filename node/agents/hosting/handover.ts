@@ -1,7 +1,7 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { type Migration, targetIsFull } from '../model/migration.ts';
-import { nodeCodeOf, windDown } from '../model/node-code.ts';
+import { windDown } from '../model/node-code.ts';
 import type { Replication } from '../replication/replication.ts';
 import type { AgentTasks } from '../tasks/agent-tasks.ts';
 import type { AgentHistory } from './agent-history.ts';
@@ -263,7 +263,7 @@ export class WindDown {
   /** Begins or continues the wind-down. Call it at each tick while the agent is about to leave. */
   want(deadlineMs = Number.POSITIVE_INFINITY): void {
     const { name: agent, assignment } = this.#instance;
-    if (nodeCodeOf(assignment.source) !== 'flows') return;
+    if (!this.#context.modules.nodeCodeIn(assignment.source)?.windsDown) return;
     const { nowMs, out } = this.#context;
     if (!this.#isWanted) {
       this.#sinceMs = nowMs;

@@ -1,4 +1,3 @@
-import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { whyUnkept } from '../model/blob-references.ts';
@@ -57,8 +56,7 @@ export class StateSizeWarning {
   look({ bytes, bytesMax }: StateSize): void {
     const share = bytes / bytesMax;
     if (share < smallShare) this.#hasWarned = false;
-    // A shard of blobs is meant to be filled.
-    if (this.#hasWarned || share < largeShare || isOfBlobs(this.#agent)) return;
+    if (this.#hasWarned || share < largeShare || this.#context.modules.systemTypeOf(this.#agent)?.isStorage) return;
     this.#hasWarned = true;
     const agent = this.#agent;
     const text =

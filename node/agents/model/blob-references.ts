@@ -15,9 +15,9 @@ export const largeCodeOf = (source: string): string | undefined =>
 /** The SHA-256 in a reference, which may name a shard before it. */
 export const hashIn = (blob: string): string => blob.slice(-64);
 
-/** The blob that a source refers to: its large code, or that of its flows. */
+/** The blob that a source refers to: its large code, or one in the settings of node code. */
 export const blobOfSource = (source: string): string | undefined =>
-  nodeCodeOf(source) === 'flows' ? blobField.exec(source)?.[1] : largeCodeOf(source);
+  nodeCodeOf(source) === undefined ? largeCodeOf(source) : blobField.exec(source)?.[1];
 
 /** Whether a source works only in the cluster that has its blobs. */
 export const needsBlobs = (source: string): boolean => (nodeCodeOf(source) ?? largeCodeOf(source)) !== undefined;

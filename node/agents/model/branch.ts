@@ -204,9 +204,9 @@ export const deletionLimits = {
   agentsMax: 1_000,
 };
 
-/** The question that the code of a flow agent answers with `FlowWork`. Its `messages` are not in the mailbox yet. */
+/** The question that node code that `reportsWork` answers with `CodeWork`. Its `messages` are not in the mailbox yet. */
 export const unfinishedQuery = { kind: 'unfinished' } as const;
-export type FlowWork = Pick<UnfinishedWork, 'runs' | 'approvals' | 'messages'>;
+export type CodeWork = Pick<UnfinishedWork, 'runs' | 'approvals' | 'messages'>;
 
 export const forksIn = (branches: readonly BranchEntry[] = []): number =>
   branches.filter((branch) => isOpen(branch) || isFork(branch)).length;

@@ -1,25 +1,35 @@
-/**
- * Some types have code that is part of the node's program: the journal of flows, and the store of blobs. Their agents
- * need no thread. The source of such a type begins with a line that names the code and carries its settings.
- */
-export const nodeCodes = ['flows', 'blobs'] as const;
-export type NodeCode = (typeof nodeCodes)[number];
+// A type may have code that is part of the node's program, and then its agents need no thread. The first line of its source
+// names the module that has the code, and carries the type's settings.
 
-const markOf = (code: NodeCode): string => `//conclave:${code} `;
+/** What a module says about its node code. */
+export interface NodeCode {
+  /** The code answers `windDown.question` once it has no work outside of tasks that a move would repeat. */
+  windsDown?: true;
+  /** The code answers `unfinishedQuery`. */
+  reportsWork?: true;
+  /** The state refers to blobs, which the code lists for their garbage collection. */
+  refersToBlobs?: true;
+  /** Why its agents cannot move to another cluster, beginning with "it". */
+  whyPinned?: string;
+  /** Why its agents cannot have branches. */
+  whyNotAutonomous?: string;
+}
 
-/** The part of the node's program that runs the agents of this source; undefined for users' own modules. */
-export const nodeCodeOf = (source: string): NodeCode | undefined =>
-  nodeCodes.find((code) => source.startsWith(markOf(code)));
+/** `//conclave:code` marks a user's own module in a blob. */
+const mark = /^\/\/conclave:(?!code )([a-z]+) /;
+
+/** The name of the module whose code runs the agents of this source; undefined for users' own code. */
+export const nodeCodeOf = (source: string): string | undefined => mark.exec(source)?.[1];
 
 /** The second line is for a program that takes the source for a module. */
-export const nodeCodeSource = (code: NodeCode, settings: object): string =>
-  `${markOf(code)}${JSON.stringify(settings)}\nthrow new Error('this runtime has no ${code}');`;
+export const nodeCodeSource = (code: string, settings: object): string =>
+  `//conclave:${code} ${JSON.stringify(settings)}\nthrow new Error('this runtime has no ${code}');`;
 
 /** The settings in a source from `nodeCodeSource`, not validated. Throws `SyntaxError` if they are no JSON. */
 export const settingsIn = (source: string): unknown =>
   JSON.parse(source.slice(source.indexOf(' ') + 1).split('\n', 1)[0] ?? '');
 
-/** How the core lets a flow agent finish its model calls before a planned move or stop: see `hosting/wind-down.ts`. */
+/** How node code that `windsDown` finishes its open calls before a planned move or stop: see `hosting/wind-down.ts`. */
 export const windDown = {
   question: '{"kind":"windDown"}',
   /** The code sends no new call for this long after each such query. */

@@ -13,7 +13,7 @@ import { needOf } from '../model/constraints.ts';
 import type { MigrationView } from '../model/migration.ts';
 import { windDown } from '../model/node-code.ts';
 import { registrantNeedOf } from '../model/remote-spec.ts';
-import { isActive, isCreatedOnUse } from '../registry/agent-silence.ts';
+import { isActive } from '../registry/agent-silence.ts';
 import { waitsForOthers } from '../registry/group-apply.ts';
 import { brief, undecided } from './placement.ts';
 
@@ -32,10 +32,10 @@ export function isKnownToWait({ decision, seat, together }: AgentRecord): boolea
 }
 
 /** Whether a user's agent has never had a node, and the leader has found none. */
-export const lacksFirstNode = (agent: AgentRecord): boolean =>
+export const lacksFirstNode = ({ modules }: ClusterState, agent: AgentRecord): boolean =>
   agent.placement === undefined &&
   agent.arrival === undefined &&
-  !isCreatedOnUse(agent.id) &&
+  modules.systemTypeOf(agent.id) === undefined &&
   (waitsForOthers(agent) || (agent.decision !== undefined && agent.seat === undefined));
 
 /** Whether an agent waits, by the log, only because its host did not answer the leader. */

@@ -1,5 +1,3 @@
-import { inboxType, isInbox } from '../../core/hub/inbox-name.ts';
-import { blobsType, isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
@@ -30,9 +28,6 @@ const isStuck = (state: ClusterState, agent: AgentRecord): boolean =>
 export const canBecomeActive = (state: ClusterState, agent: AgentRecord): boolean =>
   agent.placement !== undefined && agent.gaveWay === undefined && !isStuck(state, agent);
 
-/** Whether the leader creates the agent of that name at its first use. */
-export const isCreatedOnUse = (id: string): boolean => isInbox(id) || isOfBlobs(id);
-
 /**
  * Why an agent answers no tasks now, according to the log; undefined when it should answer. The text has no full stop
  * and at most `limits.reasonLengthMax` characters.
@@ -41,12 +36,14 @@ export function whySilent(state: ClusterState, id: string): string | undefined {
   return reasonOf(state, id)?.slice(0, limits.reasonLengthMax);
 }
 
-const whyNotCreated = (state: ClusterState, id: string): string | undefined =>
-  unfinishedRestore(state) ?? whyNoRoomForAgent(state, isInbox(id) ? inboxType : blobsType);
+function whyNotCreated(state: ClusterState, id: string): string | undefined {
+  const type = state.modules.systemTypeOf(id);
+  return type && (unfinishedRestore(state) ?? whyNoRoomForAgent(state, type.name));
+}
 
 function reasonOf(state: ClusterState, id: string): string | undefined {
   const agent = state.agents.get(id);
-  if (agent === undefined) return isCreatedOnUse(id) ? whyNotCreated(state, id) : undefined;
+  if (agent === undefined) return whyNotCreated(state, id);
   const { active, crashLoop, reason } = agent;
   if (active !== undefined && isStuck(state, agent)) {
     const missing = active.holders.filter((node) => !state.isAlive(node));

@@ -1,13 +1,12 @@
-import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import type { Gate } from '../../kernel/registry.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 
 /** True from the begin of a whole restore until it is resumed or abandoned. The cluster creates no other agents meanwhile. */
 export const isClusterPaused = ({ restore }: ClusterState): boolean => restore?.isPaused === true;
 
-/** Whether a restored agent waits for its resumption. Shards of blobs never do: the values of runs are read from them. */
+/** Whether a restored agent waits for its resumption. Storage agents never do: reads of paused agents depend on them. */
 export const isPaused = (state: ClusterState, { id, pause }: AgentRecord): boolean =>
-  (pause !== undefined || isClusterPaused(state)) && !isOfBlobs(id);
+  (pause !== undefined || isClusterPaused(state)) && !state.modules.systemTypeOf(id)?.isStorage;
 
 /** A paused copy is not addressed by its type or its topics, so the original's cluster behaves as without the copy. */
 export const isInert = ({ pause }: AgentRecord): boolean => pause === 'copy';

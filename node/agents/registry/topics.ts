@@ -20,3 +20,7 @@ export const topicsAppliers = {
     return accepted('topicsChanged', text, { agent: id, topics }, [id]);
   },
 };
+
+/** Whether the agent relays messages to a receiver that is gone. Its topics no longer count. */
+export const isOrphan = (state: ClusterState, agent: string): boolean =>
+  state.modules.systemTypeOf(agent)?.relay?.isOrphan(state, agent) === true;

@@ -1,4 +1,3 @@
-import { inboxOf, isInbox, isOrphan } from '../../core/hub/inbox-name.ts';
 import { agentsRestoring } from '../../features/backup/restore/restore-apply.ts';
 import type { SiteStatus } from '../../features/sites/model/account.ts';
 import type { Context } from '../../kernel/interface/context.ts';
@@ -9,6 +8,7 @@ import { textHash } from '../../lib/text.ts';
 import type { Unsent } from '../model/mailbox.ts';
 import { canBecomeActive, isActive, isAnswering } from '../registry/agent-silence.ts';
 import { isInert } from '../registry/pauses.ts';
+import { isOrphan } from '../registry/topics.ts';
 import type { Address } from '../tasks/agent-outputs.ts';
 
 const groupMembers = new WeakMap<SiteStatus, ReadonlySet<string>>();
@@ -126,7 +126,8 @@ export class Addressing {
     const { sites, agents, home } = this.#state;
     const colon = name.indexOf(':');
     if (colon === -1 || (sites.size === 0 && home.record === undefined)) return name;
-    if (isInbox(name) || agents.has(name) || sites.ofAgent(name) !== undefined) return name;
+    if (this.#state.modules.systemTypeOf(name)?.relay || agents.has(name) || sites.ofAgent(name) !== undefined)
+      return name;
     const [prefix, agent] = [name.slice(0, colon), name.slice(colon + 1)];
     const site = sites.get(prefix);
     // A site does not know the names of home's other sites.
@@ -142,20 +143,13 @@ export class Addressing {
       const subscribers = this.#state.agents.ofTopic(to.topic).flatMap((agent) => (isInert(agent) ? [] : agent.id));
       return subscribers.filter((agent) => !isOrphan(this.#state, agent));
     }
-    if (!('type' in to)) return this.#containersAt(to).map(({ id }) => inboxOf(id));
+    if (!('type' in to))
+      return this.#state.modules.systemTypes.flatMap(({ relay }) => relay?.resolve(this.#state, to) ?? []);
     const type = typeOnSide(to.type, isFromHome);
     const agents = this.#byType.get(type) ?? this.#ofType(to.type, isFromHome);
     const { key } = to;
     const chosen = key === undefined ? this.#leastBusy(type, agents, unsent) : chosenBy(key, agents);
     return chosen === undefined ? [] : [chosen];
-  }
-
-  /** A name that several containers have means none of them. */
-  #containersAt(to: { container: string } | { broadcast: true }): { id: string }[] {
-    const { registrants } = this.#state;
-    if ('broadcast' in to) return [...registrants.values()].filter(({ state }) => state === 'active');
-    const named = registrants.named(to.container);
-    return named.length === 1 ? named : [];
   }
 
   #ofType(type: string, isOfHome: boolean): string[] {

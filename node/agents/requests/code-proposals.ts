@@ -1,9 +1,12 @@
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import type { Result } from '../../kernel/state/applied.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
 import { hasCode } from '../model/agent-type.ts';
+import { hashIn, largeCodeOf } from '../model/blob-references.ts';
+import { codeIn } from '../placement/deployment.ts';
 
 type CodeDraft = Extract<Draft, { kind: 'agentsCreate' | 'groupSet' }> & CodeSpec;
 
@@ -55,4 +58,23 @@ export class CodeProposals {
     const { types, home } = this.#log.state;
     return types.has(type) && !home.types.has(type);
   }
+}
+
+/**
+ * The request with the source of a kept version or a `proposed` command that has the same large code, if there is one.
+ * Several references name the same bytes, and the log's commands compare sources as text.
+ */
+export function withKeptSource<R extends { agentType: string; source?: string | undefined }>(
+  { types }: ClusterState,
+  request: R,
+  proposed: Iterable<Draft> = [],
+): R {
+  const hashOf = (source = ''): string => hashIn(largeCodeOf(source) ?? '');
+  const hash = hashOf(request.source);
+  if (hash === '') return request;
+  const type = types.get(request.agentType);
+  const coming = [...proposed].map((draft) => (draft.kind === 'rolloutBegin' ? draft : codeIn(draft)));
+  const codes = [type, ...(type?.others ?? []), ...coming.filter((code) => code?.type === request.agentType)];
+  const kept = codes.find((code) => hashOf(code?.source) === hash);
+  return kept === undefined ? request : { ...request, source: kept.source };
 }

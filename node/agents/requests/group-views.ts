@@ -1,4 +1,3 @@
-import { withKeptSource } from '../../core/requests/flows/code-blobs.ts';
 import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import type { OperationOf, Results } from '../../kernel/interface/operation.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -6,6 +5,7 @@ import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
 import { isSameCode, runtimeOf } from '../model/agent-type.ts';
 import { whyClusterPaused } from '../registry/pauses.ts';
 import { versionOf, versionWith } from '../registry/type-version.ts';
+import { withKeptSource } from './code-proposals.ts';
 
 type ReasonOf = (agent: AgentRecord) => string;
 

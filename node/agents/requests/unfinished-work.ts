@@ -1,5 +1,3 @@
-import { isInbox } from '../../core/hub/inbox-name.ts';
-import type { InboxState } from '../../core/hub/inbox-state.ts';
 import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
@@ -7,8 +5,7 @@ import { noWork, type UnfinishedWork } from '../../lib/loss-text.ts';
 import { fromBytes, joined } from '../../lib/text.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
-import { type FlowWork, forksIn, unfinishedQuery } from '../model/branch.ts';
-import { nodeCodeOf } from '../model/node-code.ts';
+import { type CodeWork, forksIn, unfinishedQuery } from '../model/branch.ts';
 import type { Queries } from './code-queries.ts';
 
 interface HostParts {
@@ -49,23 +46,24 @@ export function reportWork(at: HostParts, request: string, asked: Asked, done: D
   else instance.closure.whenDrained(closedBy, asked.ttlMs, report);
 }
 
-/** The work in the state of a flow agent or an inbox. Only the code of another agent knows what its state means. */
+/** The work in an agent's state, as far as a module can tell. The state of a user's own code is opaque. */
 function readOwnWork(
-  { queries }: HostParts,
+  { queries, decisions }: HostParts,
   request: string,
   { agent, ttlMs }: Asked,
   instance: Instance,
   done: (own: Partial<UnfinishedWork> | undefined) => void,
 ): void {
-  if (nodeCodeOf(instance.assignment.source) === 'flows') {
+  const { modules } = decisions.state;
+  if (modules.nodeCodeIn(instance.assignment.source)?.reportsWork) {
     const query = { type: 'query', agent, question: JSON.stringify(unfinishedQuery), ttlMs } as const;
     return queries.ask(request, query, (answer) =>
-      done(answer.ok ? (JSON.parse(fromBytes(answer.result)) as FlowWork) : undefined),
+      done(answer.ok ? (JSON.parse(fromBytes(answer.result)) as CodeWork) : undefined),
     );
   }
   const began = instance.read((read) => {
-    if (read === undefined || !isInbox(agent)) return done(read && {});
-    done({ messages: (JSON.parse(fromBytes(joined(read.state()))) as InboxState).waiting.length });
+    const relay = modules.systemTypeOf(agent)?.relay;
+    done(read && (relay ? { messages: relay.countUndelivered(joined(read.state())) } : {}));
   });
   if (!began) done(undefined);
 }

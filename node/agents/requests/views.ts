@@ -1,4 +1,3 @@
-import { isOrphan } from '../../core/hub/inbox-name.ts';
 import { registrantName } from '../../features/registrants/remote-placement.ts';
 import { isJoined } from '../../features/sites/model/site.ts';
 import { homeLine, moveFields } from '../../features/sites/site-agent-views.ts';
@@ -40,6 +39,7 @@ import { countWaitingForRoom, lacksEngine } from '../placement/placement.ts';
 import { isActive, isPending } from '../registry/agent-silence.ts';
 import { whyClusterPaused, whyPaused } from '../registry/pauses.ts';
 import { priorityOf } from '../registry/preemption.ts';
+import { isOrphan } from '../registry/topics.ts';
 import { versionOf } from '../registry/type-version.ts';
 import { AgentCensus } from './agent-census.ts';
 import { AgentOrder } from './agent-order.ts';

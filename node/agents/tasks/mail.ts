@@ -1,5 +1,3 @@
-import { isInbox } from '../../core/hub/inbox-name.ts';
-import { hubLimits, type Post } from '../../core/hub/message.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Outcome, TaskOperation } from '../../kernel/interface/operation.ts';
 import { errorCodeOf } from '../../kernel/interface/span.ts';
@@ -23,6 +21,7 @@ import {
   type Unsent,
   withoutTraces,
 } from '../model/mailbox.ts';
+import type { Envelope } from '../model/system-types.ts';
 import { isOwnTask, kindOf, messageId, readMessageId, replyIdOf, timerTaskId } from '../model/task.ts';
 import {
   type AgentOutputs,
@@ -32,8 +31,7 @@ import {
   type Sending,
   type TimerSetting,
 } from './agent-outputs.ts';
-import type { MailWakeups } from './delivery.ts';
-import { MessageDrops, MessageMarks, UndeliveredMessages } from './delivery.ts';
+import { type MailWakeups, MessageDrops, MessageMarks, UndeliveredMessages } from './delivery.ts';
 import { type NoRoom, whyNoRoom } from './mailbox-room.ts';
 import { lateAnswer, outcomeOfRetry, withAwaited } from './task-answers.ts';
 import type { QueuedTask, StepDraft } from './task-queue.ts';
@@ -238,8 +236,8 @@ export class Mail {
       };
       const { type } = kindOf(over);
       const isClients = type === 'client' || type === 'command';
-      // Each copy of a container's own message asks for a reply.
-      const isAnswer = isInbox(this.#agent) && outputs.send.every(({ reply }) => reply === undefined);
+      // A relay asks for a reply to each message but its receiver's answers.
+      const isAnswer = this.#isRelay(this.#agent) && outputs.send.every(({ reply }) => reply === undefined);
       return whyNoRoom({ left: before, own, after, isClients, isAnswer }, this.#context.settings);
     };
     const traced = mailboxOf({ ...left, letters: messages, timers });
@@ -337,8 +335,8 @@ export class Mail {
     const { answerTo } = aside ?? {};
     const outcome = answerTo === undefined ? undefined : outcomeOfRetry(step, this.#agent);
     if (answerTo === undefined || outcome === undefined) return mailbox;
-    // An inbox has only accepted the message, and sends its container's answer later.
-    if (outcome.ok && isInbox(this.#agent)) return mailbox;
+    // A relay has only accepted the message, and sends its receiver's answer later.
+    if (outcome.ok && this.#isRelay(this.#agent)) return mailbox;
     this.#ownFrom ??= sequence;
     const about = { task: step.task, agent: this.#agent, answer: replyOf(outcome) };
     const message = { ...lateAnswer(about, { answerTo }, sequence), ...traceField(trace) };
@@ -361,11 +359,15 @@ export class Mail {
     return this.#bringsReply(message) ? over === replyIdOf(message.id) : this.#answers.has(message.id);
   }
 
-  /** Whether the outcome comes back as a task. An inbox that has accepted a message sends its container's answer later. */
+  /** Whether the outcome comes back as a task. A relay that has accepted a message sends its receiver's answer later. */
   #bringsReply({ id, to, reply }: AgentMessage): boolean {
     if (reply === undefined) return false;
     const answer = this.#answers.get(id);
-    return answer === undefined || !isInbox(to) || !(answer.ok || answer.error.code === 'resultDropped');
+    return answer === undefined || !this.#isRelay(to) || !(answer.ok || answer.error.code === 'resultDropped');
+  }
+
+  #isRelay(agent: string): boolean {
+    return this.#context.modules.systemTypeOf(agent)?.relay !== undefined;
   }
 
   #nextOf(timer: Timer): Timer[] {
@@ -421,27 +423,30 @@ export class Mail {
     const found = this.#carrier.resolve(to, unsent, this.#agent);
     // A message without receivers gets an error reply as well.
     const targets = found.length === 0 && reply !== undefined ? [''] : found;
-    const post = (): Post => ({
+    const envelope = (ttlMsDefault: number): Envelope => ({
       from: { agent: this.#agent },
       task,
       priority,
-      expiresMs: Math.round(this.#context.wallMs + (ttlMs ?? hubLimits.ttlMsDefault)),
+      expiresMs: Math.round(this.#context.wallMs + (ttlMs ?? ttlMsDefault)),
       ...(typeof to === 'object' && 'topic' in to && { topic: to.topic }),
       ...(reply !== undefined && { reply }),
     });
-    // An inbox tells an agent itself that a message has expired. If this host gave the message up as well, because the
-    // inbox's acknowledgement was lost, the agent would get two replies.
-    const endsAtInbox = (target: string): boolean => reply !== undefined && isInbox(target) && !isInbox(this.#agent);
-    return targets.map((target, i) => ({
-      id: messageId(this.#sender, sequence, place, i),
-      sequence,
-      to: target,
-      task: isInbox(target) ? post() : task,
-      priority,
-      key: key ?? this.#agent,
-      ...this.#timeOf(endsAtInbox(target) ? undefined : ttlMs, sendersMs),
-      ...(reply !== undefined && { reply }),
-    }));
+    return targets.map((target, i) => {
+      const relay = this.#context.modules.systemTypeOf(target)?.relay;
+      // A relay tells an agent itself that a message has expired. If this host gave the message up as well, because the
+      // relay's acknowledgement was lost, the agent would get two replies.
+      const expiresAtRelay = relay !== undefined && reply !== undefined && !this.#isRelay(this.#agent);
+      return {
+        id: messageId(this.#sender, sequence, place, i),
+        sequence,
+        to: target,
+        task: relay === undefined ? task : envelope(relay.ttlMsDefault),
+        priority,
+        key: key ?? this.#agent,
+        ...this.#timeOf(expiresAtRelay ? undefined : ttlMs, sendersMs),
+        ...(reply !== undefined && { reply }),
+      };
+    });
   }
 
   /**

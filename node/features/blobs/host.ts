@@ -4,6 +4,7 @@ import { performWithBlobs } from './host/blob-requests.ts';
 import { BlobRunner } from './host/blob-runner.ts';
 import { createBlobs } from './host/blobs.ts';
 import { CodeFiles } from './host/code-files.ts';
+import { largeCodeInUse } from './module.ts';
 
 /** In a cluster up to this size any node may be the next host of any agent, so each fetches all large code. */
 const prefetchingMembersMax = 16;
@@ -23,7 +24,7 @@ export const blobsHost = defineHost({
           performWithBlobs(blobs, operation, (checked) => next(checked, ...more)),
       everySecond() {
         const { node } = host();
-        const inUse = node?.largeCodeInUse() ?? [];
+        const inUse = node === undefined ? [] : largeCodeInUse(node.state);
         if (inUse.length > 0 && node?.readiness().ready && node.profiles().length <= prefetchingMembersMax)
           files.prefetch(inUse);
       },

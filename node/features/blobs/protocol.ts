@@ -1,6 +1,23 @@
+import { storageType } from '../../agents/model/system-types.ts';
 import { commandTaskId } from '../../agents/model/task.ts';
-import { shardsMax } from '../../core/model/flows/blob-shards.ts';
+import { defineError, defineErrors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
+
+/** The agent type of the shards that keep blobs. */
+export const blobsType = storageType;
+
+export const shardsMax = 16;
+
+export const shardName = (shard: number): string => `${blobsType}:${shard}`;
+
+/** Whether this is the name of a shard, or of their type. */
+export const isOfBlobs = (name: string): boolean => name === blobsType || name.startsWith(`${blobsType}:`);
+
+const names = Array.from({ length: shardsMax }, (_, shard) => shardName(shard));
+
+/** The number of a shard; undefined for any other agent. */
+export const shardOf = (agent: string): number | undefined =>
+  names.includes(agent) ? names.indexOf(agent) : undefined;
 
 /** Names a blob. The same bytes may have several references, but each ends with their SHA-256 in hexadecimal. */
 export type BlobRef = string;
@@ -79,3 +96,19 @@ export interface ReferencesPage {
   blobs: BlobRef[];
   isLast: boolean;
 }
+
+export const blobErrors = defineErrors({
+  blobUnknown: defineError<{ blob: string }>(
+    404,
+    'the cluster has no such blob',
+    (d) => `The cluster has no blob "${d.blob}": one that nothing refers to is removed after an hour. Upload it again.`,
+  ),
+  blobsFull: defineError<{ bytesMax: number }>(
+    409,
+    'the store of blobs has no room',
+    (d) =>
+      `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
+      'not stored. Unused blobs go within 80 minutes, but a run of a flow keeps its own for up to 7 days after its end. ' +
+      'To free these sooner, delete flows whose runs are not needed.',
+  ),
+});

@@ -7,14 +7,13 @@ const ttlMs = 10_000;
 const pagesMax = 100;
 
 /**
- * The blobs that types and journals refer to. Rejects if the leader or a flow agent is silent. Types come first, since
+ * The blobs that types and agents refer to. Rejects if the leader or an agent is silent. Types come first, since
  * a run takes the reference to its code from its type.
  */
 export async function allReferences(ask: Ask): Promise<BlobRef[]> {
-  const consistency = 'linearizable';
-  const found = [await resultOf(ask, { type: 'codeBlobs', consistency })];
-  const types = await resultOf(ask, { type: 'nodeCodeTypes', code: 'flows', consistency });
-  for (const { id } of types.flatMap(({ agents }) => agents)) found.push(await referencesOf(ask, id));
+  const { blobs, agents } = await resultOf(ask, { type: 'blobRoots', consistency: 'linearizable' });
+  const found = [blobs];
+  for (const agent of agents) found.push(await referencesOf(ask, agent));
   return found.flat();
 }
 

@@ -1,4 +1,3 @@
-import { blobsType, shardName, shardOf, shardsMax } from '../../core/model/flows/blob-shards.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { fromBytes, noBytes } from '../../lib/text.ts';
 import { type Ask, resultOf } from './ask.ts';
@@ -6,11 +5,16 @@ import { type PartRequest, PartWindow, type PartWindowInit, ttlMs } from './part
 import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';
 import {
   type BlobPlace,
+  blobErrors,
   blobLimits,
+  blobsType,
   type Holding,
   type PutResult,
   putPrefix,
   type ShardQuery,
+  shardName,
+  shardOf,
+  shardsMax,
   type WantedBlob,
 } from './protocol.ts';
 
@@ -77,7 +81,7 @@ export class ShardClient {
         silence = error;
       }
     }
-    throw silence ?? errors.blobsFull({ bytesMax: shardsMax * blobLimits.shardBytesMax });
+    throw silence ?? blobErrors.blobsFull({ bytesMax: shardsMax * blobLimits.shardBytesMax });
   }
 
   /** Asks the shards, so that equal bytes get the same reference. A single shard tells that with the first part. */

@@ -1,5 +1,4 @@
 import { nodeCodeOf } from '../../agents/model/node-code.ts';
-import { isInbox } from '../../core/hub/inbox-name.ts';
 import type { Slice } from '../../kernel/registry.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
@@ -168,7 +167,7 @@ export const deleteCommand = (secret: SecretName): string => `conclave secret de
 
 /** An agent waits while its code would get a secret that has come from a backup without its value. */
 export function whyAgentWaits(cluster: ClusterState, { id, type }: AgentRecord): string | undefined {
-  if (!gatewayOf(cluster).secrets.some(isKeyless) || isInbox(id)) return undefined;
+  if (!gatewayOf(cluster).secrets.some(isKeyless) || cluster.modules.systemTypeOf(id) !== undefined) return undefined;
   const { source = '', container, remote, isolation } = cluster.types.get(type) ?? {};
   // Containers and registrants get no secrets. A flow agent runs, and its executors wait.
   if (container !== undefined || remote || nodeCodeOf(source) !== undefined) return undefined;

@@ -1,8 +1,5 @@
 import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import { containerOf, inboxOf } from '../../core/hub/inbox-name.ts';
-import type { Answer, PublicKey, Sent, Waiting } from '../../core/hub/inbox-state.ts';
-import { type Content, hubLimits, messageIdPattern, priorities, taskPriorities } from '../../core/hub/message.ts';
 import { TopicsBody } from '../../http/json/schemas.ts';
 import { defineRoute } from '../../http/operation-routes.ts';
 import type { JsonOf } from '../../http/route-types.ts';
@@ -11,7 +8,7 @@ import { type Api, base, perform, type Route } from '../../http/routes/route.ts'
 import type { CallRequest } from '../../kernel/interface/effect.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { belongsTo, ownerOf } from '../../kernel/model/requester.ts';
-import { flag, Id, list, mapOf, number, omittable, optional, text, whole } from '../../kernel/schema.ts';
+import { flag, Id, list, mapOf, number, omittable, optional, patternWords, text, whole } from '../../kernel/schema.ts';
 import { fromBytes, noBytes } from '../../lib/text.ts';
 import { hubErrors } from './errors.ts';
 import {
@@ -35,10 +32,24 @@ import { ContainerName, callNode, proxyRoutes } from './http/proxy.ts';
 import type { BreakerView } from './http/state.ts';
 import { askEach, messageStatistics } from './http/statistics.ts';
 import { hub } from './module.ts';
+import {
+  type Answer,
+  type Content,
+  containerOf,
+  hubLimits,
+  inboxOf,
+  messageIdPattern,
+  type PublicKey,
+  priorities,
+  type Sent,
+  taskPriorities,
+  type Waiting,
+} from './protocol.ts';
 
 const waitMsMax = 60_000;
 
 const name = (description: string) => Type.String({ minLength: 1, maxLength: 128, description });
+patternWords.set(messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"');
 const MessageId = Type.String({
   pattern: messageIdPattern,
   description: 'its creation time in ms since 1970, `-`, and up to 64 letters, digits and `._:-`',

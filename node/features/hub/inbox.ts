@@ -1,26 +1,25 @@
+import type { Envelope } from '../../agents/model/system-types.ts';
 import { kindOf } from '../../agents/model/task.ts';
 import type { Sending, TimerSetting } from '../../agents/tasks/agent-outputs.ts';
-import { containerOf, isInbox } from '../../core/hub/inbox-name.ts';
+import { whyNotJson } from '../../lib/json.ts';
+import { toBytes } from '../../lib/text.ts';
 import {
   type Answer,
+  type Content,
+  containerOf,
+  hubLimits,
   type InboxCommand,
   type InboxState,
   type InboxStatus,
-  type Sent,
-  statusOfKnown,
-  type Waiting,
-} from '../../core/hub/inbox-state.ts';
-import {
-  type Content,
-  hubLimits,
+  isInbox,
   type Message,
   madeMsOf,
-  type Post,
   priorityOf,
+  type Sent,
+  statusOfKnown,
   taskPriorities,
-} from '../../core/hub/message.ts';
-import { whyNotJson } from '../../lib/json.ts';
-import { toBytes } from '../../lib/text.ts';
+  type Waiting,
+} from './protocol.ts';
 
 /** One task of an inbox: the state that it changes in place, and the messages that leave with the new state. */
 export interface Step {
@@ -207,7 +206,7 @@ function obey(step: Step, command: InboxCommand): InboxStatus {
   return 'done';
 }
 
-function onPost(step: Step, { from, task, priority, expiresMs, topic, reply }: Post, id: string): void {
+function onEnvelope(step: Step, { from, task, priority, expiresMs, topic, reply }: Envelope, id: string): void {
   const agent = 'agent' in from ? from.agent : '';
   const asker = reply === undefined ? undefined : { agent, reply };
   if (!isInbox(agent)) {
@@ -248,7 +247,7 @@ export function handleInboxTask(before: Omit<Step, 'send'>, task: unknown, taskI
   if (type === 'command') result = obey(step, task as InboxCommand);
   else if (type === 'reply' || type === 'lateAnswer') onReply(step, task as Reply);
   else if (isSweep) expire(step);
-  else onPost(step, task as Post, taskId);
+  else onEnvelope(step, task as Envelope, taskId);
   forget(step);
   // Setting a timer again drops its task from the queue, so a busy inbox would never get to it.
   const atMs = nextSweepMs(state);

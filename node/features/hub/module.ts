@@ -1,7 +1,6 @@
 import { Type } from 'typebox';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
-import { isInert, isPaused } from '../../agents/registry/pauses.ts';
-import { containerOf, inboxType, isOrphan, operatorsInbox } from '../../core/hub/inbox-name.ts';
+import { isInert, isPaused, whyClusterPaused } from '../../agents/registry/pauses.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, Outcome, Results } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
@@ -11,12 +10,31 @@ import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { bytes, flag, Id, list, mapOf, optional, text, whole } from '../../kernel/schema.ts';
 import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
+import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { RecentSet } from '../../lib/recent.ts';
+import { fromBytes } from '../../lib/text.ts';
 import { hubErrors } from './errors.ts';
+import { containerOf, hubLimits, type InboxState, inboxOf, inboxType, isInbox, operatorsInbox } from './protocol.ts';
 
 const sweepEveryMs = 30_000;
 /** An inbox outlives its container until the last message that the container sent has arrived or expired. */
 export const orphanKeptMs = limits.taskTtlMsMax + 60_000;
+
+/** Whether the agent is the inbox of a container that is no longer registered. */
+function isOrphan({ registrants }: ClusterState, agent: string): boolean {
+  const container = containerOf(agent);
+  return container !== undefined && !registrants.has(container);
+}
+
+/** A name that several containers have means none of them. */
+function containersAt(
+  { registrants }: ClusterState,
+  to: { container: string } | { broadcast: true },
+): { id: string }[] {
+  if ('broadcast' in to) return [...registrants.values()].filter(({ state }) => state === 'active');
+  const named = registrants.named(to.container);
+  return named.length === 1 ? named : [];
+}
 
 /**
  * The life of inboxes, which the leader decides. Like a virtual actor of Orleans, an inbox is created by its first task
@@ -40,6 +58,8 @@ class Inboxes {
    */
   create(agent: string): ConclaveError | undefined {
     const { state } = this.#log;
+    const paused = isInbox(agent) && this.#log.mayLead() ? whyClusterPaused(state) : undefined;
+    if (paused !== undefined) return errors.clusterPaused({ reason: paused });
     const { inboxSource } = this.#context.settings;
     const isWanted = agent === operatorsInbox || state.registrants.has(containerOf(agent) ?? '');
     if (!isWanted || inboxSource === undefined || !this.#log.mayLead()) return undefined;
@@ -249,6 +269,17 @@ const declared = {
 /** Messages between containers and agents, and a proxy to nodes and containers. A message is a task for an inbox. */
 export const hub: Module<typeof declared> = {
   ...declared,
+  systemType: {
+    name: inboxType,
+    owns: isInbox,
+    whyPinned: "it is a container's inbox",
+    relay: {
+      ttlMsDefault: hubLimits.ttlMsDefault,
+      resolve: (cluster, to) => containersAt(cluster, to).map(({ id }) => inboxOf(id)),
+      isOrphan,
+      countUndelivered: (state) => (JSON.parse(fromBytes(state)) as InboxState).waiting.length,
+    },
+  },
   start({ context, log, agents }) {
     const inboxes = new Inboxes(context, log);
     const stepWaits = new StepWaits(context, agents.hosting);

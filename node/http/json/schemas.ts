@@ -1,7 +1,6 @@
 import { type Static, Type } from 'typebox';
 import { isolations, partitions } from '../../agents/model/agent-spec.ts';
 import { interpreterPattern } from '../../agents/model/agent-type.ts';
-import { messageIdPattern } from '../../core/hub/message.ts';
 import { consistencies } from '../../kernel/interface/operation.ts';
 import { taskPattern } from '../../kernel/interface/operation-check.ts';
 import { eventLevels } from '../../kernel/model/event-codes.ts';
@@ -23,7 +22,6 @@ for (const [pattern, words] of [
   [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
   [idsPattern, '1 to 100 names of agents, separated by commas'],
-  [messageIdPattern, 'the present time in ms since 1970, "-", and 1 to 64 letters, digits and "._:-"'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ] as const)

@@ -1,6 +1,4 @@
 import { createHash } from 'node:crypto';
-import { isInbox } from '../../core/hub/inbox-name.ts';
-import { isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { type Grant, hasRole, ownerOf, type Right, type Role } from '../../kernel/model/requester.ts';
 
@@ -48,17 +46,6 @@ export function checkRole(caller: Caller, route: AccessRules): void {
     needed: roleOf(route),
     ...(right && { right }),
   });
-}
-
-/**
- * Throws `roleForbids` unless an admin asks, if the path names an inbox of the hub or their type: its state and tasks are
- * the messages of one owner. The same goes for shards of blobs. Every reader may see where it runs.
- */
-export function checkInboxAccess(caller: Caller, route: AccessRules & { url: string }, path: object): void {
-  const { agent, type } = path as { agent?: string; type?: string };
-  const name = agent ?? type ?? '';
-  if (!(isInbox(name) || isOfBlobs(name)) || (route.method === 'GET' && /:(agent|type)$/.test(route.url))) return;
-  checkRole(caller, { method: route.method, role: 'admin' });
 }
 
 /**

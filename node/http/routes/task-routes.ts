@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import { isInbox } from '../../core/hub/inbox-name.ts';
-import type { Post } from '../../core/hub/message.ts';
+import type { Envelope } from '../../agents/model/system-types.ts';
 import type { AgentView, TaskOperation } from '../../kernel/interface/operation.ts';
 import { type ErrorCode, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
+import { modules } from '../../modules.ts';
 import { provisional, TaskAnswer, TasksAnswer } from '../json/answers.ts';
 import { canonicalNumbers } from '../json/canonical-numbers.ts';
 import { contentHash } from '../json/content-hash.ts';
@@ -60,14 +60,14 @@ async function answerOf(api: Api, operation: TaskOperation): Promise<string> {
   }
 }
 
-/** The task for a subscriber of a topic. A container's inbox gets it with its sender and its end. */
+/** The task for a subscriber of a topic. A relay gets it in an envelope. */
 function toSubscriber(request: FastifyRequest, operation: TaskOperation, agent: string): TaskOperation {
-  if (!isInbox(agent)) return { ...operation, agent };
+  if (modules.systemTypeOf(agent)?.relay === undefined) return { ...operation, agent };
   const { payload: task, priority, ttl_ms: ttlMs } = request.body as TaskBody;
   const { topic } = request.params as TopicParams;
   const from = { token: (request.caller as Caller).name };
-  const post: Post = { from, task, priority, expiresMs: Date.now() + ttlMs, topic };
-  return { ...operation, agent, payload: new TextEncoder().encode(JSON.stringify(post)) };
+  const envelope: Envelope = { from, task, priority, expiresMs: Date.now() + ttlMs, topic };
+  return { ...operation, agent, payload: new TextEncoder().encode(JSON.stringify(envelope)) };
 }
 
 /** Errors after which this node's own list of agents is used in place of the leader's. */

@@ -3,6 +3,7 @@ import { FairQuota } from '../../lib/fair-quota.ts';
 import type { RecentLists } from '../../lib/recent.ts';
 import type { EventCode } from '../model/event-codes.ts';
 import { limits, type Quotas, type Settings } from '../model/settings.ts';
+import type { Registry } from '../registry.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { Outbox } from './outbox.ts';
 
@@ -18,6 +19,7 @@ export interface Context {
   readonly start: string;
   readonly profile: Profile;
   readonly settings: Settings;
+  readonly modules: Registry;
   readonly out: Outbox;
   readonly random: () => number;
   /** Quota for the bytes of the tasks that are queued at the agents on this node. */

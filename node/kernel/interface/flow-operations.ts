@@ -1,4 +1,3 @@
-import type { NodeCode } from '../../agents/model/node-code.ts';
 import type { RunNote } from '../../core/model/flows/run-note.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
@@ -23,10 +22,8 @@ export interface NodeCodeType {
 }
 
 export type FlowOperation =
-  /** Lists the blobs that the kept versions of all types refer to. */
-  | { type: 'codeBlobs'; consistency?: Consistency }
   | { type: 'noteRun'; note: RunNote }
-  | { type: 'nodeCodeTypes'; code: NodeCode; consistency?: Consistency }
+  | { type: 'nodeCodeTypes'; code: string; consistency?: Consistency }
   /**
    * Asks the code of such an agent a question, without a step. The code may take its time. The answer is linearizable:
    * it leaves when all steps that it has seen are durable, and the holders have confirmed the epoch.
@@ -35,7 +32,6 @@ export type FlowOperation =
 
 export interface FlowResults {
   noteRun: { key: string };
-  codeBlobs: string[];
   nodeCodeTypes: NodeCodeType[];
   query: Uint8Array;
 }

@@ -6,10 +6,9 @@ import { whatIsWrongWithConstraints } from '../../agents/model/constraints.ts';
 import { type RebalanceWish, rebalanceWishes } from '../../agents/model/migration.ts';
 import { plannedMax } from '../../agents/model/plan.ts';
 import { configBytesMax } from '../../agents/model/remote-spec.ts';
-import { inboxType, isInbox } from '../../core/hub/inbox-name.ts';
+import { whyManaged, whyReserved } from '../../agents/model/system-types.ts';
 import { auditLimits } from '../../core/model/access/audit.ts';
 import { invitationLimits } from '../../core/model/access/invitation.ts';
-import { blobsType, isOfBlobs } from '../../core/model/flows/blob-shards.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../../lib/json.ts';
 import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../../lib/name-text.ts';
 import { tokenNameLengthMax } from '../model/requester.ts';
@@ -93,16 +92,15 @@ function whatIsWrongWithCode(f: Fields): string | undefined {
   return whatIsWrongWithRun(f);
 }
 
-const ofBlobs = `"${blobsType}" and its agents keep the cluster's blobs, and the nodes manage them`;
-const checkNotOfBlobs = (field: string, ...names: unknown[]): string | undefined =>
-  names.some((name) => typeof name === 'string' && isOfBlobs(name)) ? `${field}: ${ofBlobs}` : undefined;
+function checkNotManaged(field: string, name: unknown): string | undefined {
+  const reason = whyManaged(name);
+  return reason && `${field}: ${reason}`;
+}
 
 /** Checks the requirements and options of agents, which deployments and groups have in common. */
 function whatIsWrongWithNeeds(f: Fields): string | undefined {
-  const isReserved = [f.agentType, f.name, f.group].some((name) => typeof name === 'string' && isInbox(name));
-  if (isReserved) return `name: those that begin with "${inboxType}" belong to the hub`;
-  const taken = checkNotOfBlobs('name', f.agentType, f.name, f.group);
-  if (taken !== undefined) return taken;
+  const reserved = whyReserved(f.agentType, f.name, f.group);
+  if (reserved !== undefined) return `name: ${reserved}`;
   if (!isText(f.strategy, 128)) return 'strategy';
   if (!isCount(f.holders, limits.holdersMax)) return `holders: 1 to ${limits.holdersMax}`;
   if (f.topics !== undefined && !isTopics(f.topics)) return `topics: at most ${limits.topicsOfAgentMax} names`;
@@ -206,7 +204,7 @@ export function checkUpgrade(f: Fields): string | undefined {
   const isFailures = f.maxFailures === undefined || f.maxFailures === 0 || isCount(f.maxFailures, rolloutFailuresMax);
   if (!isFailures) return `failures: 0 to ${rolloutFailuresMax}`;
   if (f.settleMs !== undefined && !isCount(f.settleMs, settleMsMax)) return `settle time: 1 to ${settleMsMax} ms`;
-  return checkNotOfBlobs('agent type', f.agentType) ?? whatIsWrongWithCode(f);
+  return checkNotManaged('agent type', f.agentType) ?? whatIsWrongWithCode(f);
 }
 
 export function checkMigrate(f: Fields): string | undefined {
@@ -222,7 +220,7 @@ export const checkCancelMigration: Check = (f) =>
 
 export function checkSetTopics(f: Fields): string | undefined {
   if (!isId(f.agent)) return 'agent';
-  return isTopics(f.topics) ? checkNotOfBlobs('agent', f.agent) : `topics: at most ${limits.topicsOfAgentMax} names`;
+  return isTopics(f.topics) ? checkNotManaged('agent', f.agent) : `topics: at most ${limits.topicsOfAgentMax} names`;
 }
 
 export function checkRecoverAgent(f: Fields): string | undefined {

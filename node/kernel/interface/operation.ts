@@ -24,7 +24,6 @@ import type {
 } from '../../agents/model/inspection.ts';
 import type { BranchOutputs } from '../../agents/model/mailbox.ts';
 import type { MigrationEnd, MigrationView, RebalanceView, RebalanceWish } from '../../agents/model/migration.ts';
-import type { NodeCode } from '../../agents/model/node-code.ts';
 import type { Plan, PlanApplied, PlanOperation } from '../../agents/model/plan.ts';
 import type { TypeView } from '../../agents/model/rollout.ts';
 import type { AuditFilter, AuditPage } from '../../core/model/access/audit.ts';
@@ -334,7 +333,7 @@ export interface AgentView {
   migrationEnd: MigrationEnd | undefined;
   partition?: Partition;
   /** Set if the agent's code is part of the node's program. */
-  runtime?: NodeCode;
+  runtime?: string;
   /** Branches in partitions without a majority, and how they were reconciled. */
   branches?: readonly BranchEntry[];
   crashLoop?: CrashLoop | undefined;

@@ -120,81 +120,12 @@ const definitions = {
     'there is no agent of that name',
     (d) => `There is no agent "${d.agent}". Nothing was changed. "conclave status" lists the agents.`,
   ),
-  flowUnknown: define<{ flow: string }>(
-    404,
-    'there is no flow of that name',
-    (d) => `There is no flow "${d.flow}". Nothing was changed. "conclave flows" lists the flows.`,
-  ),
-  /** `flow`: null if the request named none. `flows`: some that have a card. */
-  agentCardUnknown: define<{ flow: string | null; flows: string[] }>(
-    404,
-    'the request names no flow with an A2A card',
-    (d) =>
-      `${d.flow === null ? 'The request names no flow' : `No flow "${d.flow}" has an A2A card`}. Nothing was changed. ` +
-      (d.flows.length === 0
-        ? 'Deploy a flow with "a2a: true".'
-        : `Use /a2a/<flow> or "tenant" with: ${d.flows.join(', ')}.`),
-  ),
-  flowAmbiguous: define<{ flow: string; types: string[] }>(
-    409,
-    'several types have a flow of that name',
-    (d) =>
-      `The types ${d.types.join(', ')} each have a flow "${d.flow}". Nothing was changed. Write "${d.types[0]}:${d.flow}".`,
-  ),
-  runUnknown: define<{ flow: string; run: string }>(
-    404,
-    'the flow has no run with that id',
-    (d) =>
-      `The flow "${d.flow}" has no run "${d.run}", or has forgotten it. Nothing was changed. "conclave runs" lists the runs.`,
-  ),
-  runExists: define<{ flow: string; run: string }>(
-    409,
-    'a run with that id has another input',
-    (d) => `There is a run "${d.run}" of "${d.flow}" with another input. Nothing was changed. Choose another id.`,
-  ),
-  /** `reason` ends a sentence, and says what to do. */
-  runRefuses: define<{ run: string; reason: string }>(
-    409,
-    "the run's state does not allow the request",
-    (d) => `The run "${d.run}" is unchanged: ${d.reason}.`,
-  ),
   workUnfinished: define<{ lost: string; losses?: object }>(
     409,
     'the deletion would lose unfinished runs or tasks, undelivered messages or forks',
     (d) =>
       `The deletion would lose ${d.lost}. Nothing was changed. ` +
       'Let the work end or cancel it, or confirm the loss with --yes ("force=true" in the API).',
-  ),
-  flowsNotReady: define<{ type: string; reason: string }>(
-    504,
-    'the agents of a type of flows do not run the deployed code yet',
-    (d) =>
-      `The flows of "${d.type}" are not ready: ${d.reason}. What the cluster has accepted stays, and it keeps trying. ` +
-      `"conclave groups" and "conclave type ${d.type}" show the progress; deploying again is safe.`,
-  ),
-  approvalUnknown: define<{ approval: string }>(
-    404,
-    'no run asks for an approval with that id',
-    (d) =>
-      `No run asks for the approval "${d.approval}". Nothing was changed. "conclave approvals" lists the open ones.`,
-  ),
-  /** `alikeIn`: the run, if it has the same verdict under the same name from another request. */
-  approvalAnswered: define<{ approval: string; answer: string; alikeIn?: string }>(
-    409,
-    'the approval has another answer already',
-    (d) => `The approval "${d.approval}" ${d.answer}. Nothing was changed. "conclave approvals" lists the open ones.`,
-  ),
-  auditMissing: define<{ run: string }>(
-    503,
-    'a change of a run has taken effect, but the audit trail does not have it yet',
-    (d) =>
-      `The change of the run "${d.run}" has taken effect, but no leader has written it into the audit trail. Send the request again: it changes nothing else.`,
-  ),
-  journalFull: define<{ agent: string; bytesMax: number }>(
-    429,
-    'the agent keeps as many unfinished runs as it can',
-    (d) =>
-      `The unfinished runs of "${d.agent}" take ${d.bytesMax} bytes. No run was started. Wait until some have ended, or deploy more agents of the type.`,
   ),
   agentExists: define<{ agent: string }>(
     409,
@@ -467,19 +398,6 @@ const definitions = {
       `The plan was made at log index ${d.version}, and the cluster has changed since then, at index ${d.index}. ` +
       'Nothing was changed. Make a new plan with "conclave plan", review it, and apply that one.',
   ),
-  blobUnknown: define<{ blob: string }>(
-    404,
-    'the cluster has no such blob',
-    (d) => `The cluster has no blob "${d.blob}": one that nothing refers to is removed after an hour. Upload it again.`,
-  ),
-  blobsFull: define<{ bytesMax: number }>(
-    409,
-    'the store of blobs has no room',
-    (d) =>
-      `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
-      'not stored. Unused blobs go within 80 minutes, but a run of a flow keeps its own for up to 7 days after its end. ' +
-      'To free these sooner, delete flows whose runs are not needed.',
-  ),
   // Registrants.
   registrantUnknown: define<{ registrant: string }>(
     404,
@@ -573,13 +491,6 @@ const definitions = {
     (d) =>
       `Agent "${d.agent}" ${d.why === undefined ? 'is not running yet or is being recovered' : `does not answer: ${d.why}`}. ` +
       'Nothing was changed. Send it again in a moment.',
-  ),
-  listIncomplete: define<{ silent: string[] }>(
-    503,
-    'some agents of flows did not answer, so a list would lack their items',
-    (d) =>
-      `The list would lack the items of ${d.silent.join(', ')}, which did not answer in time. Ask again in a moment, ` +
-      'or accept an incomplete list with "partial".',
   ),
   taskFailed: define<{ agent: string; task: string; reason: string; cause?: { code: string } }>(
     422,

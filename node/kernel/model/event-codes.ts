@@ -210,12 +210,6 @@ export const eventCodes = {
   rolloutLeft: cluster('warn', 'the rollout continued without an agent that does not answer'),
   rolloutTurned: cluster('warn', 'the new version failed, and the agents return to the one before: see the reason'),
   rolloutEnded: cluster('info', 'all agents of the type have their version'),
-  // Runs of flows.
-  approvalAsked: reported('info', 'a run waits for a person: see `conclave approvals`'),
-  approvalGiven: cluster('info', 'a person approved what a run asked'),
-  approvalRefused: cluster('info', 'a person rejected what a run asked'),
-  runCancelled: cluster('info', 'an operator cancelled a run'),
-  runRetried: cluster('info', 'an operator let a run go on that had failed or was cancelled'),
   // Nodes without a majority.
   autonomyBegan: node(
     'error',

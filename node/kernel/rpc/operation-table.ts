@@ -3,13 +3,11 @@ import type { Autonomy } from '../../agents/branches/autonomy.ts';
 import { askFork, keeperOf } from '../../agents/branches/branch-store.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { kindOf as kindOfTask } from '../../agents/model/task.ts';
-import { isCreatedOnUse, isPending } from '../../agents/registry/agent-silence.ts';
-import { whyClusterPaused } from '../../agents/registry/pauses.ts';
-import { checkQuery, type Queries } from '../../agents/requests/code-queries.ts';
+import { isPending } from '../../agents/registry/agent-silence.ts';
+import { checkNodeCodeTypes, checkQuery, nodeCodeTypes, type Queries } from '../../agents/requests/code-queries.ts';
 import { compareCode, groupView, groupViews } from '../../agents/requests/group-views.ts';
 import { reportWork } from '../../agents/requests/unfinished-work.ts';
 import type { Views } from '../../agents/requests/views.ts';
-import { isInbox } from '../../core/hub/inbox-name.ts';
 import {
   invitationKey,
   invitationViews,
@@ -18,9 +16,6 @@ import {
   withdrawInvitation,
 } from '../../core/requests/access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from '../../core/requests/access/keys.ts';
-import { createShard } from '../../core/requests/flows/blob-shards.ts';
-import { codeBlobs } from '../../core/requests/flows/code-blobs.ts';
-import { checkNodeCodeTypes, nodeCodeTypes } from '../../core/requests/flows/node-code-types.ts';
 import { checkRunNote, noteRun } from '../../core/requests/flows/run-notes.ts';
 import { backupChecks } from '../../features/backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from '../../features/backup/backup-schedule.ts';
@@ -218,10 +213,9 @@ const ifThere =
     const { agent } = operation as unknown as { agent: string };
     if (isThere(agent, at)) return handle(operation, at, info, done);
     // The backup may have an agent of that name, which could then not be restored.
-    if (isCreatedOnUse(agent) && at.restores.isUnderWay) return done(refusal(errors.agentNotReady({ agent })));
-    const paused = isInbox(agent) && at.decisions.mayLead() ? whyClusterPaused(at.decisions.state) : undefined;
-    if (paused !== undefined) return done(refusal(errors.clusterPaused({ reason: paused })));
-    const notYet = at.features.createOnUse(agent) ?? createShard(operation, at);
+    if (at.decisions.state.modules.systemTypeOf(agent) && at.restores.isUnderWay)
+      return done(refusal(errors.agentNotReady({ agent })));
+    const notYet = at.features.createOnUse(agent, operation);
     if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);
   };
@@ -474,7 +468,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     does: 'changesAgent',
     handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.cancelTask(operation, done)),
   },
-  codeBlobs: query(check.checkConsistency, 'self', (_, at) => ({ ok: true, result: codeBlobs(at.decisions.state) })),
   nodeCodeTypes: {
     ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
       ok: true,

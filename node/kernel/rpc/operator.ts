@@ -12,14 +12,12 @@ import { agentToPlace, whyNoDeployment } from '../../agents/placement/deployment
 import { mayHaveRoom } from '../../agents/placement/placement.ts';
 import { whyOutdated } from '../../agents/registry/plan-apply.ts';
 import { mayGetRoom } from '../../agents/registry/preemption.ts';
-import { CodeProposals } from '../../agents/requests/code-proposals.ts';
+import { CodeProposals, withKeptSource } from '../../agents/requests/code-proposals.ts';
 import { groupView } from '../../agents/requests/group-views.ts';
 import { moveAsked } from '../../agents/requests/move-asked.ts';
 import { typeView } from '../../agents/requests/type-views.ts';
 import type { Views } from '../../agents/requests/views.ts';
 import { Removals } from '../../core/requests/access/removals.ts';
-import { whyShardStays } from '../../core/requests/flows/blob-shards.ts';
-import { withKeptSource } from '../../core/requests/flows/code-blobs.ts';
 import { Registry } from '../../features/registrants/requests.ts';
 import type { Context } from '../interface/context.ts';
 import type { AgentView, Done, OperationOf, Outcome } from '../interface/operation.ts';
@@ -31,7 +29,7 @@ import type { Result } from '../state/applied.ts';
 import type { ClusterState } from '../state/cluster-state.ts';
 import type { Draft } from '../state/command.ts';
 import type { NodeId } from '../wire/message.ts';
-import { conclude, refuseInLog } from './conclusion.ts';
+import { conclude } from './conclusion.ts';
 
 interface Awaited {
   agents: string[];
@@ -149,8 +147,6 @@ export class Operator {
   }
 
   delete({ agent, force, along }: OperationOf<'delete'>, by: Serial, done: Done<'delete'>): void {
-    const kept = whyShardStays(this.#state, agent);
-    if (kept !== undefined) return refuseInLog(this.#decisions, kept, by, done);
     const onResult = (result: Result): void => {
       const answer = () => done(result.ok ? { ok: true, result: { agent } } : result);
       const endIndex = this.#state.deletedAgents.get(agent)?.index;

@@ -1,4 +1,4 @@
-import { isInbox } from '../../core/hub/inbox-name.ts';
+import { kindOf } from '../../agents/model/task.ts';
 import { fromBytes, fromJson, joined, toBytes, toJson, whyIn } from '../../lib/text.ts';
 import type { Operation, Outcome } from '../interface/operation.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
@@ -71,8 +71,10 @@ function unmarkedOutcomeOf({
     case '': {
       if (ok) return { ok: true, result: { agent, task, value: value.slice() } };
       const { reason, cause } = whyIn(value);
-      // The cause is for the hub, which chooses the ids of its commands. Clients choose theirs, and get the text.
-      return refusal(errors.taskFailed({ agent, task, reason, ...(cause && isInbox(agent) && { cause }) }));
+      // The cause is for modules, which choose the ids of their commands. Clients choose theirs, and get the text.
+      return refusal(
+        errors.taskFailed({ agent, task, reason, ...(cause && kindOf(task).type === 'command' && { cause }) }),
+      );
     }
     case 'resultDropped':
       return refusal(errors.resultDropped({ agent, task }));

@@ -942,7 +942,7 @@ export class Requests {
     if (agent === undefined) return undefined;
     const paused = whyPaused(this.#decisions.state, agent);
     if (paused !== undefined) return errors.agentPaused({ agent: agent.id, reason: paused });
-    if (!lacksFirstNode(agent)) return undefined;
+    if (!lacksFirstNode(this.#decisions.state, agent)) return undefined;
     return errors.agentPending({ agent: agent.id, reason: this.#parts.views.reasonOf()(agent) });
   }
 

@@ -15,7 +15,6 @@ import {
 import { askedBefore } from '../../agents/model/asked-before.ts';
 import { epochHistoryAfter } from '../../agents/model/branch.ts';
 import { firstVersion } from '../../agents/model/mailbox.ts';
-import { nodeCodeOf } from '../../agents/model/node-code.ts';
 import { remoteNeeds } from '../../agents/model/remote-spec.ts';
 import type { TypeCode } from '../../agents/model/rollout.ts';
 import { branchAppliers, closureAppliers } from '../../agents/registry/branch-apply.ts';
@@ -48,7 +47,6 @@ import {
   withCode,
   withPresent,
 } from '../../agents/registry/type-version.ts';
-import { blobsType } from '../../core/model/flows/blob-shards.ts';
 import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
 import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';
 import { removalAppliers } from '../../core/state-machine/access/removal-apply.ts';
@@ -178,7 +176,7 @@ const appliers: Appliers = {
     const before = askedBefore(state.requests, command);
     if (before?.error !== undefined) return { ok: false, error: before.error };
     if (before !== undefined) return accepted('agentsCreated', 'requested twice, created once', {}, before.agents);
-    const paused = command.agentType === blobsType ? undefined : whyClusterPaused(state);
+    const paused = state.modules.systemTypeOf(command.agentType)?.isStorage ? undefined : whyClusterPaused(state);
     if (paused !== undefined) return { ok: false, error: errors.clusterPaused({ reason: paused }) };
     const outdated = whyOutdated(state, command.plan);
     if (outdated !== undefined) return { ok: false, error: outdated };
@@ -423,8 +421,8 @@ function defineType(state: ClusterState, command: TypeCommand, index: number): A
   const isCode = hasCode(command);
   const notRemote = (isCode ? command : known)?.remote && whyNotRemote(command);
   if (notRemote !== undefined) return refuse(notRemote);
-  if (command.partition === 'autonomous' && nodeCodeOf((isCode ? command : known)?.source ?? '') === 'flows')
-    return refuse('agents of flows cannot be autonomous: a branch would do the steps of their runs a second time');
+  const notAutonomous = state.modules.nodeCodeIn((isCode ? command : known)?.source)?.whyNotAutonomous;
+  if (command.partition === 'autonomous' && notAutonomous !== undefined) return refuse(notAutonomous);
   if (!isCode && known === undefined) return { ok: false, error: errors.typeUnknown({ type }) };
   const isFull = known === undefined && state.types.size >= typesMaxOf(state);
   const unused = isFull ? oldestUnused(state) : undefined;

@@ -1,6 +1,6 @@
 import { decodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { nodeCodeOf } from '../../../node/agents/model/node-code.ts';
-import { isOfBlobs } from '../../../node/core/model/flows/blob-shards.ts';
+import { isOfBlobs } from '../../../node/features/blobs/protocol.ts';
 import { moveOfOrigin } from '../../../node/features/sites/model/move.ts';
 import type { Effect, EffectOf, Write } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';

@@ -1,10 +1,17 @@
 import { kindOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
 import { dropsReportedMax } from '../../../node/agents/tasks/delivery.ts';
-import { containerOf, inboxOf, isInbox } from '../../../node/core/hub/inbox-name.ts';
-import type { InboxState, Sent } from '../../../node/core/hub/inbox-state.ts';
-import { type Content, hubLimits, type Priority } from '../../../node/core/hub/message.ts';
 import { emptyInbox, handleInboxTask } from '../../../node/features/hub/inbox.ts';
+import {
+  type Content,
+  containerOf,
+  hubLimits,
+  type InboxState,
+  inboxOf,
+  isInbox,
+  type Priority,
+  type Sent,
+} from '../../../node/features/hub/protocol.ts';
 import { fromBytes, reasonBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';

@@ -1,7 +1,13 @@
 import { commandTaskId } from '../../../node/agents/model/task.ts';
-import { inboxOf, isInbox, operatorsInbox } from '../../../node/core/hub/inbox-name.ts';
-import type { InboxCommand, InboxStatus } from '../../../node/core/hub/inbox-state.ts';
-import { hubLimits, taskPriorities } from '../../../node/core/hub/message.ts';
+import {
+  hubLimits,
+  type InboxCommand,
+  type InboxStatus,
+  inboxOf,
+  isInbox,
+  operatorsInbox,
+  taskPriorities,
+} from '../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome, Results } from '../../../node/kernel/interface/operation.ts';
 import type { ErrorCode } from '../../../node/kernel/model/errors.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

@@ -1,4 +1,4 @@
-import { inboxType } from '../../../node/core/hub/inbox-name.ts';
+import { inboxType } from '../../../node/features/hub/protocol.ts';
 import type {
   Operation,
   OperationOf,
@@ -23,7 +23,7 @@ const otherCode = { type: 'compareCode', agentType: 'counter', source: 'never de
 /** Reads that only have to be answered without a defect, whatever state the faults leave. */
 const views: readonly Operation[] = [
   otherCode,
-  { type: 'codeBlobs' },
+  { type: 'blobRoots' },
   { type: 'nodeCodeTypes', code: 'flows' },
   { type: 'inboxes' },
   { type: 'invitations', consistency: 'leader' },

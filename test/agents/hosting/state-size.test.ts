@@ -4,6 +4,7 @@ import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Results } from '../../../node/kernel/interface/operation.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
+import { modules } from '../../../node/modules.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { awaitSettled } from '../../../sim/invariants/settled.ts';
 import { World } from '../../../sim/world/world.ts';
@@ -12,7 +13,7 @@ type Report = EffectOf<'report'>['report'];
 
 test('a state near its limit is reported once, and again only after it was clearly smaller', () => {
   const told: Report[] = [];
-  const context = { out: { report: (report: Report) => told.push(report) } } as unknown as Context;
+  const context = { modules, out: { report: (report: Report) => told.push(report) } } as unknown as Context;
   const warning = new StateSizeWarning(context, 'a');
   const sizes = [10, 74, 75, 76, 74, 75, 99, 61, 75, 59, 74, 80, 90];
   const toldAt = sizes.filter((bytes) => {

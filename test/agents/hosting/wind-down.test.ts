@@ -4,10 +4,11 @@ import { WindDown } from '../../../node/agents/hosting/handover.ts';
 import { windDown as limits, nodeCodeSource } from '../../../node/agents/model/node-code.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { EffectOf } from '../../../node/kernel/interface/effect.ts';
+import { modules } from '../../../node/modules.ts';
 
 function openStage(source = nodeCodeSource('flows', {})) {
   const asked: EffectOf<'queryAgent'>[] = [];
-  const clock = { nowMs: 0, out: { push: (effect: EffectOf<'queryAgent'>) => asked.push(effect) } };
+  const clock = { modules, nowMs: 0, out: { push: (effect: EffectOf<'queryAgent'>) => asked.push(effect) } };
   const runner = { epoch: 1, isReady: true, starts: 1 };
   const instance = { name: 'flow-1', assignment: { source } as Assignment };
   const windDown = new WindDown(clock as unknown as Context, instance, runner);

@@ -1,7 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import { mergeTaskOf, messageId, replyIdOf, taskLimits } from '../../../node/agents/model/task.ts';
+import { commandTaskId, mergeTaskOf, messageId, replyIdOf, taskLimits } from '../../../node/agents/model/task.ts';
 import { NoRoom } from '../../../node/agents/tasks/mailbox-room.ts';
-import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { outcomeOf } from '../../../node/kernel/rpc/outcome-codec.ts';
 import { reasonBytes, toBytes } from '../../../node/lib/text.ts';
@@ -222,16 +221,16 @@ describe('a task without room for its messages', () => {
     expect(stage.begun).toHaveLength(1);
   });
 
-  test('a stored refusal tells the hub its code, and a client only its text', () => {
+  test('a stored refusal tells a module its code, and a client only its text', () => {
     const stage = new Stage();
     stage.submit('slow');
     stage.submit('slow', { firstSentMs: 0 });
     unkept(stage, 'slow');
-    const detailsFor = (agent: string) =>
-      stage.answers.map((answer) => outcomeOf({ ...answer, agent })).map((one) => !one?.ok && one?.error.details);
+    const detailsFor = (task: string) =>
+      stage.answers.map((answer) => outcomeOf({ ...answer, task })).map((one) => !one?.ok && one?.error.details);
     const cause = { code: 'backlogFull', what: noRoom.full.full, max: 256, retryAfterMs: 1_000 };
-    expect(detailsFor(inboxOf('anna'))).toMatchObject([{ cause }]);
-    expect(detailsFor('a')).toEqual([{ agent: 'a', task: 'slow', reason: noRoom.why }]);
+    expect(detailsFor(commandTaskId('1'))).toMatchObject([{ cause }]);
+    expect(detailsFor('slow')).toEqual([{ agent: 'a', task: 'slow', reason: noRoom.why }]);
   });
 
   test('a retried dead-lettered task is dead-lettered again', () => {

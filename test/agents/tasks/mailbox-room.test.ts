@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { commandTaskId, taskLimits } from '../../../node/agents/model/task.ts';
-import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
+import { inboxOf } from '../../../node/features/hub/protocol.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { Host } from '../../kernel/mail-host.ts';
 

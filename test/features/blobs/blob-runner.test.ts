@@ -8,6 +8,7 @@ import { blobOfResult, resultIn, sourceIn } from '../../../node/agents/model/blo
 import { performWithBlobs } from '../../../node/features/blobs/host/blob-requests.ts';
 import { BlobRunner } from '../../../node/features/blobs/host/blob-runner.ts';
 import { CodeFiles } from '../../../node/features/blobs/host/code-files.ts';
+import { blobErrors } from '../../../node/features/blobs/protocol.ts';
 import type { OnReport, Order, RunnerReport, StartedInstance } from '../../../node/host/runner/ports.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors } from '../../../node/kernel/model/errors.ts';
@@ -190,7 +191,12 @@ describe('a large result', () => {
   });
 
   it.each([
-    ['the store is full', errors.blobsFull({ bytesMax: 1 }), order, /at most 65536 are kept while the store .* full/],
+    [
+      'the store is full',
+      blobErrors.blobsFull({ bytesMax: 1 }),
+      order,
+      /at most 65536 are kept while the store .* full/,
+    ],
     ['the agent is a branch', undefined, { ...order, identity: order }, /at most 65536 are kept$/],
   ])('is refused when %s', async (_, error, started, reason) => {
     if (error !== undefined) blobs.put = () => Promise.reject(error);

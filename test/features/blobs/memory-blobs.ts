@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { BlobRef, BlobStore } from '../../../node/features/blobs/protocol.ts';
-import { errors } from '../../../node/kernel/model/errors.ts';
+import { blobErrors } from '../../../node/features/blobs/protocol.ts';
 
 /** A store of blobs without a cluster. */
 export class MemoryBlobs implements BlobStore {
@@ -13,7 +13,7 @@ export class MemoryBlobs implements BlobStore {
   }
 
   async get(blob: BlobRef): Promise<Uint8Array> {
-    return this.stored.get(blob) ?? this.stored.get(`0:${blob}`) ?? Promise.reject(errors.blobUnknown({ blob }));
+    return this.stored.get(blob) ?? this.stored.get(`0:${blob}`) ?? Promise.reject(blobErrors.blobUnknown({ blob }));
   }
 
   async hold(blob: BlobRef): Promise<void> {

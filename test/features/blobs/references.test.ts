@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { sourceIn } from '../../../node/agents/model/blob-references.ts';
 import { needOf } from '../../../node/agents/model/constraints.ts';
-import { codeBlobs } from '../../../node/core/requests/flows/code-blobs.ts';
+import { blobRoots } from '../../../node/features/blobs/module.ts';
 import { allReferences } from '../../../node/features/blobs/references.ts';
 import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import { Views } from '../../../node/features/flows/journal/views.ts';
@@ -11,6 +11,7 @@ import type { Operation, Outcome } from '../../../node/kernel/interface/operatio
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { toBytes } from '../../../node/lib/text.ts';
+import { modules } from '../../../node/modules.ts';
 import type { Candidate } from '../../../strategies/candidate.ts';
 import { filters } from '../../../strategies/feasibility.ts';
 
@@ -20,18 +21,17 @@ const types = new Map([
   ['flows', { source: sourceOf({ code: { blob: b, runtime: 'node' }, flows: [] }) }],
   ['small', { source: `export default {"blob":"${c}"}` }],
 ]);
-const state = { types } as unknown as ClusterState;
+const state = { types, modules, agents: { ofType: () => [{ id: 'x' }] } } as unknown as ClusterState;
 
 describe('references to blobs', () => {
   it('include the code of flows and of earlier versions, and no text in ordinary code', () => {
-    expect(codeBlobs(state)).toEqual([a, b]);
+    expect(blobRoots(state)).toEqual({ blobs: [a, b], agents: ['x'] });
   });
 
   const cluster =
     (silent?: string) =>
     async (operation: Operation): Promise<Outcome> => {
-      if (operation.type === 'codeBlobs') return { ok: true, result: ['code'] };
-      if (operation.type !== 'query') return { ok: true, result: [{ agents: [{ id: 'x' }, { id: 'y' }] }] } as Outcome;
+      if (operation.type !== 'query') return { ok: true, result: { blobs: ['code'], agents: ['x', 'y'] } };
       const { agent, question } = operation;
       if (agent === silent) return refusal(errors.agentNotReady({ agent }));
       const isLast = JSON.parse(question).after === `${agent}1`;
@@ -60,8 +60,7 @@ describe('the references of a journal', () => {
   function referencesOf(journal: Journal): Promise<string[]> {
     const views = new Views(journal, () => undefined);
     return allReferences(async (operation) => {
-      if (operation.type === 'codeBlobs') return { ok: true, result: [] };
-      if (operation.type !== 'query') return { ok: true, result: [{ agents: [{ id: init.agent }] }] } as Outcome;
+      if (operation.type !== 'query') return { ok: true, result: { blobs: [], agents: [init.agent] } };
       return { ok: true, result: toBytes(JSON.stringify(views.answer(JSON.parse(operation.question)))) };
     });
   }

@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { blobsType } from '../../../node/core/model/flows/blob-shards.ts';
-import { blobLimits } from '../../../node/features/blobs/protocol.ts';
+import { blobLimits, blobsType } from '../../../node/features/blobs/protocol.ts';
 import { Shard } from '../../../node/features/blobs/shard.ts';
 import type { ShardRoom } from '../../../node/features/blobs/shard-state.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';

@@ -1,10 +1,15 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { changeBetween } from '../../../node/agents/model/state-change.ts';
+import type { Envelope } from '../../../node/agents/model/system-types.ts';
 import { commandTaskId, taskLimits } from '../../../node/agents/model/task.ts';
-import { inboxOf } from '../../../node/core/hub/inbox-name.ts';
-import { countsOf, type InboxCommand, type InboxState } from '../../../node/core/hub/inbox-state.ts';
-import { hubLimits, type Post } from '../../../node/core/hub/message.ts';
 import inbox from '../../../node/features/hub/host/inbox-agent.ts';
+import {
+  countsOf,
+  hubLimits,
+  type InboxCommand,
+  type InboxState,
+  inboxOf,
+} from '../../../node/features/hub/protocol.ts';
 import type { TaskContext } from '../../../node/host/agent-api/agent.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 
@@ -28,7 +33,7 @@ async function send(id: string, digest = 'same') {
   return obey({ kind: 'send', message, by: 'anna', digest, copies: [{ to: 'clerk', content: { payload: 1 } }] });
 }
 
-function post(task: unknown, more: Partial<Post> = {}) {
+function post(task: unknown, more: Partial<Envelope> = {}) {
   return handle('~m:clerk:1-1-0-0', {
     from: { agent: 'clerk' },
     task,

@@ -1,5 +1,5 @@
-import { isOfBlobs } from '../../../core/model/flows/blob-shards.ts';
 import type { Done, Operation } from '../../../kernel/interface/operation.ts';
+import type { Registry } from '../../../kernel/registry.ts';
 
 /**
  * Delays the messages of this node's agents, and their answers, while a backup takes its cut. To an agent that is a slow
@@ -32,11 +32,13 @@ export class MessageHold {
   }
 
   /**
-   * Delays `done` if a shard of blobs answers the operation. Otherwise a step could refer to a blob that was written after
+   * Delays `done` if a storage agent answers the operation. Otherwise a step could refer to a blob that was written after
    * the capture of its shard, and be captured itself. A query, too, may tell a writer that its blob is there.
    */
-  ifForBlobs(operation: Operation, done: Done): Done {
-    const isForBlobs = (operation.type === 'task' || operation.type === 'query') && isOfBlobs(operation.agent);
-    return isForBlobs ? (outcome) => this.pass(() => done(outcome)) : done;
+  ifForStorage(modules: Registry, operation: Operation, done: Done): Done {
+    const isForAgent = operation.type === 'task' || operation.type === 'query';
+    return isForAgent && modules.systemTypeOf(operation.agent)?.isStorage
+      ? (outcome) => this.pass(() => done(outcome))
+      : done;
   }
 }

@@ -1,6 +1,5 @@
 import { forgetGroup } from '../../../agents/registry/group-apply.ts';
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
-import { isOfBlobs } from '../../../core/model/flows/blob-shards.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
@@ -14,8 +13,8 @@ const refuse = (reason: string, advice?: string): Applied => ({
 });
 
 /** The agents that the leader deletes once the restore of the cluster is abandoned. */
-export const abandonedAgents = ({ agents, restore }: ClusterState): IteratorObject<AgentRecord> =>
-  agents.values().filter(({ id, origin }) => origin?.id === restore?.id || isOfBlobs(id));
+export const abandonedAgents = ({ agents, restore, modules }: ClusterState): IteratorObject<AgentRecord> =>
+  agents.values().filter(({ id, origin }) => origin?.id === restore?.id || modules.systemTypeOf(id)?.isStorage);
 
 function agentOf({ agents }: ClusterState, { id, name = '', created }: RestoreTarget): AgentRecord | undefined {
   const record = agents.get(name);

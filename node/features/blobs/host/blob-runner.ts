@@ -2,7 +2,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { largeCodeOf } from '../../../agents/model/blob-references.ts';
 import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
-import { isInbox } from '../../../core/hub/inbox-name.ts';
 import type {
   CreateRunner,
   OnReport,
@@ -16,6 +15,7 @@ import { InstanceMap, type InstanceName } from '../../../host/runner/runner-inst
 import { thrownText } from '../../../host/runner/thrown-text.ts';
 import type { EventOf } from '../../../kernel/interface/event.ts';
 import { limits } from '../../../kernel/model/settings.ts';
+import { isInbox } from '../../hub/protocol.ts';
 import type { Blobs } from '../protocol.ts';
 import type { CodeFiles } from './code-files.ts';
 import { InOrder } from './in-order.ts';

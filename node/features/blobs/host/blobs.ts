@@ -1,7 +1,7 @@
 import { randomBytes, subtle } from 'node:crypto';
 import { errors } from '../../../kernel/model/errors.ts';
 import type { Ask } from '../ask.ts';
-import { type BlobRef, type BlobStore, blobLimits, placeOf, refOf, type WantedBlob } from '../protocol.ts';
+import { type BlobRef, type BlobStore, blobErrors, blobLimits, placeOf, refOf, type WantedBlob } from '../protocol.ts';
 import { ShardClient } from '../shard-client.ts';
 import { BlobCache } from './blob-cache.ts';
 
@@ -32,7 +32,7 @@ export function createBlobs({ ask, directory, cacheBytesMax = 256 * 1024 * 1024 
     const cached = await cache.read(place.hash);
     if (cached !== undefined && (await hashOf(cached)) === place.hash) return cached;
     const bytes = await shards.read(place);
-    if (bytes === undefined) throw errors.blobUnknown({ blob });
+    if (bytes === undefined) throw blobErrors.blobUnknown({ blob });
     if ((await hashOf(bytes)) !== place.hash) throw errors.internal({ reason: `the blob ${blob} is damaged` });
     await cache.write(place.hash, bytes);
     return bytes;
@@ -56,14 +56,14 @@ export function createBlobs({ ask, directory, cacheBytesMax = 256 * 1024 * 1024 
     },
     get(blob) {
       const place = placeOf(blob);
-      if (place === undefined) return Promise.reject(errors.blobUnknown({ blob }));
+      if (place === undefined) return Promise.reject(blobErrors.blobUnknown({ blob }));
       const bytes = reading.get(blob) ?? read(blob, place).finally(() => reading.delete(blob));
       reading.set(blob, bytes);
       return bytes;
     },
     async hold(blob) {
       const place = placeOf(blob);
-      if (place === undefined || (await shards.hold(place)) === undefined) throw errors.blobUnknown({ blob });
+      if (place === undefined || (await shards.hold(place)) === undefined) throw blobErrors.blobUnknown({ blob });
     },
   };
 }

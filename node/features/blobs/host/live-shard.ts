@@ -1,6 +1,6 @@
 import type { NodeAgent } from '../../../agents/hosting/node-agent.ts';
-import { shardOf } from '../../../core/model/flows/blob-shards.ts';
 import type { Ask } from '../ask.ts';
+import { shardOf } from '../protocol.ts';
 import { allReferences } from '../references.ts';
 import { Shard } from '../shard.ts';
 import { unique } from './blobs.ts';

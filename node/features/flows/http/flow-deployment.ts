@@ -11,6 +11,7 @@ import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
 import type { NodeCodeType } from '../../../kernel/interface/flow-operations.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
+import { flowErrors } from '../model/errors.ts';
 import { type Manifest, manifestIn, sourceOf } from '../model/manifest.ts';
 
 export const replicasDefault = 3;
@@ -41,7 +42,7 @@ const unless = (code: string) => (error: unknown) => {
 /** The error for a step that fails after a change was accepted, when "Nothing was changed" would be untrue. */
 function afterChange(type: string, error: unknown): unknown {
   const [cause = '', advice] = error instanceof ConclaveError ? error.message.split('. Nothing was changed.') : [];
-  return advice === undefined ? error : errors.flowsNotReady({ type, reason: cause });
+  return advice === undefined ? error : flowErrors.flowsNotReady({ type, reason: cause });
 }
 
 const groupOf = (api: Api, group: string): Promise<GroupView | undefined> =>
@@ -59,7 +60,7 @@ async function until(type: string, endMs: number, whyNot: () => Promise<string |
   for (let pauseMs = pollMs.min; ; pauseMs = Math.min(pollMs.max, pauseMs * 1.1)) {
     const reason = await whyNot();
     if (reason === undefined) return;
-    if (performance.now() >= endMs) throw errors.flowsNotReady({ type, reason });
+    if (performance.now() >= endMs) throw flowErrors.flowsNotReady({ type, reason });
     await delay(pauseMs, undefined, { ref: false });
   }
 }
@@ -125,7 +126,7 @@ async function untilReady(api: Api, type: string, since: number | undefined, end
   let ready = { version: 0, agents: [] as string[] };
   await until(type, endMs, async () => {
     const [{ version, rollout, rolloutEnd: end }, group] = await Promise.all([viewOf(api, type), groupOf(api, type)]);
-    const fail = (reason: string) => errors.flowsNotReady({ type, reason });
+    const fail = (reason: string) => flowErrors.flowsNotReady({ type, reason });
     if (group === undefined || group.isLeaving) throw fail('the type was deleted meanwhile');
     if (end?.outcome === 'rolledBack' && end.since === since) throw fail(`the code was rolled back: ${end.reason}`);
     if (group.reason !== undefined && performance.now() >= placedByMs) throw fail(group.reason);
@@ -173,7 +174,7 @@ export async function deleteFlows(api: Api, type: string, consent: DeletionConse
   const [named, known] = await Promise.all([groupOf(api, type), deployedAs(api, type)]);
   const group = named?.agentType === type ? named : undefined;
   const agents = known?.agents.map(({ id }) => id) ?? [];
-  if (known === undefined || (group === undefined && agents.length === 0)) throw errors.flowUnknown({ flow: type });
+  if (known === undefined || (group === undefined && agents.length === 0)) throw flowErrors.flowUnknown({ flow: type });
   const groups = (await perform(api, { type: 'groups', consistency })).filter(({ agentType }) => agentType === type);
   let changed = false;
   // The first request answers for the work of all agents, so that a refusal leaves the type whole.

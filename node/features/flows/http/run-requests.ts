@@ -4,8 +4,9 @@ import { fieldText } from '../../../http/json/field-text.ts';
 import { idPattern, limitPattern, numberPattern } from '../../../http/json/schemas.ts';
 import { jsonText } from '../../../http/json/views.ts';
 import { type Api, refuseAbove } from '../../../http/routes/route.ts';
-import { type ErrorCode, errors } from '../../../kernel/model/errors.ts';
+import { type ErrorCode } from '../../../kernel/model/errors.ts';
 import { toBytes } from '../../../lib/text.ts';
+import { flowErrors } from '../model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import type { Value } from '../model/value.ts';
 import { runStatuses } from '../model/views.ts';
@@ -17,10 +18,10 @@ export const flowsBase = '/api/v1/flows';
 export const valueBodyBytesMax = flowLimits.valueBytesMax + 64 * 1024;
 
 /** Errors of a request that names a flow, and of one that names a run. */
-export const flowErrors: readonly ErrorCode[] = ['flowUnknown', 'flowAmbiguous'];
-export const listErrors: readonly ErrorCode[] = [...flowErrors, 'listIncomplete'];
+export const lookupErrors: readonly ErrorCode[] = ['flowUnknown', 'flowAmbiguous'];
+export const listErrors: readonly ErrorCode[] = [...lookupErrors, 'listIncomplete'];
 export const runErrors: readonly ErrorCode[] = [
-  ...flowErrors,
+  ...lookupErrors,
   'runUnknown',
   'agentNotReady',
   'agentPaused',
@@ -119,7 +120,7 @@ export const limitIn = (request: FastifyRequest): number => Number((request.quer
 
 /** Refuses a list that lacks the items of some agents, unless the caller has asked for a partial one. */
 export function refuseIncomplete(request: FastifyRequest, silent: string[]): void {
-  if (silent.length > 0 && (request.query as RunsQuery).partial !== 'true') throw errors.listIncomplete({ silent });
+  if (silent.length > 0 && (request.query as RunsQuery).partial !== 'true') throw flowErrors.listIncomplete({ silent });
 }
 
 /** The run that the path names. */

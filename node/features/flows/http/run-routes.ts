@@ -12,11 +12,11 @@ import { FlowsAnswer, flowsJson, RunAnswer, RunDetailAnswer, RunsAnswer, runDeta
 import {
   CancelBody,
   FlowParams,
-  flowErrors,
   flowIn,
   flowsBase,
   limitIn,
   listErrors,
+  lookupErrors,
   RetryBody,
   RunParams,
   RunQuery,
@@ -77,7 +77,7 @@ export const runRoutes: readonly Route[] = [
     statusIfExists: 200,
     answer: RunAnswer,
     errors: [
-      ...flowErrors,
+      ...lookupErrors,
       'runExists',
       'journalFull',
       'agentNotReady',

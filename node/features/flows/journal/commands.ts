@@ -1,4 +1,5 @@
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { flowErrors } from '../model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Manifest, settingsOf } from '../model/manifest.ts';
 import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';
@@ -18,7 +19,7 @@ export function obey(journal: Journal, manifest: Manifest, command: Command): Ob
   if (command.kind === 'start') return start(journal, manifest, command);
   if (command.kind === 'answer') return answer(journal, command);
   const run = journal.runs.get(command.run);
-  if (run === undefined) return errors.runUnknown({ flow: journal.type, run: command.run });
+  if (run === undefined) return flowErrors.runUnknown({ flow: journal.type, run: command.run });
   const isNew =
     command.kind === 'signal'
       ? signal(journal, run, command)
@@ -34,12 +35,12 @@ function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'
   const known = journal.runs.get(id);
   if (known !== undefined) {
     const isSame = known.start.flow === flow && isSameValue(known.start.input, input);
-    return isSame ? { run: known, isNew: false } : errors.runExists({ flow: known.start.flow, run: id });
+    return isSame ? { run: known, isNew: false } : flowErrors.runExists({ flow: known.start.flow, run: id });
   }
   const spec = flows.find(({ name }) => name === flow);
-  if (spec === undefined) return errors.flowUnknown({ flow });
+  if (spec === undefined) return flowErrors.flowUnknown({ flow });
   const bytesMax = journal.limits.unfinishedBytesMax;
-  if (journal.unfinishedBytes > bytesMax) return errors.journalFull({ agent: journal.agent, bytesMax });
+  if (journal.unfinishedBytes > bytesMax) return flowErrors.journalFull({ agent: journal.agent, bytesMax });
   return { run: journal.startRun({ id, code, ...given, ...settingsOf(spec) }), isNew: true };
 }
 
@@ -47,10 +48,10 @@ const hasEnded = (run: Run): string => (run.end?.status === 'cancelled' ? 'was c
 
 function answer(journal: Journal, { approval, approved, by, comment, request }: CommandOf<'answer'>): Obeyed {
   const asked = journal.approvals.get(readApprovalId(approval).code);
-  if (asked === undefined) return errors.approvalUnknown({ approval });
+  if (asked === undefined) return flowErrors.approvalUnknown({ approval });
   const { run, operation } = asked;
   if (operation.closed?.error !== undefined)
-    return errors.approvalAnswered({ approval, answer: 'is not needed: its run was cancelled' });
+    return flowErrors.approvalAnswered({ approval, answer: 'is not needed: its run was cancelled' });
   if (operation.closed !== undefined) {
     const before = JSON.parse(operation.closed.value as string) as ApprovalAnswer;
     const isAlike = before.approved === approved && before.by === by;
@@ -58,12 +59,12 @@ function answer(journal: Journal, { approval, approved, by, comment, request }: 
     if (isAlike && (before.comment ?? '') === (comment ?? '') && operation.closed.request === request)
       return { run, isNew: false };
     const given = before.by === null ? 'has timed out' : `was ${before.approved ? 'given' : 'refused'} by ${before.by}`;
-    if (!isAlike) return errors.approvalAnswered({ approval, answer: given });
-    return errors.approvalAnswered({ approval, answer: `${given} before this answer came`, alikeIn: run.id });
+    if (!isAlike) return flowErrors.approvalAnswered({ approval, answer: given });
+    return flowErrors.approvalAnswered({ approval, answer: `${given} before this answer came`, alikeIn: run.id });
   }
   if (run.end !== undefined) {
     const until = run.end.status === 'succeeded' ? '' : ' until a retry';
-    return errors.approvalAnswered({ approval, answer: `is not needed${until}: its run ${hasEnded(run)}` });
+    return flowErrors.approvalAnswered({ approval, answer: `is not needed${until}: its run ${hasEnded(run)}` });
   }
   answerApproval(journal, run, operation, { approved, by, ...(comment && { comment }) }, request);
   return { run, isNew: true };
@@ -77,7 +78,7 @@ function signal(journal: Journal, run: Run, { name, id, value }: CommandOf<'sign
     return errors.backlogFull({ what: `events that the run "${run.id}" has not asked for`, max: signalsMax });
   }
   if (run.end !== undefined || endIfTooLarge(journal, run)) {
-    return errors.runRefuses({ run: run.id, reason: `it ${hasEnded(run)}, and takes no events` });
+    return flowErrors.runRefuses({ run: run.id, reason: `it ${hasEnded(run)}, and takes no events` });
   }
   journal.write(run, { t: 'signalled', name, id, value });
   takeSignal(journal, run, name);
@@ -86,7 +87,7 @@ function signal(journal: Journal, run: Run, { name, id, value }: CommandOf<'sign
 
 function cancel(journal: Journal, run: Run, { by, kills }: CommandOf<'cancel'>): boolean | ConclaveError {
   if (run.end?.status === 'cancelled') return false;
-  if (run.end !== undefined) return errors.runRefuses({ run: run.id, reason: `it ${hasEnded(run)} already` });
+  if (run.end !== undefined) return flowErrors.runRefuses({ run: run.id, reason: `it ${hasEnded(run)} already` });
   if (!kills) return cancelRun(journal, run, cancelledBy(by));
   killRun(journal, run, cancelledBy(by, kills));
   return true;
@@ -94,7 +95,7 @@ function cancel(journal: Journal, run: Run, { by, kills }: CommandOf<'cancel'>):
 
 function retry(journal: Journal, run: Run, { endedMs }: CommandOf<'retry'>): boolean | ConclaveError {
   const { parent } = run.start;
-  const refuse = (reason: string) => errors.runRefuses({ run: run.id, reason });
+  const refuse = (reason: string) => flowErrors.runRefuses({ run: run.id, reason });
   if (parent !== undefined)
     return refuse(`its answer goes to "${parent.run}" once. Retry that run, which retries this one`);
   if (run.end?.atMs !== endedMs)

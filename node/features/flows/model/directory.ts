@@ -1,6 +1,7 @@
 import type { NodeCodeType } from '../../../kernel/interface/flow-operations.ts';
-import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import type { ConclaveError } from '../../../kernel/model/errors.ts';
 import { textHash } from '../../../lib/text.ts';
+import { flowErrors } from './errors.ts';
 import { type FlowSpec, type Manifest, manifestIn } from './manifest.ts';
 
 export type FlowAgentEntry = NodeCodeType['agents'][number];
@@ -43,8 +44,8 @@ export function findFlow(types: readonly FlowType[], name: string): FoundFlow | 
   const exact = all.find(({ type }) => type === name) ?? all.find(({ type, flow }) => `${type}:${flow.name}` === name);
   if (exact !== undefined) return exact;
   const named = all.filter(({ flow }) => flow.name === name);
-  if (named.length > 1) return errors.flowAmbiguous({ flow: name, types: named.map(({ type }) => type) });
-  return named[0] ?? errors.flowUnknown({ flow: name });
+  if (named.length > 1) return flowErrors.flowAmbiguous({ flow: name, types: named.map(({ type }) => type) });
+  return named[0] ?? flowErrors.flowUnknown({ flow: name });
 }
 
 /**

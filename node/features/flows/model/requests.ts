@@ -1,4 +1,4 @@
-import type { FlowWork, unfinishedQuery } from '../../../agents/model/branch.ts';
+import type { CodeWork, unfinishedQuery } from '../../../agents/model/branch.ts';
 import type { ErrorBody } from '../../../kernel/model/errors.ts';
 import type { BlobRef } from '../../blobs/protocol.ts';
 import type { Value } from './value.ts';
@@ -74,7 +74,7 @@ export interface Answers {
   runs: RunSummary[];
   approvals: ApprovalView[];
   counts: Record<RunStatus | 'approvals', number>;
-  unfinished: FlowWork;
+  unfinished: CodeWork;
   blobs: { blobs: BlobRef[]; isLast: boolean };
 }
 

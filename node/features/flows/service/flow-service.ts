@@ -16,6 +16,7 @@ import {
   newestOf,
   rankedFor,
 } from '../model/directory.ts';
+import { flowErrors } from '../model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import {
   type Answers,
@@ -127,7 +128,7 @@ export class FlowService {
     if (result.ok || result.newest === undefined) return changedBy(result);
     // This node lags. The leader's list has the agent that was missing, unless that was deleted again.
     const agents = (await this.types('leader')).find(({ type }) => type === found.type)?.agents;
-    if (agents === undefined) throw errors.flowUnknown({ flow: name });
+    if (agents === undefined) throw flowErrors.flowUnknown({ flow: name });
     return changedBy(await this.#startOnce(agents, { ...start, newest: Math.max(result.newest, newestOf(agents)) }));
   }
 
@@ -149,7 +150,7 @@ export class FlowService {
         (await this.#firstWith(run, ranked.slice(1))) ??
         (await this.#firstWith(run, await this.#agentsBeyond(type, agents))) ??
         (await this.#firstWith(run, copies)));
-    if (!found) throw errors.runUnknown({ flow: name, run });
+    if (!found) throw flowErrors.runUnknown({ flow: name, run });
     return { ...found, run };
   }
 
@@ -204,7 +205,7 @@ export class FlowService {
     const { agent } = readApprovalId(approval);
     const hasAgent = ({ agents }: FlowType): boolean => agents.some(({ id }) => id === agent);
     const type = (await this.types()).find(hasAgent) ?? (await this.types('leader')).find(hasAgent);
-    if (type === undefined) throw errors.approvalUnknown({ approval });
+    if (type === undefined) throw flowErrors.approvalUnknown({ approval });
     return type;
   }
 
@@ -289,7 +290,7 @@ export class FlowService {
   }
 
   #gone(agent: string, run: string): never {
-    throw errors.runUnknown({ flow: agent, run });
+    throw flowErrors.runUnknown({ flow: agent, run });
   }
 
   #valueOf(text: string, receiver: FlowType | undefined): Promise<Value> {
@@ -318,7 +319,7 @@ export class FlowService {
    */
   async #note(note: RunNote): Promise<void> {
     const { ok } = await this.#init.ask({ type: 'noteRun', note });
-    if (!ok) throw errors.auditMissing({ run: note.details.run });
+    if (!ok) throw flowErrors.auditMissing({ run: note.details.run });
   }
 
   async #ask<T extends OperationType>(operation: OperationOf<T> & { type: T }): Promise<Results[T]> {

@@ -1,5 +1,4 @@
 import { nodeCodeOf } from '../../../agents/model/node-code.ts';
-import { inboxType } from '../../../core/hub/inbox-name.ts';
 import type {
   CreateRunner,
   OnReport,
@@ -11,6 +10,7 @@ import type {
 } from '../../../host/runner/ports.ts';
 import { InstanceMap, type InstanceName } from '../../../host/runner/runner-instances.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
+import { inboxType } from '../../hub/protocol.ts';
 import type { Caller } from './server.ts';
 
 /** Undefined if an agent gets no variables. The promise rejects with the reason why the agent must not start here. */

@@ -1,7 +1,7 @@
-import type { InboxState, InboxStatus } from '../../../core/hub/inbox-state.ts';
 import { defineAgent } from '../../../host/agent-api/agent.ts';
 import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { emptyInbox, handleInboxTask } from '../inbox.ts';
+import type { InboxState, InboxStatus } from '../protocol.ts';
 
 export default defineAgent<InboxState, unknown, InboxStatus>({
   init: emptyInbox,

@@ -8,16 +8,6 @@ import {
 } from 'node:crypto';
 import { CompactEncrypt, decodeProtectedHeader } from 'jose';
 import { commandTaskId, taskLimits } from '../../../agents/model/task.ts';
-import { containerOf, inboxOf, isInbox, operatorsInbox } from '../../../core/hub/inbox-name.ts';
-import {
-  type Fingerprint,
-  type InboxCommand,
-  type InboxState,
-  type InboxStatus,
-  type PublicKey,
-  statusOfKnown,
-} from '../../../core/hub/inbox-state.ts';
-import { type Content, hubLimits, type Party, type Priority, taskPriorities } from '../../../core/hub/message.ts';
 import { contentHash } from '../../../http/json/content-hash.ts';
 import { type Caller, checkRole } from '../../../http/routes/access.ts';
 import { type Api, perform, refuseAbove } from '../../../http/routes/route.ts';
@@ -27,6 +17,23 @@ import { whyNotJson } from '../../../lib/json.ts';
 import { fromBytes, type RefusalCause, toBytes } from '../../../lib/text.ts';
 import { mayActFor, type RegistrantView } from '../../registrants/registrant.ts';
 import { hubErrors } from '../errors.ts';
+import {
+  type Content,
+  containerOf,
+  type Fingerprint,
+  hubLimits,
+  type InboxCommand,
+  type InboxState,
+  type InboxStatus,
+  inboxOf,
+  isInbox,
+  operatorsInbox,
+  type Party,
+  type Priority,
+  type PublicKey,
+  statusOfKnown,
+  taskPriorities,
+} from '../protocol.ts';
 
 /** Enough for an inbox to be created, or recovered after the loss of its host. */
 const inboxTtlMs = 20_000;

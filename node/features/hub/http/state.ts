@@ -1,11 +1,11 @@
 import type { CircuitBreakerPolicy } from 'cockatiel';
-import type { InboxState } from '../../../core/hub/inbox-state.ts';
 import { SharedReads } from '../../../http/routes/shared-reads.ts';
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import { ConclaveError } from '../../../kernel/model/errors.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { hubErrors } from '../errors.ts';
 import type { CallAnswer } from '../module.ts';
+import type { InboxState } from '../protocol.ts';
 
 export interface BreakerLimits {
   /** Number of failures in a row that open a breaker. */

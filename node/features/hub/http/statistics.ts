@@ -1,8 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { containerOf } from '../../../core/hub/inbox-name.ts';
-import { type Counts, countNames, countsOf } from '../../../core/hub/inbox-state.ts';
 import { type Api, perform } from '../../../http/routes/route.ts';
 import { counter, type Metric, type MetricValue } from '../../../kernel/interface/metric.ts';
+import { type Counts, containerOf, countNames, countsOf } from '../protocol.ts';
 import { readInboxWithin } from './messages.ts';
 
 const answerMsMax = 3_000;

@@ -1,6 +1,7 @@
 import type { FastifyRequest } from 'fastify';
-import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { ConclaveError } from '../../../kernel/model/errors.ts';
 import { type FlowType, type FoundFlow, findFlow } from '../../flows/model/directory.ts';
+import { protocolErrors } from '../module.ts';
 
 const modes = ['text/plain', 'application/json'];
 const hostPattern = /^([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(:\d{1,5})?$/;
@@ -17,7 +18,7 @@ export function findWithCard(types: readonly FlowType[], name: string | undefine
   }
   const all = types.flatMap((type) => type.manifest.flows.filter(({ a2a }) => a2a).map((flow) => ({ ...type, flow })));
   if (name === undefined && all.length === 1) return all[0] as FoundFlow;
-  return errors.agentCardUnknown({ flow: name ?? null, flows: all.slice(0, 20).map(fullNameOf) });
+  return protocolErrors.agentCardUnknown({ flow: name ?? null, flows: all.slice(0, 20).map(fullNameOf) });
 }
 
 /**

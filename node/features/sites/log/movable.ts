@@ -1,9 +1,6 @@
 import { needsBlobs } from '../../../agents/model/blob-references.ts';
-import { nodeCodeOf } from '../../../agents/model/node-code.ts';
 import { isPaused } from '../../../agents/registry/pauses.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
-import { isInbox } from '../../../core/hub/inbox-name.ts';
-import { isOfBlobs } from '../../../core/model/flows/blob-shards.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 
 export const ofGroup = (group: string): string =>
@@ -11,13 +8,11 @@ export const ofGroup = (group: string): string =>
 
 /** Why an agent cannot move to another cluster; undefined when it can. */
 export function whyImmovable(state: ClusterState, agent: AgentRecord): string | undefined {
-  const { types } = state;
+  const { types, modules } = state;
   const { id, group, partition, remote, topics = [], active, arrival, upgrade, writtenBy } = agent;
   if (isPaused(state, agent)) return 'it is paused after its restore; resume it first';
-  if (isInbox(id)) return "it is a container's inbox";
-  if (isOfBlobs(id)) return "it keeps this cluster's blobs";
-  if (nodeCodeOf(types.get(agent.type)?.source ?? '') === 'flows')
-    return 'it keeps runs of flows, whose code, values and callers stay in this cluster; deploy the flows on the other side';
+  const pinned = (modules.systemTypeOf(id) ?? modules.nodeCodeIn(types.get(agent.type)?.source))?.whyPinned;
+  if (pinned !== undefined) return pinned;
   if (remote !== undefined) return 'it is remote: its code is in a container that has registered with this cluster';
   if (group !== undefined) return ofGroup(group.name);
   const code = types.get(agent.type);

@@ -1,7 +1,12 @@
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { shardName, shardsMax } from '../../../../node/core/model/flows/blob-shards.ts';
 import { partBytes } from '../../../../node/features/blobs/parts.ts';
-import { type BlobPlace, refOf, type WantedBlob } from '../../../../node/features/blobs/protocol.ts';
+import {
+  type BlobPlace,
+  refOf,
+  shardName,
+  shardsMax,
+  type WantedBlob,
+} from '../../../../node/features/blobs/protocol.ts';
 import type { ShardClient } from '../../../../node/features/blobs/shard-client.ts';
 import { sourceOf } from '../../../../node/features/flows/model/manifest.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';

@@ -107,7 +107,7 @@ export class CompleteSweeps {
 
   /** A sweep begins with the references of the types. The only tasks of a shard are removals. */
   asked({ type }: Operation): void {
-    if (type === 'codeBlobs') this.#silent = undefined;
+    if (type === 'blobRoots') this.#silent = undefined;
     if (type !== 'task' || this.#silent === undefined) return;
     throw new Violation(this.name, `${this.#shard} removes a blob, though ${this.#silent} has not answered its sweep`);
   }

@@ -1,5 +1,5 @@
 import type { StateChange } from '../../../../node/agents/model/state-change.ts';
-import { blobsType } from '../../../../node/core/model/flows/blob-shards.ts';
+import { blobsType } from '../../../../node/features/blobs/protocol.ts';
 import type { Shard } from '../../../../node/features/blobs/shard.ts';
 import { ShardState } from '../../../../node/features/blobs/shard-state.ts';
 import type { Answers } from '../../../../node/features/flows/model/requests.ts';

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createOpenAI } from '@ai-sdk/openai';
 import { streamText } from 'ai';
 import { describe, expect, test } from 'vitest';
-import { errors } from '../../../../node/kernel/model/errors.ts';
+import { blobErrors } from '../../../../node/features/blobs/protocol.ts';
 import { MemoryBlobs } from '../../blobs/memory-blobs.ts';
 import {
   before,
@@ -261,7 +261,7 @@ describe('large answers', () => {
 
   test('an answer for which the store has no room is still delivered and counted', async () => {
     const blobs = new MemoryBlobs();
-    blobs.put = () => Promise.reject(errors.blobsFull({ bytesMax: 1 }));
+    blobs.put = () => Promise.reject(blobErrors.blobsFull({ bytesMax: 1 }));
     const { inStep, step } = await before([embeddings(100)], { blobs });
     expect((await inStep.embeddings.create(asked)).data).toHaveLength(100);
     expect([...step.answers.values()]).toMatchObject([{ answer: '', usage: { tokens: 4_321 } }]);

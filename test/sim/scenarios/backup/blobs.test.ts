@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { sourceIn } from '../../../../node/agents/model/blob-references.ts';
-import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { putPrefix } from '../../../../node/features/blobs/protocol.ts';
+import { blobsType, putPrefix, shardName } from '../../../../node/features/blobs/protocol.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

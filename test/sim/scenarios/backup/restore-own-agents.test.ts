@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { inboxType, operatorsInbox } from '../../../../node/core/hub/inbox-name.ts';
-import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
+import { blobsType, shardName } from '../../../../node/features/blobs/protocol.ts';
+import { inboxType, operatorsInbox } from '../../../../node/features/hub/protocol.ts';
 import type { Outcome, TaskOperation } from '../../../../node/kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../../node/kernel/model/errors.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';

@@ -1,7 +1,7 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
+import { inboxOf, inboxType } from '../../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import { agentGlobalName, agentModule } from '../../../../sim/workloads/guests/agent-module.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { inboxType, operatorsInbox } from '../../../../node/core/hub/inbox-name.ts';
-import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
+import { blobsType, shardName } from '../../../../node/features/blobs/protocol.ts';
+import { inboxType, operatorsInbox } from '../../../../node/features/hub/protocol.ts';
 import { limits } from '../../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';

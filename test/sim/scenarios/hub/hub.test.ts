@@ -1,10 +1,9 @@
 import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
-import type { InboxCommand, InboxState } from '../../../../node/core/hub/inbox-state.ts';
 import { declarationsOf } from '../../../../node/features/backup/restore/restore-plan.ts';
 import { orphanKeptMs } from '../../../../node/features/hub/module.ts';
+import { type InboxCommand, type InboxState, inboxOf, inboxType } from '../../../../node/features/hub/protocol.ts';
 import type { Operation, Outcome, Results } from '../../../../node/kernel/interface/operation.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { blobsType, shardName } from '../../../../node/core/model/flows/blob-shards.ts';
-import { putPrefix } from '../../../../node/features/blobs/protocol.ts';
+import { blobsType, putPrefix, shardName } from '../../../../node/features/blobs/protocol.ts';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { counter } from '../../../../sim/world/counter.ts';

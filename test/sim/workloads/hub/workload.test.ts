@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { taskLimits } from '../../../../node/agents/model/task.ts';
-import { inboxOf, inboxType } from '../../../../node/core/hub/inbox-name.ts';
-import { hubLimits } from '../../../../node/core/hub/message.ts';
 import { emptyInbox, handleInboxTask } from '../../../../node/features/hub/inbox.ts';
+import { hubLimits, inboxOf, inboxType } from '../../../../node/features/hub/protocol.ts';
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';

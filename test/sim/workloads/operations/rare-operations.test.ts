@@ -31,7 +31,7 @@ function runWith(flaw: (operation: Operation) => Operation): string[] {
 }
 
 test('a sound node is accepted, and carries out every operation', () => {
-  const types = `kvDelete recordBackup shareSecretKey compareCode codeBlobs nodeCodeTypes inboxes invitations
+  const types = `kvDelete recordBackup shareSecretKey compareCode blobRoots nodeCodeTypes inboxes invitations
     registrantNetworks`.split(/\s+/);
   expect(runWith((operation) => operation)).toEqual(expect.arrayContaining(types));
 });

@@ -1,0 +1,60 @@
+/**
+ * An agent type that a module manages. The leader creates its agents at their first use (`Hooks.createOnUse`), they stay
+ * in their cluster, and only admins may read their state or send them tasks.
+ */
+export interface SystemType<Cluster> {
+  name: string;
+  /** Whether this is the name of the type or of one of its agents. Called for each message. */
+  owns(name: string): boolean;
+  /** Why its agents cannot move to another cluster, beginning with "it". */
+  whyPinned: string;
+  /**
+   * Its agents store data to which the steps of other agents refer. So they run while a restored cluster is paused, their
+   * answers wait while a backup takes its cut, and their state may fill up without a warning.
+   */
+  isStorage?: true;
+  relay?: Relay<Cluster>;
+}
+
+/**
+ * The agents of a relay keep messages for receivers that are no agents. A message reaches one in an `Envelope`. The task's
+ * result only acknowledges it: the receiver's answer, or the news of its expiry, follows as a message of the relay agent.
+ */
+export interface Relay<Cluster> {
+  ttlMsDefault: number;
+  /** The relay agents of the receivers at this address. */
+  resolve(cluster: Cluster, to: { container: string } | { broadcast: true }): string[];
+  /** Whether the agent's receiver is gone, so that it no longer counts as a subscriber of its topics. */
+  isOrphan(cluster: Cluster, agent: string): boolean;
+  /** The number of undelivered messages in an agent's state. */
+  countUndelivered(state: Uint8Array): number;
+}
+
+export interface Envelope {
+  from: { agent: string } | { token: string };
+  task: unknown;
+  /** Priority of a task, 0 to 9. */
+  priority: number;
+  /** Wall clock, ms since 1970. */
+  expiresMs: number;
+  topic?: string | undefined;
+  /** Present if the sending agent wants the answer, which the relay then sends as `Sending.reply` describes. */
+  reply?: unknown;
+}
+
+// The checks of requests and `needOf` have no registry, so the reserved names are listed here.
+
+export const storageType = 'conclave.blobs';
+export const relayType = 'conclave.inbox';
+
+/** Why users cannot change the type or agent of this name at all; undefined if they can. */
+export const whyManaged = (name: unknown): string | undefined =>
+  name === storageType || (typeof name === 'string' && name.startsWith(`${storageType}:`))
+    ? `"${storageType}" and its agents keep the cluster's blobs, and the nodes manage them`
+    : undefined;
+
+/** Why users cannot give one of these names to a type, a group or an agent; undefined if they can. */
+export const whyReserved = (...names: unknown[]): string | undefined =>
+  names.some((name) => typeof name === 'string' && name.startsWith(relayType))
+    ? `those that begin with "${relayType}" belong to the hub`
+    : names.map(whyManaged).find(Boolean);
