@@ -1,5 +1,5 @@
 import { randomInt, randomUUID } from 'node:crypto';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { pino } from 'pino';
 import { readAgentVariables } from './config/agent-variables.ts';
