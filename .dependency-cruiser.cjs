@@ -61,12 +61,9 @@ const orders = {
   'node/host': [
     'runner',
     'confinement',
-    'registrants',
     'agent-api',
     'json-rpc',
-    'remote',
     'containers',
-    'discovery',
     'network',
     'processes',
     'store',
@@ -175,7 +172,12 @@ const rules = [
     '^node/store/',
   ]),
   never('store-without-disk', '', { path: '^node/store/' }, { dependencyTypes: ['core'], pathNot: '^(node:)?zlib$' }),
-  only('main-stays-inside', '', '^node/main\\.ts$', [...pure, hostParts, httpParts, '^node/start/']),
+  only('main-stays-inside', '', '^node/(main|live-node)\\.ts$', [
+    ...pure,
+    hostParts,
+    httpParts,
+    '^node/(start/|live-node\\.ts$)',
+  ]),
   only('start-stands-alone', 'The loader is compiled anew at each start.', '^node/start/', ['^node/start/']),
   never('nobody-knows-main', '', { pathNot: '^test/' }, { path: '^node/main\\.ts$' }),
   only('outside-stays-outside', 'docker/ and web/ speak to a node over Docker and HTTP.', '^(docker|web)/', [

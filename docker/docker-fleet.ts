@@ -14,6 +14,7 @@ import {
   networkOf,
   nodeNameOf,
   readLogFrames,
+  readNodes,
   secretsArchive,
   volumeOf,
 } from './container.ts';
@@ -43,7 +44,6 @@ import { checkPorts, isAnswered } from './host-port.ts';
 import { ensureImage, type ImageSource, removeImages } from './image.ts';
 import { boundHostOf, checkPeerPorts, hasOtherSettings, isLoopback } from './join-address.ts';
 import { describeKept, describeOtherBuilds } from './kept-settings.ts';
-import { withMachineName } from './machine-name.ts';
 import { findNodeEngine } from './node-engine.ts';
 import {
   agentVariablesName,
@@ -59,12 +59,24 @@ import {
 import { inParallel } from './parallel.ts';
 import { buildOf, readProgram } from './program.ts';
 import { explainRefusal } from './refusal.ts';
-import { readNodes } from './restart-policy.ts';
 import { checkSitePorts } from './site-port.ts';
 import { leaderOfMassJoin, type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf } from './upgrade/given-settings.ts';
 import type { UserSecret } from './upgrade/node-setup.ts';
+
+/**
+ * Gives a container the name `host.docker.internal`, which only Docker Desktop has by itself. A site finds a home on the
+ * same machine by it. An engine without its default bridge would refuse to start a container with that name.
+ */
+export async function withMachineName<T extends ContainerCreateOptions>(engine: Engine, options: T): Promise<T> {
+  const bridge = await engine
+    .getNetwork('bridge')
+    .inspect()
+    .catch(() => undefined);
+  if (bridge === undefined) return options;
+  return { ...options, HostConfig: { ...options.HostConfig, ExtraHosts: ['host.docker.internal:host-gateway'] } };
+}
 
 /** The host name at which agent containers of the earlier system look for their manager. */
 const earlierManagerName = 'app';

@@ -1,4 +1,4 @@
-import type { AgentPrograms } from '../node-choices.ts';
+import type { AgentPrograms } from '../agent-programs.ts';
 
 /** The newest formats that a program knows. `wire` is the protocol version, which all members have in common. */
 export interface Formats {

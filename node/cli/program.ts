@@ -16,33 +16,32 @@ import { registerToken } from '../features/tokens/cli.ts';
 import type { EventLevel } from '../kernel/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
-import { registerInvitations } from './commands/access/invitations.ts';
-import { registerJoin } from './commands/access/join.ts';
-import { registerRemoveNode } from './commands/access/remove-node.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
 import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
 import { registerDev } from './commands/dev/dev.ts';
 import { type DownOptions, down } from './commands/down.ts';
-import { registerDrain } from './commands/drain.ts';
 import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
-import { kill } from './commands/kill.ts';
-import { registerLead } from './commands/lead.ts';
+import { registerImage } from './commands/image.ts';
+import { registerInvitations, registerJoin } from './commands/join.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
+import {
+  kill,
+  registerDrain,
+  registerLead,
+  registerRejoin,
+  registerRemoveNode,
+  registerTimeouts,
+} from './commands/nodes.ts';
 import { registerOpen } from './commands/open.ts';
-import { registerImage } from './commands/operations/image.ts';
-import { registerRejoin } from './commands/operations/rejoin.ts';
-import { registerTimeouts } from './commands/operations/timeouts.ts';
-import { registerPlan } from './commands/plan.ts';
-import { registerRebalance } from './commands/rebalance.ts';
+import { registerPlan, registerRebalance } from './commands/placement.ts';
 import { registerSimCommand } from './commands/sim.ts';
 import { type AgentJson, agentsTable, nodesTable, type StatusJson, statusText } from './commands/status.ts';
 import { registerTop } from './commands/top.ts';
 import { clusterNameDefault, type UpOptions, up } from './commands/up.ts';
-import { registerNodesWait } from './commands/upgrade/nodes-wait.ts';
-import { registerUpgradeNodes } from './commands/upgrade/upgrade-nodes.ts';
+import { registerNodesWait, registerUpgradeNodes } from './commands/upgrade-nodes.ts';
 import { registerVerify } from './commands/verify.ts';
 import { readVersion } from './commands/version.ts';
 import {
@@ -54,7 +53,7 @@ import {
   withFleetOptions,
 } from './options/fleet-options.ts';
 import { addTrustOptions } from './options/trust-options.ts';
-import { whole } from './options/whole-number.ts';
+import { whole } from './options/values.ts';
 import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
 import { programLines } from './output/program-text.ts';

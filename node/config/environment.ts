@@ -7,17 +7,43 @@ import {
   interpreterCapability,
   interpreterPattern,
 } from '../agents/model/agent-type.ts';
-import { type TimeoutProfile, timeoutProfileNames } from '../kernel/model/settings.ts';
+import { defaultSettings, type Settings, type TimeoutProfile, timeoutProfileNames } from '../kernel/model/settings.ts';
 import type { Profile } from '../kernel/wire/message.ts';
 import { nameText, nodeNameOfHost, nodeNamePattern, nodeNameRule, whatIsWrongWithName } from '../lib/name-text.ts';
 import { type ConfinementSettings, readConfinement } from './confinement-settings.ts';
 import { EnvironmentError, quoted } from './environment-error.ts';
-import { readExpect } from './founder-settings.ts';
 import { type AdminSettings, readAdmin } from './https-settings.ts';
 import { type InvitationSettings, readInvitationSettings } from './invitation-settings.ts';
 import { readOffer } from './offer-settings.ts';
 import { toAnnouncedAddress, toDnsServer, toJoinAddress, toListenAddress } from './peer-address.ts';
-import { stopTimeoutSDefault } from './stop-settings.ts';
+
+/** Default of CONCLAVE_STOP_TIMEOUT: the time after which a container engine kills a container. */
+export const stopTimeoutSDefault = 10;
+
+/** The time that a stop may take beyond the default. All of it goes to the drain. */
+export const extraStopMs = (stopTimeoutS: number): number => (stopTimeoutS - stopTimeoutSDefault) * 1_000;
+
+export function stopSettingsOf(stopTimeoutS: number): Pick<Settings, 'stopDrainMs' | 'leaveTimeoutMs'> {
+  const extraMs = extraStopMs(stopTimeoutS);
+  const { stopDrainMs, leaveTimeoutMs } = defaultSettings;
+  return { stopDrainMs: stopDrainMs + extraMs, leaveTimeoutMs: leaveTimeoutMs + extraMs };
+}
+
+const wrong = (problem: string): EnvironmentError =>
+  new EnvironmentError('CONCLAVE_FOUNDERS', problem, 'conclave-0,conclave-1,conclave-2');
+
+/**
+ * Returns the number of founders that this node expects. Nodes that all have the same settings, as the pods of a
+ * StatefulSet do, name their founders instead: six nodes that each expected three could found two clusters. Throws
+ * `EnvironmentError`.
+ */
+export function readExpect(name: string, founders: readonly string[], expect: number): number {
+  if (founders.length === 0) return expect;
+  if (expect > 0) throw wrong('excludes CONCLAVE_EXPECT: the founders expect as many as it names');
+  const invalid = founders.find((one) => !nodeNamePattern.test(one));
+  if (invalid !== undefined) throw wrong(`has ${quoted(invalid)}, not ${nodeNameRule}`);
+  return founders.includes(name) ? new Set(founders).size : 0;
+}
 
 const outgoingName = /^(CONCLAVE_(SITE_PROXY(_FILE)?|IN_CONTAINER)|(HTTPS?|NO)_PROXY|AWS_(DEFAULT_)?REGION)$/i;
 const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;

@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8';
 import type { LoadSample } from '../kernel/interface/event.ts';
 import type { WorkerProcessUse } from './worker-process/client.ts';
 
@@ -30,5 +31,71 @@ export class LoadProbe {
       cpu: ((user + system) / 1_000 + agentsMs) / elapsedMs,
       memoryBytes: process.memoryUsage.rss() + agents.residentBytes,
     };
+  }
+}
+
+export interface MemoryReturnInit {
+  /** Resident memory of this process, bytes. */
+  residentBytes?: () => number;
+  /** Sets or clears a flag of V8. */
+  setFlag?: (flag: string) => void;
+  /** Number from 0 to 1 that decides for how long this process has to be idle. */
+  random?: () => number;
+}
+
+/** Growth since memory was last returned from which returning it is worthwhile. */
+const grownBytesMin = 16 * 1024 * 1024;
+/** A process that uses no more than this share of a core for a number of samples in a row is idle. */
+const calmCpuMax = 0.3;
+/**
+ * Smallest and largest such number. Nodes that start together on one machine would otherwise all collect their garbage
+ * at the same time, and keep the leader waiting.
+ */
+const calmSamples = { min: 20, max: 80 };
+/** Number of samples for which the flag stays set. V8's own timer runs every 8 s, and collects garbage twice. */
+const reducingSamples = 20;
+
+/**
+ * Makes V8 return memory to the system after a burst of work. By itself, V8 keeps the pages until the process allocates
+ * next to nothing. A node never gets there, because of its gossip and heartbeats, and stayed at twice its size. While
+ * `--optimize-for-size` is set, V8's memory reducer runs all the same, in small steps. The flag is cleared again,
+ * because code that is compiled under it is slower.
+ */
+export class MemoryReturn {
+  readonly #residentBytes: () => number;
+  readonly #setFlag: (flag: string) => void;
+  readonly #calmSamplesMin: number;
+  /** Smallest size since memory was last returned. It begins at 0, because the start of a node is such a burst, too. */
+  #leastBytes = 0;
+  #calmSamples = 0;
+  #reducingSamples = 0;
+
+  constructor({
+    residentBytes = process.memoryUsage.rss,
+    setFlag = setFlagsFromString,
+    random = Math.random,
+  }: MemoryReturnInit = {}) {
+    this.#residentBytes = residentBytes;
+    this.#setFlag = setFlag;
+    this.#calmSamplesMin = calmSamples.min + Math.floor(random() * (calmSamples.max - calmSamples.min));
+  }
+
+  /** Must be called every second. `cpu`: share of a core that was used since the last call. */
+  sample(cpu: number): void {
+    const bytes = this.#residentBytes();
+    if (this.#reducingSamples > 0) {
+      this.#reducingSamples -= 1;
+      if (this.#reducingSamples > 0) return;
+      this.#setFlag('--no-optimize-for-size');
+      this.#leastBytes = bytes;
+      return;
+    }
+    this.#calmSamples = cpu <= calmCpuMax ? this.#calmSamples + 1 : 0;
+    if (this.#calmSamples < this.#calmSamplesMin) return;
+    this.#leastBytes = Math.min(this.#leastBytes, bytes);
+    if (bytes - this.#leastBytes < grownBytesMin) return;
+    this.#calmSamples = 0;
+    this.#reducingSamples = reducingSamples;
+    this.#setFlag('--optimize-for-size');
   }
 }

@@ -19,7 +19,7 @@ import { Sponsor } from './join/sponsor.ts';
 import { KeyStore } from './keys/key-store.ts';
 import { proofsOf, readJoinKey } from './keys/proofs.ts';
 import { checkNoOriginalRuns } from './network/copied-directory.ts';
-import { namesAt } from './network/dns-servers.ts';
+import { namesAt } from './network/host-names.ts';
 import { identityFileName, loadIdentity } from './network/identity.ts';
 import { attemptText } from './network/join-attempt.ts';
 import { originOf, readNetworkKey } from './network/key-files.ts';

@@ -6,7 +6,7 @@ import { limits } from '../kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../lib/text.ts';
 import type { AgentContext, AgentModule } from './agent-api/agent.ts';
 import { agentSurroundings } from './agent-api/agent-surroundings.ts';
-import { RateLimit } from './runner/rate-limit.ts';
+import { RateLimit } from './runner/agent-output.ts';
 import { thrownText } from './runner/thrown-text.ts';
 
 export interface TestedAgentOptions extends Partial<AgentContext> {

@@ -2,8 +2,7 @@ import http, { type IncomingMessage, type OutgoingHttpHeaders } from 'node:http'
 import https from 'node:https';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { findMachineHosts, meaningsOf } from './machine-hosts.ts';
-import { type ProxySettings, proxyFor, readProxy, type Variables } from './proxy.ts';
+import { findMachineHosts, meaningsOf, type ProxySettings, proxyFor, readProxy, type Variables } from './proxy.ts';
 
 export interface OutgoingRequest {
   url: string;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MemoryReturn } from '../../node/host/memory-return.ts';
+import { MemoryReturn } from '../../node/host/load-probe.ts';
 
 const megabyte = 1024 * 1024;
 

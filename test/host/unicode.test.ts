@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { packPython } from '../../node/cli/packaging/python-pack.ts';
-import { asLinePart } from '../../node/host/json-rpc/json-line.ts';
+import { asLinePart } from '../../node/host/json-rpc/process-protocol.ts';
 import { cutText } from '../../node/lib/text.ts';
 import { LineSplitter } from '../../sdk/flow/line-splitter.ts';
 import { findPython } from '../python.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { WaitLog } from '../../node/host/log-lines.ts';
 import { attemptText } from '../../node/host/network/join-attempt.ts';
-import { WaitLog } from '../../node/host/wait-log.ts';
 
 test('a node logs every 10 s what it waits for and where its join addresses lead, until it is ready', () => {
   const lines: string[] = [];

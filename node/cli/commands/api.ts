@@ -4,7 +4,7 @@ import type { Session } from '../client/session.ts';
 import { codesText, isNamed, namesIn, objectText, overviewText, routesIn, routeText } from '../output/api-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { print } from '../output/output.ts';
-import { similarName } from '../output/similar-name.ts';
+import { similarName } from '../output/wrong-usage.ts';
 import { loadBundle } from './load-bundle.ts';
 
 type Document = ReturnType<typeof Api.describeApi>;

@@ -4,7 +4,7 @@ import type { Client } from '../client/client.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { type Consent, confirm } from '../output/confirm.ts';
 import type { Console } from '../output/output.ts';
-import { printable } from '../output/printable.ts';
+import { printable } from '../output/terminal-text.ts';
 
 export const yesOption = ['--yes', 'confirm the deletion, also of unfinished runs, messages and forks'] as const;
 

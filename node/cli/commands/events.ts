@@ -2,7 +2,7 @@ import type { reportJson } from '../../http/json/report-json.ts';
 import type { EventLevel } from '../../kernel/model/event-codes.ts';
 import type { Client } from '../client/client.ts';
 import { type Console, colors } from '../output/output.ts';
-import { printable } from '../output/printable.ts';
+import { printable } from '../output/terminal-text.ts';
 
 export type ReportJson = ReturnType<typeof reportJson>;
 

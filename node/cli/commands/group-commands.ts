@@ -4,10 +4,10 @@ import { atOption, scaleAt } from '../../features/sites/cli/intents.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
-import { whole } from '../options/whole-number.ts';
+import { whole } from '../options/values.ts';
 import { CommandRefused } from '../output/command-error.ts';
 import { print, tableOf } from '../output/output.ts';
-import { agentsText, type GroupJson, lossText, surplusOf } from './changes.ts';
+import { agentsText, type GroupJson, lossText, surplusOf } from './apply.ts';
 import { Deletion, forced, yesOption } from './deletion.ts';
 
 const pollMs = 200;

@@ -8,7 +8,7 @@ import { openFleet } from '../local-cluster/fleet.ts';
 import { homeDirectory, openHome, othersText } from '../local-cluster/home.ts';
 import { CallRefused, CommandRefused } from '../output/command-error.ts';
 import { type Console, guarded, standardConsole } from '../output/output.ts';
-import { printable } from '../output/printable.ts';
+import { printable } from '../output/terminal-text.ts';
 import { type ClusterOptions, fleetOptions } from './up.ts';
 
 export interface LogsOptions extends ClusterOptions {

@@ -1,3 +1,4 @@
+import { spawn } from 'node:child_process';
 import type { Command } from 'commander';
 import { addGrantOptions, type GrantOptions, issueToken } from '../../features/tokens/cli.ts';
 import type { CallerAnswer } from '../../features/tokens/http.ts';
@@ -6,11 +7,35 @@ import { Client } from '../client/client.ts';
 import type { Globals, Session } from '../client/session.ts';
 import { connectTrusted, openTunnel } from '../client/tunnel.ts';
 import { isTrustGiven } from '../local-cluster/trust.ts';
-import { duration } from '../options/duration.ts';
-import { showInBrowser } from '../output/browser.ts';
+import { duration } from '../options/values.ts';
 import { UsageError } from '../output/command-error.ts';
 import { onInterrupt } from '../output/interrupt.ts';
 import { print } from '../output/output.ts';
+
+/** A program that has not failed by then is taken for a browser that stays open. */
+const failsWithinMs = 1_500;
+
+/** The program that shows an address on this machine's screen; undefined where there is no screen. */
+function browserProgram({ BROWSER, DISPLAY, WAYLAND_DISPLAY, SSH_CONNECTION }: NodeJS.ProcessEnv): string | undefined {
+  if (BROWSER) return BROWSER;
+  if (process.platform === 'darwin') return SSH_CONNECTION ? undefined : 'open';
+  return DISPLAY || WAYLAND_DISPLAY ? 'xdg-open' : undefined;
+}
+
+/** Shows an address in the user's browser. Resolves with whether there is one. */
+export async function showInBrowser(url: string): Promise<boolean> {
+  const program = browserProgram(process.env);
+  if (program === undefined) return false;
+  const child = spawn(program, [url], { stdio: 'ignore', detached: true });
+  let timer: NodeJS.Timeout | undefined;
+  const isShown = await new Promise<boolean>((resolve) => {
+    timer = setTimeout(resolve, failsWithinMs, true);
+    child.on('error', () => resolve(false)).on('exit', (code) => resolve(code === 0));
+  });
+  clearTimeout(timer);
+  child.unref();
+  return isShown;
+}
 
 const validMsDefault = 3_600_000;
 

@@ -8,9 +8,9 @@ import { addSimOptions, type Given, readSimOptions, readTextFile, type SimOption
 import { UsageError } from '../output/command-error.ts';
 import { onInterrupt } from '../output/interrupt.ts';
 import { type Console, colors, exitCodes } from '../output/output.ts';
-import { quoted } from '../output/shell-word.ts';
+import { StatusLine } from '../output/progress-view.ts';
 import { faultsText, guestsText, marksText, nodesText, summaryText, violationText } from '../output/sim-text.ts';
-import { StatusLine } from '../output/status-line.ts';
+import { quoted } from '../output/terminal-text.ts';
 import { bundle, noteAgentFile } from '../packaging/bundle.ts';
 import { loadBundle } from './load-bundle.ts';
 import { Swarm } from './swarm.ts';

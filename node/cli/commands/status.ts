@@ -4,10 +4,9 @@ import { homeLineText } from '../../features/sites/cli/site-text.ts';
 import type { FullAgent, nodeJson, statusJson } from '../../http/json/views.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { confinementOf } from '../output/confinement-text.ts';
-import { decisionLines } from '../output/decision-lines.ts';
+import { decisionLines, stuckText } from '../output/decision-lines.ts';
 import { bytesText, colors, tableOf } from '../output/output.ts';
 import { mixedText, versionText } from '../output/program-text.ts';
-import { stuckText } from '../output/stuck-text.ts';
 import { branchesTable } from './agents/forks.ts';
 
 export type StatusJson = ReturnType<typeof statusJson>;

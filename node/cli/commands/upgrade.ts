@@ -7,7 +7,7 @@ import type { typeJson } from '../../http/routes/type-routes.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
-import { whole } from '../options/whole-number.ts';
+import { whole } from '../options/values.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { colors, print, tableOf } from '../output/output.ts';
 import { codeBody, type Module, noteAgentFile, readModule, typeOf } from '../packaging/bundle.ts';

@@ -2,12 +2,11 @@ import type { WriteStream } from 'node:tty';
 import type { Command } from 'commander';
 import type { Globals, Session } from '../client/session.ts';
 import { onInterrupt } from '../output/interrupt.ts';
-import { printableJson } from '../output/printable.ts';
-import { StatusLine } from '../output/status-line.ts';
+import { StatusLine } from '../output/progress-view.ts';
+import { printableJson } from '../output/terminal-text.ts';
 import { leftovers } from '../verify/failure-phases.ts';
 import type { Trial } from '../verify/phase.ts';
-import { outcomeText, phaseText } from '../verify/report-text.ts';
-import { runPhases } from '../verify/run.ts';
+import { outcomeText, phaseText, runPhases } from '../verify/run.ts';
 
 const timeoutSDefault = 15;
 

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { similarName } from '../output/similar-name.ts';
+import { similarName } from '../output/wrong-usage.ts';
 
 /**
  * Adds the subcommand that runs when none is named. commander would take a mistyped subcommand for an argument of this

@@ -4,10 +4,10 @@ import { type Command, InvalidArgumentError } from 'commander';
 import type * as Simulator from '../../../sim/main.ts';
 import { fileText, isGarbled, withLineFeeds } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
-import { quoted } from '../output/shell-word.ts';
-import { similarName } from '../output/similar-name.ts';
+import { quoted } from '../output/terminal-text.ts';
+import { similarName } from '../output/wrong-usage.ts';
 import { readModule } from '../packaging/bundle.ts';
-import { whole } from './whole-number.ts';
+import { whole } from './values.ts';
 
 /** The checked options of `conclave sim`. */
 export interface SimOptions {

@@ -3,8 +3,7 @@ import { styleText } from 'node:util';
 import Table from 'cli-table3';
 import { FleetError } from '../../../docker/fleet.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, Unconfirmed, UsageError } from './command-error.ts';
-import { printableLines } from './printable.ts';
-import { columnsOf } from './terminal-text.ts';
+import { columnsOf, printableLines } from './terminal-text.ts';
 
 /** Output streams of a command. */
 export interface Console {

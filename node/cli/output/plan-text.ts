@@ -1,6 +1,6 @@
 import type { planJson } from '../../http/json/plan-json.ts';
 import { bytesText, colors, plural, tableOf } from './output.ts';
-import { printable } from './printable.ts';
+import { printable } from './terminal-text.ts';
 
 export type PlanJson = ReturnType<typeof planJson>;
 

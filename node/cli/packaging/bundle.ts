@@ -6,9 +6,14 @@ import { flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
 import { fileText } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Console } from '../output/output.ts';
-import { bundleTarget } from './bundle-target.ts';
 import { type PackedCode, packedCode } from './large-code.ts';
 import { packPython, pythonFile } from './python-pack.ts';
+
+/**
+ * The esbuild target of users' agents and flows. It stays fixed: another one could change the bundle of an unchanged
+ * folder, and so create a new version.
+ */
+export const bundleTarget = 'node22';
 
 export interface Module extends PackedCode {
   type: string;

@@ -1,3 +1,5 @@
+// Gives the nodes of a running cluster another program or other settings. For one node after the other: drain, replace,
+// wait until the cluster tolerates the loss of a node again, undo the drain. The journal has the step that is under way.
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Fleet, FleetError, type FleetNode, isRemoved, type OnProgress } from '../../../docker/fleet.ts';
 import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
@@ -11,8 +13,16 @@ import { signer } from '../local-cluster/token.ts';
 import { forgetUnusedPrograms, noteInJournal, readJournal, type Step } from '../local-cluster/upgrade-journal.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { namesText } from '../output/program-text.ts';
-import { type Watch, watch } from './watch.ts';
-import { isOut, memberOf, type Status, wellnessCheck, whyMembersUnwell, whyNotThere } from './wellness.ts';
+import {
+  isOut,
+  memberOf,
+  type Status,
+  type Watch,
+  watch,
+  wellnessCheck,
+  whyMembersUnwell,
+  whyNotThere,
+} from './wellness.ts';
 
 /** A cluster that is not well within this time is not only between two reports. */
 const checkWithinMs = 20_000;

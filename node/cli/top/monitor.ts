@@ -5,10 +5,9 @@ import { shortId } from '../output/cluster-table.ts';
 import { CallRefused } from '../output/command-error.ts';
 import { type Picked, RunsReader } from './runs-reader.ts';
 import { type Decision, keyOf } from './runs-view.ts';
-import { readScrape, type Scrape } from './scrape.ts';
 import { type AgentJson, type EventRow, isUp, type NodeJson, type Snapshot, staleSnapshot } from './snapshot.ts';
 import { Source } from './source.ts';
-import { TrafficMeter } from './traffic.ts';
+import { readScrape, type Scrape, TrafficMeter } from './traffic.ts';
 
 const nodesMax = 10_000;
 /** Number of agents that are read while nobody looks through them, and while somebody does. */

@@ -1,6 +1,5 @@
 import { colors } from '../output/output.ts';
-import { printable } from '../output/printable.ts';
-import { clipped, columnsOf } from '../output/terminal-text.ts';
+import { clipped, columnsOf, printable } from '../output/terminal-text.ts';
 import type { Column, Pane } from './panes.ts';
 import type { PaneView } from './view.ts';
 

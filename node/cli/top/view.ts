@@ -1,5 +1,5 @@
 import type { Key } from 'node:readline';
-import { printable } from '../output/printable.ts';
+import { printable } from '../output/terminal-text.ts';
 import { type PaneName, paneNames, panes, titlesOf } from './panes.ts';
 import type { RunsView } from './runs-view.ts';
 

@@ -9,13 +9,13 @@ import {
   type NodeJson,
   ok,
   type Phase,
+  Probe,
   settled,
   skipped,
   someOf,
   type Trial,
   warning,
 } from './phase.ts';
-import { Probe } from './probe.ts';
 
 /** Limits for the sites that are checked, and for the nodes that are offered the probe in one move. */
 const sitesMax = 16;

@@ -7,12 +7,11 @@ import type { Session } from '../../cli/client/session.ts';
 import type { StatusJson } from '../../cli/commands/status.ts';
 import { clusterNameDefault } from '../../cli/commands/up.ts';
 import { homeDirectory, openHome } from '../../cli/local-cluster/home.ts';
-import { duration } from '../../cli/options/duration.ts';
 import { joinAddressOf } from '../../cli/options/fleet-options.ts';
-import { whole } from '../../cli/options/whole-number.ts';
+import { duration, whole } from '../../cli/options/values.ts';
 import { CommandRefused } from '../../cli/output/command-error.ts';
 import { print } from '../../cli/output/output.ts';
-import { printable } from '../../cli/output/printable.ts';
+import { printable } from '../../cli/output/terminal-text.ts';
 import {
   addressText,
   endpointOf,

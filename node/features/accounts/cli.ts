@@ -4,8 +4,8 @@ import type { Client } from '../../cli/client/client.ts';
 import { callRoute } from '../../cli/client/declared-routes.ts';
 import type { Session } from '../../cli/client/session.ts';
 import { defaultCommand } from '../../cli/options/default-command.ts';
-import { readPassword } from '../../cli/options/password-file.ts';
-import { roleOption } from '../../cli/options/role-option.ts';
+import { readPassword } from '../../cli/options/secret-input.ts';
+import { roleOption } from '../../cli/options/values.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
 import type { AnswerOf } from '../../http/route-types.ts';
 

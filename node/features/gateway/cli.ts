@@ -5,7 +5,7 @@ import { callRoute } from '../../cli/client/declared-routes.ts';
 import type { Session } from '../../cli/client/session.ts';
 import { defaultCommand } from '../../cli/options/default-command.ts';
 import { readSecret } from '../../cli/options/secret-input.ts';
-import { whole } from '../../cli/options/whole-number.ts';
+import { whole } from '../../cli/options/values.ts';
 import { UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
 import type { AnswerOf } from '../../http/route-types.ts';

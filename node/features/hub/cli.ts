@@ -3,10 +3,10 @@ import { type Command, Option } from 'commander';
 import type { Session } from '../../cli/client/session.ts';
 import { parseTask } from '../../cli/commands/agents/task-commands.ts';
 import { defaultCommand } from '../../cli/options/default-command.ts';
-import { whole } from '../../cli/options/whole-number.ts';
+import { whole } from '../../cli/options/values.ts';
 import { CommandRefused, UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import { printable } from '../../cli/output/printable.ts';
+import { printable } from '../../cli/output/terminal-text.ts';
 import type { InboxJson, SentJson, StatisticsJson } from './http.ts';
 
 interface SendOptions {

@@ -5,7 +5,7 @@ import { partOf } from '../../cli/client/agent-path.ts';
 import type { Client } from '../../cli/client/client.ts';
 import { callRoute, queryText } from '../../cli/client/declared-routes.ts';
 import type { Session } from '../../cli/client/session.ts';
-import { whole } from '../../cli/options/whole-number.ts';
+import { whole } from '../../cli/options/values.ts';
 import { UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
 import type { AnswerOf } from '../../http/route-types.ts';

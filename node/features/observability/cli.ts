@@ -1,9 +1,8 @@
 import type { Command } from 'commander';
 import type { Session } from '../../cli/client/session.ts';
-import { duration } from '../../cli/options/duration.ts';
-import { whole } from '../../cli/options/whole-number.ts';
+import { duration, whole } from '../../cli/options/values.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import { printable } from '../../cli/output/printable.ts';
+import { printable } from '../../cli/output/terminal-text.ts';
 import type { AuditAnswer, AuditQuery } from '../../http/routes/access/audit-routes.ts';
 
 interface AuditOptions {

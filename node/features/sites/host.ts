@@ -1,5 +1,5 @@
 import { defineHost, type HostPart } from '../../host/host-part.ts';
-import { namesAt } from '../../host/network/dns-servers.ts';
+import { namesAt } from '../../host/network/host-names.ts';
 import type { LinkEffect } from './host/link-node.ts';
 import { LinksOnDemand } from './host/links-on-demand.ts';
 import { readSiteLinks, sitePortRefused } from './host/settings.ts';

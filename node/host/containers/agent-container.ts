@@ -3,8 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { EngineError, OutputFrames } from '../../../docker/engine-api.ts';
 import type { ContainerSpec } from '../../agents/model/agent-type.ts';
 import type { LineChannel } from '../json-rpc/line-channel.ts';
-import { AgentOutput, type AgentOutputInit } from '../runner/agent-output.ts';
-import { ReadingRate } from '../runner/reading-rate.ts';
+import { AgentOutput, type AgentOutputInit, ReadingRate } from '../runner/agent-output.ts';
 import type { Semaphore } from '../runner/semaphore.ts';
 import { type DockerEngine, isEngineFault } from './docker-engine.ts';
 

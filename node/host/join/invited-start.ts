@@ -13,8 +13,7 @@ import { syncDirectory, writeDurably } from '../store/durable-file.ts';
 import { openStore } from '../store/store.ts';
 import { listenForCallBack } from './call-back.ts';
 import type { JoinKeys } from './exchange.ts';
-import { askToJoin } from './newcomer.ts';
-import { clockText, JoinRefused, refusalOf, waitText } from './refusal.ts';
+import { askToJoin, clockText, JoinRefused, refusalOf, waitText } from './newcomer.ts';
 
 const retryMs = 1_000;
 const reportEveryMs = 10_000;

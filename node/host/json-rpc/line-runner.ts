@@ -1,12 +1,13 @@
+// Drives agents that speak JSON-RPC 2.0, one message per line, in a process, a container or a registrant.
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
 import { unkept } from '../../agents/model/blob-references.ts';
 import { isRollback, noWayBack, type Versions } from '../../agents/model/rollout.ts';
 import type { StateUpdate } from '../../agents/model/state-change.ts';
 import { parseExactly } from '../../lib/json.ts';
 import { reasonBytes } from '../../lib/text.ts';
+import { RateLimit } from '../runner/agent-output.ts';
 import type { LineLimits } from '../runner/line-limits.ts';
 import type { OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
-import { RateLimit } from '../runner/rate-limit.ts';
 import { newInstance, type RunnerInstance, RunnerInstances } from '../runner/runner-instances.ts';
 import type { LineChannel, LineChannelEvents } from './line-channel.ts';
 import { LineState } from './line-state.ts';

@@ -2,7 +2,7 @@ import { resultTooLarge, whatIsTooLarge } from '../../agents/hosting/state-size.
 import type { StateUpdate } from '../../agents/model/state-change.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { joined, noBytes } from '../../lib/text.ts';
-import { chunkBytes } from '../runner/chunk-bytes.ts';
+import { chunkBytes } from '../runner/ports.ts';
 import { type Part, readChange, readResult, readState, type StateForm, type Success } from './process-protocol.ts';
 
 /** Enough for a state and a result far above their limits, so that these are refused with their size. */

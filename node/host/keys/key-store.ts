@@ -1,4 +1,8 @@
 import { hkdfSync } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import type { Logger } from 'pino';
 import type { KeysInit } from '../../kernel/membership/key-rotation.ts';
 import {
   type KeyRing,
@@ -19,7 +23,40 @@ import {
   readPublicKeys,
 } from '../network/key-files.ts';
 import { KeyGuard } from '../network/key-guard.ts';
-import { readRing, writeRing } from './ring-file.ts';
+import { writeDurably } from '../store/durable-file.ts';
+import { noteRefusedKey } from '../store/quarantine.ts';
+import { isDiskFull, StoreFull, StoreWriteFailed } from '../store/store-errors.ts';
+
+/** The key ring of a data directory is damaged. It was not changed. */
+export class KeyRingDamaged extends Error {
+  override readonly name = 'KeyRingDamaged';
+}
+
+const ringFileName = 'keys';
+
+const seal = (json: string): string => `conclave keys 1 ${crc32(json).toString(16).padStart(8, '0')}\n${json}\n`;
+
+/** Undefined while the cluster has never changed a key. Throws `KeyRingDamaged`. */
+export async function readRing(directory: string): Promise<KeyRing | undefined> {
+  const file = join(directory, ringFileName);
+  const text = await readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOENT') throw error;
+  });
+  if (text === undefined) return undefined;
+  const json = text.split('\n')[1] ?? '';
+  if (text === seal(json)) return JSON.parse(json) as KeyRing;
+  // Going on with the key files alone would bring retired signing keys back.
+  throw new KeyRingDamaged(
+    `The key ring of this node, ${file}, is damaged. Nothing was changed. Remove it, and start the node with the key ` +
+      'files that "conclave keys export" writes.',
+  );
+}
+
+/** Rejects with `StoreFull` or `StoreWriteFailed`. */
+export const writeRing = (directory: string, ring: KeyRing): Promise<void> =>
+  writeDurably(join(directory, ringFileName), seal(JSON.stringify(ring))).catch((error: Error) => {
+    throw isDiskFull(error) ? new StoreFull(directory) : new StoreWriteFailed(directory, error.message);
+  });
 
 /** A ticket for events is valid for this time, so its key is accepted that long after a routine change, ms. */
 const ticketMs = 60_000;
@@ -112,4 +149,31 @@ export class KeyStore {
       .filter(({ generation }) => generation >= trustedFrom)
       .map(({ key }) => ticketKeyOf(networkKeyFile(key)));
   }
+}
+
+const refusalLogMs = 10_000;
+/** Connections are reset for other reasons, too, but not again and again. */
+const refusalsMin = 5;
+
+/** Tells the operator what to do while other nodes refuse this one and it cannot serve. */
+export function warnOfRefusedKey(
+  keys: KeyStore,
+  { dataDirectory, networkKeyFile }: { dataDirectory: string; networkKeyFile?: string | undefined },
+  isReady: () => boolean,
+  log: Pick<Logger, 'warn'>,
+): void {
+  let warnedMs = Number.NEGATIVE_INFINITY;
+  let refusals = 0;
+  keys.guard.onRefused = (address) => {
+    refusals = isReady() ? 0 : refusals + 1;
+    if (refusals < refusalsMin || performance.now() - warnedMs < refusalLogMs) return;
+    warnedMs = performance.now();
+    noteRefusedKey(dataDirectory).catch((error) => log.warn({ err: error }, 'the refusal of the key cannot be noted'));
+    log.warn(
+      { address, generation: keys.networkGeneration },
+      `the node at ${address} refuses this node's network key; it is tried again. If the key was changed while this ` +
+        `node was away, replace ${networkKeyFile} by the file that "conclave keys export" writes, or give an ` +
+        'invited node a new invitation, and start the node again. A node that was removed cannot come back',
+    );
+  };
 }

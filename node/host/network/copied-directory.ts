@@ -8,8 +8,7 @@ import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { guardOf, type NetworkKey } from './key-guard.ts';
-import { noiseCrypto } from './noise-crypto.ts';
-import { noiseWithLengths } from './noise-lengths.ts';
+import { noiseCrypto, noiseWithLengths } from './noise.ts';
 import { type RunningNote, readRunningNote, runningNoteIn } from './running-note.ts';
 
 /** A start after a crash is delayed by at most this time if nothing listens at the last known addresses. */

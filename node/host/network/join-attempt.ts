@@ -1,5 +1,5 @@
 import type { DialFailure } from '../../kernel/interface/event.ts';
-import { isUnknownName } from './dns-servers.ts';
+import { isUnknownName } from './host-names.ts';
 
 /** The result of dialling an address; undefined if an earlier dial of it is still in progress or the queue is full. */
 export type DialResult = 'reached' | DialFailure | undefined;

@@ -2,8 +2,100 @@ import type { Connection, Stream } from '@libp2p/interface';
 import { type Precedence, SendQueue } from '../../kernel/wire/flow-control.ts';
 import { briefBytesMax } from '../../kernel/wire/pools.ts';
 import { encodeFrames, framedBytes } from '../../lib/framing.ts';
-import { AnswerCheck } from './answer-check.ts';
-import type { SendTurns } from './send-turns.ts';
+
+/**
+ * The most bytes that all links together send in one turn of the event loop. Sending encrypts synchronously, which
+ * takes some 8 ms for 1 MiB.
+ */
+const turnBytesMax = 256 * 1024;
+
+/** Divides each turn of the event loop among the links that have data to send. */
+export class SendTurns {
+  /** Bytes sent since the counter was last reset. */
+  #sentBytes = 0;
+  readonly #waitingSenders = new Set<() => void>();
+  #isWaiting = false;
+
+  /**
+   * Returns whether more can be sent in this turn. If not, `goOn` is called in a later turn; callers are served in
+   * order.
+   */
+  hasRoom(goOn: () => void): boolean {
+    if (this.#sentBytes < turnBytesMax) return true;
+    this.#waitingSenders.add(goOn);
+    return false;
+  }
+
+  /** Counts sent bytes. The next turn of the event loop resets the counter. */
+  sent(bytes: number): void {
+    this.#sentBytes += bytes;
+    if (this.#isWaiting) return;
+    this.#isWaiting = true;
+    setImmediate(() => this.#next());
+  }
+
+  #next(): void {
+    this.#isWaiting = false;
+    this.#sentBytes = 0;
+    for (const goOn of [...this.#waitingSenders]) {
+      if (this.#sentBytes >= turnBytesMax) return;
+      this.#waitingSenders.delete(goOn);
+      goOn();
+    }
+  }
+}
+
+/** A protocol that no node supports: a live peer rejects it at once, which proves that the connection works. */
+const unknownProtocol = '/conclave/alive/1';
+
+/**
+ * Detects a dead connection and aborts it. A firewall can forget a connection without telling either end; data written
+ * to it is then lost, for up to a quarter of an hour if nothing checks. Times are measured with `performance.now()`.
+ */
+export class AnswerCheck {
+  readonly #connection: Connection;
+  readonly #withinMs: () => number;
+  /** Time of the first frame that was sent since data was last received. */
+  #sentMs: number | undefined;
+  #isProbing = false;
+
+  /** `withinMs`: how long to wait for any data after a send, and then how long for the answer to a probe. */
+  constructor(connection: Connection, withinMs: () => number) {
+    this.#connection = connection;
+    this.#withinMs = withinMs;
+  }
+
+  onSent(): void {
+    this.#sentMs ??= performance.now();
+  }
+
+  onReceived(): void {
+    this.#sentMs = undefined;
+  }
+
+  /**
+   * Probes the peer if nothing was received for too long after a send. Returns whether it does. Call it periodically.
+   */
+  look(): boolean {
+    if (this.#isProbing || this.#sentMs === undefined || performance.now() - this.#sentMs < this.#withinMs())
+      return false;
+    void this.probe();
+    return true;
+  }
+
+  /** Probes the peer and aborts the connection if no answer comes within that time. */
+  async probe(withinMs = this.#withinMs()): Promise<void> {
+    this.#isProbing = true;
+    try {
+      const stream = await this.#connection.newStream(unknownProtocol, { signal: AbortSignal.timeout(withinMs) });
+      stream.abort(new Error('nothing is to be said'));
+    } catch (error) {
+      if ((error as Error).name !== 'UnsupportedProtocolError') this.#connection.abort(new Error('nobody answers'));
+    }
+    this.#isProbing = false;
+    this.onReceived();
+  }
+}
 
 export const directProtocol = '/conclave/direct/1';
 

@@ -11,20 +11,14 @@ import type { NodeId, Topic } from '../../kernel/wire/message.ts';
 import { encodeFrames } from '../../lib/framing.ts';
 import type { Transport, TransportEvents } from '../runner/ports.ts';
 import { everySecond } from './every-second.ts';
-import { FrameReader } from './frame.ts';
-import { HostNames } from './host-names.ts';
-import { hasName, placesOf, withoutUnknownNames } from './host-places.ts';
+import { FrameReader, WaitingFrames } from './frame.ts';
+import { HostNames, hasName, placesOf, withoutUnknownNames } from './host-names.ts';
 import type { DialResult, JoinAttempt } from './join-attempt.ts';
 import { type JoinHandler, withJoinPreamble } from './join-preamble.ts';
 import { guardOf, type KeyGuard, type NetworkKey } from './key-guard.ts';
-import { knownProtocols } from './known-protocols.ts';
-import { directProtocol, Link, type LinkEvents } from './link.ts';
-import { isLoopback, MemberAddresses } from './member-addresses.ts';
-import { noiseCrypto } from './noise-crypto.ts';
-import { noiseWithLengths } from './noise-lengths.ts';
-import { SendTurns } from './send-turns.ts';
-import { ShutOut } from './shut-out.ts';
-import { WaitingFrames } from './waiting-frames.ts';
+import { directProtocol, Link, type LinkEvents, SendTurns } from './link.ts';
+import { isLoopback, knownProtocols, MemberAddresses, ShutOut } from './member-addresses.ts';
+import { noiseCrypto, noiseWithLengths } from './noise.ts';
 import { yamuxWithSizedWindows } from './window-updates.ts';
 
 export interface TransportInit {

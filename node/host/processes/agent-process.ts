@@ -1,11 +1,15 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import type { Confinement } from '../confinement/confinement.ts';
-import { localeOf } from '../runner/agent-locale.ts';
-import { AgentOutput, type AgentOutputInit } from '../runner/agent-output.ts';
-import { lowerPriority } from '../runner/precedence.ts';
-import { killSession, openFilesMax, type ProcessTable, signalGroup } from '../runner/process-table.ts';
-import { ReadingRate } from '../runner/reading-rate.ts';
+import { AgentOutput, type AgentOutputInit, ReadingRate } from '../runner/agent-output.ts';
+import {
+  killSession,
+  localeOf,
+  lowerPriority,
+  openFilesMax,
+  type ProcessTable,
+  signalGroup,
+} from '../runner/process-table.ts';
 import type { Scratch } from '../runner/scratch.ts';
 
 export interface AgentProcessInit extends AgentOutputInit {

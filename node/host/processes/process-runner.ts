@@ -1,15 +1,14 @@
 import { dirname, join } from 'node:path';
 import type { Confinement } from '../confinement/confinement.ts';
-import { advised } from '../confinement/refusal-advice.ts';
+import { advised } from '../confinement/confinement.ts';
 import type { LineChannelEvents } from '../json-rpc/line-channel.ts';
 import { type LineInstance, LineRunner } from '../json-rpc/line-runner.ts';
 import { defaultLineLimits, type LineLimits } from '../runner/line-limits.ts';
 import { ModuleFiles } from '../runner/module-files.ts';
 import { cpuIsOver, memoryIsOver, Overrun } from '../runner/overrun.ts';
-import { endPackageScope } from '../runner/package-scope.ts';
 import type { OnReport, Runner, StartedInstance } from '../runner/ports.ts';
 import { ProcessTable, type Usage, usageBySession } from '../runner/process-table.ts';
-import { Scratch } from '../runner/scratch.ts';
+import { endPackageScope, Scratch } from '../runner/scratch.ts';
 import { AgentProcess } from './agent-process.ts';
 
 export interface ProcessLimits extends LineLimits {

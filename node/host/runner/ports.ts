@@ -96,3 +96,6 @@ export interface Runner {
 
 /** Creates a runner that reports to `onReport`. Middleware takes such a function, and so sees orders and reports. */
 export type CreateRunner = (onReport: OnReport) => Runner;
+
+/** Chunk size of a large state or change on its way to or from a thread, bytes. Each turn handles one chunk. */
+export const chunkBytes = 128 * 1024;

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
+import { getPriority, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { directoryId } from './directory-id.ts';
 
@@ -258,4 +259,56 @@ export class ProcessTable {
   remove(pid: number): void {
     rmSync(join(this.#directory, String(pid)), { force: true });
   }
+}
+
+/**
+ * Added to the node's own niceness. It lowers the weight of a process to a third of the node's, in a machine or container
+ * whose processors are busy.
+ */
+const nicenessMore = 5;
+const nicenessMax = 19;
+
+/** Linux lets ordinary users change the niceness of one session in 100 ms, on the whole machine. */
+const sessionPauseMs = 100;
+const sessionTriesMax = 100;
+
+/**
+ * Gives the node precedence over a process that runs agents. A node that gets too little processor time misses its
+ * heartbeats: the cluster elects another leader, or declares the node dead. The process must lead its own session.
+ */
+export function lowerPriority(pid: number): void {
+  try {
+    setPriority(pid, Math.min(nicenessMax, getPriority() + nicenessMore));
+  } catch {
+    // The process has already ended, which `exit` reports.
+  }
+  lowerSession(pid, sessionTriesMax);
+}
+
+/**
+ * Sets the niceness of a process's session. Outside containers, Linux usually shares the processors among sessions
+ * first, and then the niceness of a process counts only within its session (sched(7), autogroup).
+ */
+function lowerSession(pid: number, triesMax: number): void {
+  try {
+    writeFileSync(`/proc/${pid}/autogroup`, String(nicenessMore));
+  } catch (error) {
+    const isTooSoon = (error as NodeJS.ErrnoException).code === 'EAGAIN';
+    if (isTooSoon && triesMax > 1) setTimeout(() => lowerSession(pid, triesMax - 1), sessionPauseMs).unref();
+  }
+}
+
+type Variables = Readonly<Record<string, string>>;
+
+/** The same on every node, so that an agent writes times and numbers as before when it has migrated. */
+const everywhere = { TZ: 'UTC', LANG: 'C.UTF-8' };
+const localeVariable = /^(?:TZ|LANG|LANGUAGE|LC_[A-Z]+)$/;
+
+/**
+ * Time zone and locale of the agents of a node, as environment variables. Those of the machine are ignored; those that
+ * the node's operator sets for agents count.
+ */
+export function localeOf(variables: Variables = {}): Record<string, string> {
+  const given = Object.entries(variables).filter(([name, value]) => localeVariable.test(name) && value !== '');
+  return { ...everywhere, ...Object.fromEntries(given) };
 }

@@ -1,8 +1,24 @@
-import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { chmod, lstat, mkdir, opendir, readdir, rename, rmdir, unlink } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { endPackageScope } from './package-scope.ts';
+
+function isInPackage(directory: string): boolean {
+  const parent = dirname(directory);
+  return parent !== directory && (existsSync(join(parent, 'package.json')) || isInPackage(parent));
+}
+
+/**
+ * Gives a directory an empty `package.json` if there is one above it, as when the state folder lies in a project. Node
+ * runs no script whose nearest `package.json` it cannot read, and npm would install beside that file. Returns the files
+ * that a confined process must be able to read. Throws the file system's error.
+ */
+export function endPackageScope(directory: string): string[] {
+  if (!isInPackage(resolve(directory))) return [];
+  const file = join(directory, 'package.json');
+  if (!statSync(file, { throwIfNoEntry: false })?.size) writeFileSync(file, '{}\n');
+  return [file];
+}
 
 /** Programs of an agent may still write for a moment after they were killed. */
 const pauseMs = 200;

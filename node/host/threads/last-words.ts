@@ -1,7 +1,6 @@
 import type { Readable } from 'node:stream';
+import { PrintedLines, ReadingRate } from '../runner/agent-output.ts';
 import { defaultLineLimits } from '../runner/line-limits.ts';
-import { PrintedLines } from '../runner/printed-lines.ts';
-import { ReadingRate } from '../runner/reading-rate.ts';
 
 /** The text with which V8 reports a fatal error. */
 const fatalLine = /(FATAL ERROR: .*|Fatal JavaScript .*)$/;

@@ -1,4 +1,20 @@
-import { machineMs } from './machine-clock.ts';
+import type { Readable, Writable } from 'node:stream';
+import { StringDecoder } from 'node:string_decoder';
+import { readLines } from '../../../sdk/flow/line-splitter.ts';
+
+/**
+ * The machine's monotonic clock, ms. All processes share it, whereas `performance.now()` counts from the start of each.
+ */
+export function machineMs(): number {
+  const [seconds, nanoseconds] = process.hrtime();
+  return seconds * 1_000 + nanoseconds / 1e6;
+}
+
+/** Converts a time of this process (`performance.now()`) to the machine's clock, ms. */
+export const toMachineMs = (ownMs: number): number => ownMs - performance.now() + machineMs();
+
+/** Converts a time of the machine's clock to one of this process (`performance.now()`), ms. */
+export const fromMachineMs = (ms: number): number => ms - machineMs() + performance.now();
 
 const heard = 0;
 const current = 1;
@@ -112,3 +128,37 @@ export class ThreadBoard {
 }
 
 const cellOf = (slot: number, which: number): number => firstSlot + cellsOfSlot * slot + which;
+
+type Write = (chunk: string | Uint8Array, ...rest: unknown[]) => boolean;
+
+const mark = /^(\d{1,4}) ([\w-]+)$/;
+
+/**
+ * The agents of a thread share its streams, so each write becomes a line with the slot of its agent and the text in
+ * base64. A write may end within a character, so each slot has a decoder. What no agent writes is left out.
+ */
+export function markOutput(stream: Writable, slotOf: () => number | undefined): void {
+  const write = stream.write.bind(stream) as Write;
+  const decoders: StringDecoder[] = [];
+  const lineOf = (slot: number, bytes: Uint8Array): string => {
+    const text = (decoders[slot] ??= new StringDecoder()).write(bytes);
+    return `\n${slot} ${Buffer.from(text).toString('base64url')}\n`;
+  };
+  const marked: Write = (chunk, encoding, ...rest) => {
+    const isText = typeof encoding === 'string';
+    const bytes =
+      typeof chunk === 'string' ? Buffer.from(chunk, isText ? (encoding as BufferEncoding) : 'utf8') : chunk;
+    const slot = slotOf();
+    const line = Buffer.from(slot === undefined ? '\n' : lineOf(slot, bytes));
+    return isText ? write(line, ...rest) : write(line, encoding, ...rest);
+  };
+  Object.defineProperty(stream, 'write', { value: marked, writable: true, configurable: true });
+}
+
+/** Reads a stream that `markOutput` writes. */
+export function readMarkedOutput(stream: Readable, onText: (slot: number, text: string) => void): void {
+  readLines(stream, (line) => {
+    const [, slot, text = ''] = mark.exec(line) ?? [];
+    if (slot !== undefined) onText(Number(slot), Buffer.from(text, 'base64url').toString());
+  });
+}

@@ -1,5 +1,5 @@
 import type { StateChange } from '../../agents/model/state-change.ts';
-import { chunkBytes } from '../runner/chunk-bytes.ts';
+import { chunkBytes } from '../runner/ports.ts';
 import type { FromWorker } from './worker.ts';
 
 const isBytes = (value: unknown): value is Uint8Array => value instanceof Uint8Array;

@@ -1,4 +1,4 @@
-import { availableParallelism } from 'node:os';
+import { availableParallelism, totalmem } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { killPrograms, programsOf } from '../runner/process-table.ts';
 import { Semaphore } from '../runner/semaphore.ts';
@@ -217,3 +217,14 @@ export class ThreadPool {
     await Promise.all(this.#endings);
   }
 }
+
+/** Memory of a thread without an agent. */
+export const spareMb = 12;
+/**
+ * Share of the memory that idle threads may use. A memory limit set from outside, as for a container, counts as well.
+ */
+const sparesShare = 0.04;
+const machineMb = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY) / (1024 * 1024);
+
+/** Largest number of idle threads of a node. */
+export const sparesMax = Math.min(32, Math.max(2, Math.floor((sparesShare * machineMb) / spareMb)));

@@ -1,7 +1,6 @@
 import type { StateChange } from '../../agents/model/state-change.ts';
+import type { PrintedLines, RateLimit } from '../runner/agent-output.ts';
 import type { Overrun } from '../runner/overrun.ts';
-import type { PrintedLines } from '../runner/printed-lines.ts';
-import type { RateLimit } from '../runner/rate-limit.ts';
 
 /** Events of an agent in a thread. */
 export interface SlotEvents {

@@ -2,21 +2,76 @@ import type { Worker } from 'node:worker_threads';
 import { progressBytesMax, progressPerSMax } from '../../agents/hosting/agent-code.ts';
 import { type TaskTimes, timeIsOver } from '../../agents/tasks/agent-outputs.ts';
 import { joined, noBytes } from '../../lib/text.ts';
-import { chunkBytes } from '../runner/chunk-bytes.ts';
+import { PrintedLines, RateLimit } from '../runner/agent-output.ts';
 import { memoryIsOver, Overrun } from '../runner/overrun.ts';
-import { PrintedLines } from '../runner/printed-lines.ts';
-import { RateLimit } from '../runner/rate-limit.ts';
+import { chunkBytes } from '../runner/ports.ts';
+import { killPrograms } from '../runner/process-table.ts';
 import { timeOf, type WaitingTask } from '../runner/runner-instances.ts';
 import { thrownText } from '../runner/thrown-text.ts';
-import { readMarkedOutput } from './slot-output.ts';
-import { ThreadBoard } from './thread-board.ts';
+import { readMarkedOutput, ThreadBoard } from './thread-board.ts';
 import { checkedMessage } from './thread-message.ts';
-import { ThreadPost } from './thread-post.ts';
-import { ThreadPrograms } from './thread-programs.ts';
 import type { Culprit, SlotEvents, ThreadSlot, Work } from './thread-slot.ts';
-import { isAtIt, ThreadTime } from './thread-time.ts';
-import { beginGrace, extendedLeftMs, isBlocked, nextLookMs, silenceMsMax, timeLeftMs } from './time-limits.ts';
+import {
+  beginGrace,
+  extendedLeftMs,
+  isAtIt,
+  isBlocked,
+  nextLookMs,
+  silenceMsMax,
+  ThreadTime,
+  timeLeftMs,
+} from './thread-time.ts';
 import type { ToWorker } from './worker.ts';
+
+/** Largest number of programs that are recorded for one thread. */
+const programsMax = 1_000;
+
+/**
+ * Programs that a thread reported as started, and that would run on without it. Once a thread has ended by itself, the
+ * system no longer knows which programs were its own.
+ */
+export class ThreadPrograms {
+  readonly #pids = new Set<number>();
+
+  note({ pid, runs }: { pid: number; runs: boolean }): void {
+    if (!runs) this.#pids.delete(pid);
+    else if (this.#pids.size < programsMax) this.#pids.add(pid);
+  }
+
+  end(): void {
+    killPrograms([...this.#pids]);
+  }
+}
+
+/** Posts the messages of one turn to a thread as one message, because waking the thread is most of the cost. */
+export class ThreadPost {
+  readonly #worker: Worker;
+  #messages: ToWorker[] = [];
+  #transferList: ArrayBuffer[] = [];
+  #isClosed = false;
+
+  constructor(worker: Worker) {
+    this.#worker = worker;
+  }
+
+  send(message: ToWorker, transferred: readonly ArrayBuffer[] = []): void {
+    this.#transferList.push(...transferred);
+    if (this.#messages.push(message) === 1) queueMicrotask(() => this.#post());
+  }
+
+  /** Drops all messages that are not posted yet, and all later ones. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  #post(): void {
+    const messages = this.#messages;
+    const transferred = this.#transferList;
+    this.#messages = [];
+    this.#transferList = [];
+    if (!this.#isClosed) this.#worker.postMessage(messages, transferred);
+  }
+}
 
 export interface AgentThreadLimits extends TaskTimes {
   /** Heap limit of the thread. */

@@ -7,11 +7,35 @@ import { type InstanceName, newInstance, type RunnerInstance, RunnerInstances } 
 import { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
 import { PreparedThreads } from './prepared-threads.ts';
-import { ResidentLimit } from './resident-limit.ts';
-import { spareMb, sparesMax } from './spares-max.ts';
 import { AgentThread, type AgentThreadLimits } from './thread.ts';
-import { ThreadPool } from './thread-pool.ts';
+import { spareMb, sparesMax, ThreadPool } from './thread-pool.ts';
 import type { SlotEvents, ThreadSlot } from './thread-slot.ts';
+
+/**
+ * Limit for the resident memory of the process that threads run in. The allocator keeps much of the memory of a thread
+ * that has ended, and the remaining agents must not be charged for it.
+ */
+export class ResidentLimit {
+  #highestSumMb = 0;
+  #endedThreads = 0;
+  /**
+   * Most that ended threads can have left behind: the smallest size of the process since the last one ended. It is never
+   * above the highest sum, or else threads that come and go would hide any growth.
+   */
+  #leftMb = 0;
+
+  /**
+   * Takes a measurement and returns the limit, MB. `sumMb`: what the process may have for its present threads.
+   * `endedThreads`: the number of threads that were ever told to end.
+   */
+  next(residentMb: number, sumMb: number, endedThreads: number): number {
+    this.#highestSumMb = Math.max(this.#highestSumMb, sumMb);
+    if (endedThreads !== this.#endedThreads) this.#leftMb = this.#highestSumMb;
+    this.#endedThreads = endedThreads;
+    this.#leftMb = Math.min(this.#leftMb, Math.ceil(residentMb));
+    return sumMb + this.#leftMb;
+  }
+}
 
 export interface WorkerLimits extends AgentThreadLimits {
   /** Largest number of agents in a thread, if their type lets them share one. */

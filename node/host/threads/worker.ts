@@ -10,11 +10,10 @@ import type { TraceContext } from '../../kernel/wire/message.ts';
 import { joined, noBytes } from '../../lib/text.ts';
 import type { AgentContext } from '../agent-api/agent.ts';
 import { agentSurroundings } from '../agent-api/agent-surroundings.ts';
-import { chunkBytes } from '../runner/chunk-bytes.ts';
-import { RateLimit } from '../runner/rate-limit.ts';
+import { RateLimit } from '../runner/agent-output.ts';
+import { chunkBytes } from '../runner/ports.ts';
 import { refuseSharedMemory } from './no-shared-memory.ts';
-import { markOutput } from './slot-output.ts';
-import { ThreadBoard } from './thread-board.ts';
+import { markOutput, ThreadBoard } from './thread-board.ts';
 
 /**
  * Messages from the node to a thread. `open` comes first; only `load` may come before it. Then follow, for each slot:

@@ -1,12 +1,12 @@
 import type { ReturnCause } from '../../kernel/interface/event.ts';
 import { joined, noBytes } from '../../lib/text.ts';
-import { localeOf } from '../runner/agent-locale.ts';
-import { chunkBytes } from '../runner/chunk-bytes.ts';
 import type { CodeFile, OnReport, Order, OrderOf, Runner, StartedInstance } from '../runner/ports.ts';
+import { chunkBytes } from '../runner/ports.ts';
+import { localeOf } from '../runner/process-table.ts';
 import { InstanceMap } from '../runner/runner-instances.ts';
 import type { SeparatedAgents } from '../runner/separated-agents.ts';
 import { thrownText } from '../runner/thrown-text.ts';
-import { toMachineMs } from '../threads/machine-clock.ts';
+import { toMachineMs } from '../threads/thread-board.ts';
 import type { WorkerLimits } from '../threads/worker-runner.ts';
 import type { FromWorkerProcess, ToWorkerProcess } from './message.ts';
 import { WorkerProcess, type WorkerProcessEnd, type WorkerProcessInit } from './process.ts';

@@ -1,7 +1,7 @@
 import type { ReturnCause } from '../../kernel/interface/event.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { chunkBytes } from '../runner/chunk-bytes.ts';
 import type { OrderOf } from '../runner/ports.ts';
+import { chunkBytes } from '../runner/ports.ts';
 import type { WorkerRunnerInit } from '../threads/worker-runner.ts';
 import type { ChannelMessage } from './channel.ts';
 

@@ -4,7 +4,7 @@ import type { EventOf } from '../../kernel/interface/event.ts';
 import { noBytes } from '../../lib/text.ts';
 import type { RunnerReport } from '../runner/ports.ts';
 import { InstanceMap } from '../runner/runner-instances.ts';
-import { fromMachineMs } from '../threads/machine-clock.ts';
+import { fromMachineMs } from '../threads/thread-board.ts';
 import { createWorkerRunner } from '../threads/worker-runner.ts';
 import { type ChannelMessage, WorkerProcessChannel } from './channel.ts';
 import type { FromWorkerProcess, ToWorkerProcess } from './message.ts';

@@ -1,8 +1,8 @@
-import { advised } from '../confinement/refusal-advice.ts';
+import { advised } from '../confinement/confinement.ts';
 import type { Order, OrderOf, Runner } from '../runner/ports.ts';
 import { InstanceMap, type InstanceName } from '../runner/runner-instances.ts';
 import { SeparatedAgents } from '../runner/separated-agents.ts';
-import { sparesMax } from '../threads/spares-max.ts';
+import { sparesMax } from '../threads/thread-pool.ts';
 import { WorkerProcessRunner, type WorkerProcessRunnerInit, type WorkerProcessUse } from './client.ts';
 
 export interface TypeProcessesInit extends Omit<WorkerProcessRunnerInit, 'type' | 'separatedAgents'> {

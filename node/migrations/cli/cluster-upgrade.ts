@@ -21,8 +21,7 @@ import { type Console, exitCodes } from '../../cli/output/output.ts';
 import { namesText } from '../../cli/output/program-text.ts';
 import { chooseTarget, type Target, type Upgraded, type UpgradeOptions } from '../../cli/rolling/program-change.ts';
 import { type Change, type Goal, Roll, RollStopped } from '../../cli/rolling/roll.ts';
-import { watch } from '../../cli/rolling/watch.ts';
-import { isOut, type Status, wellnessCheck, whyNotThere } from '../../cli/rolling/wellness.ts';
+import { isOut, type Status, watch, wellnessCheck, whyNotThere } from '../../cli/rolling/wellness.ts';
 import { takeBackup } from '../../features/backup/cli/take-backup.ts';
 
 /** Parts of the estimated downtime, s, on two busy cores. `stop` includes the election after the start. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type ConstraintOptions, constraintsOf } from '../../../node/cli/options/constraint-options.ts';
+import { type ConstraintOptions, constraintsOf } from '../../../node/cli/options/deploy-options.ts';
 
 test('options are translated into the fields of the API', () => {
   expect(constraintsOf({})).toBeUndefined();

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { readScrape } from '../../../node/cli/top/scrape.ts';
-import { TrafficMeter } from '../../../node/cli/top/traffic.ts';
+import { readScrape, TrafficMeter } from '../../../node/cli/top/traffic.ts';
 import { expositionOf } from '../../../node/features/observability/http/metrics.ts';
 import { HostMetrics } from '../../../node/host/host-metrics.ts';
 import { errors, toErrorBody } from '../../../node/kernel/model/errors.ts';

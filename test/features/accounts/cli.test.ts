@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { readPassword } from '../../../node/cli/options/password-file.ts';
+import { readPassword } from '../../../node/cli/options/secret-input.ts';
 import { keyOfPassword } from '../../../node/features/accounts/http/password-key.ts';
 import { atNode } from '../../cli/run.ts';
 

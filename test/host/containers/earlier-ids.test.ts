@@ -2,7 +2,7 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { EarlierIds } from '../../../node/host/containers/earlier-ids.ts';
+import { EarlierIds } from '../../../node/host/containers/container-runner.ts';
 
 let directory: string;
 

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { type ContainerLimits, createContainerRunner } from '../../../node/host/containers/container-runner.ts';
-import { EngineWatch } from '../../../node/host/containers/engine-watch.ts';
+import { EngineWatch } from '../../../node/host/containers/docker-engine.ts';
 import { EngineImitation } from '../../docker/engine-imitation.ts';
 import { RunnerStage } from '../runner-stage.ts';
 

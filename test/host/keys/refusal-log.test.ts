@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { KeyStore } from '../../../node/host/keys/key-store.ts';
-import { warnOfRefusedKey } from '../../../node/host/keys/refusal-log.ts';
+import { warnOfRefusedKey } from '../../../node/host/keys/key-store.ts';
 import { removeRefusals } from '../../../node/host/store/quarantine.ts';
 
 test('a node whose key is refused repeatedly notes that for its next start, until it is admitted', async () => {

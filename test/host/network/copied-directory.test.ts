@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { generateKeyPair } from '@libp2p/crypto/keys';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { checkNoOriginalRuns } from '../../../node/host/network/copied-directory.ts';
-import { namesAt } from '../../../node/host/network/dns-servers.ts';
+import { namesAt } from '../../../node/host/network/host-names.ts';
 import { removeRunningNote, writeRunningNote } from '../../../node/host/network/running-note.ts';
 import { createTransport } from '../../../node/host/network/transport.ts';
 import { DnsServer } from '../../dns-server.ts';

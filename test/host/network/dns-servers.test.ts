@@ -1,7 +1,6 @@
 import { createSocket } from 'node:dgram';
 import { expect, test } from 'vitest';
-import { namesAt } from '../../../node/host/network/dns-servers.ts';
-import { placesOf } from '../../../node/host/network/host-places.ts';
+import { namesAt, placesOf } from '../../../node/host/network/host-names.ts';
 import { attemptText } from '../../../node/host/network/join-attempt.ts';
 import { DnsServer } from '../../dns-server.ts';
 

@@ -1,7 +1,6 @@
 import type { LookupAddress } from 'node:dns';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { HostNames } from '../../../node/host/network/host-names.ts';
-import { placesOf } from '../../../node/host/network/host-places.ts';
+import { HostNames, placesOf } from '../../../node/host/network/host-names.ts';
 
 type Answer = (error: Error | null, found: LookupAddress[]) => void;
 

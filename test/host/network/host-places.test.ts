@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { HostNames } from '../../../node/host/network/host-names.ts';
-import { withoutUnknownNames } from '../../../node/host/network/host-places.ts';
+import { HostNames, withoutUnknownNames } from '../../../node/host/network/host-names.ts';
 
 test('a dial leaves out names that do not exist or get no answer, unless they are all that a node has', async () => {
   const names = new HostNames((name, _options, answer) => {

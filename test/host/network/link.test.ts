@@ -1,8 +1,7 @@
 import type { Connection, Stream } from '@libp2p/interface';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { FrameReader } from '../../../node/host/network/frame.ts';
-import { Link } from '../../../node/host/network/link.ts';
-import { SendTurns } from '../../../node/host/network/send-turns.ts';
+import { Link, SendTurns } from '../../../node/host/network/link.ts';
 
 const kib = 1024;
 const writeBytesMax = 64 * kib;

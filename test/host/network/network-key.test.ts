@@ -2,7 +2,7 @@ import { type MultiaddrConnection, StreamAbortEvent, StreamMessageEvent } from '
 import { multiaddr } from '@multiformats/multiaddr';
 import { expect, test } from 'vitest';
 import { newNetworkKey } from '../../../node/host/network/key-files.ts';
-import { encryptWith } from '../../../node/host/network/network-key.ts';
+import { encryptWith } from '../../../node/host/network/key-guard.ts';
 
 const log = Object.assign(() => {}, { error: () => {}, trace: () => {}, newScope: () => log });
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { defaultCrypto } from '@chainsafe/libp2p-noise/crypto';
 import { expect, test } from 'vitest';
-import { noiseCrypto } from '../../../node/host/network/noise-crypto.ts';
+import { noiseCrypto } from '../../../node/host/network/noise.ts';
 
 const key = new Uint8Array(randomBytes(32));
 const nonce = new Uint8Array(randomBytes(12));

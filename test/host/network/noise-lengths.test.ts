@@ -1,6 +1,6 @@
 import { LengthPrefixedDecoder } from '@libp2p/utils';
 import { expect, test } from 'vitest';
-import { readLengths } from '../../../node/host/network/noise-lengths.ts';
+import { readLengths } from '../../../node/host/network/noise.ts';
 
 const decoderOf = () => {
   // Like Noise's, this decoder has a length decoder of its own, so it does not count the bytes of a varint.

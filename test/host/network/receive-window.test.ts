@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ReceiveWindow } from '../../../node/host/network/receive-window.ts';
+import { ReceiveWindow } from '../../../node/host/network/window-updates.ts';
 
 const KiB = 1024;
 

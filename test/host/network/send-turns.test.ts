@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { SendTurns } from '../../../node/host/network/send-turns.ts';
+import { SendTurns } from '../../../node/host/network/link.ts';
 
 const turnBytesMax = 256 * 1024;
 

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { Isolation } from '../../../node/agents/model/agent-spec.ts';
 import type { StateChange } from '../../../node/agents/model/state-change.ts';
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
-import { chunkBytes } from '../../../node/host/runner/chunk-bytes.ts';
+import { chunkBytes } from '../../../node/host/runner/ports.ts';
 import { joined } from '../../../node/lib/text.ts';
 import { createAgents } from '../agents-kit.ts';
 import { byType, type OrderedRunner, ordering } from '../runner-stage.ts';

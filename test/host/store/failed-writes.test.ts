@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { claimDataDirectory, DataDirectoryError } from '../../../node/host/data-directory.ts';
-import { writeRing } from '../../../node/host/keys/ring-file.ts';
+import { writeRing } from '../../../node/host/keys/key-store.ts';
 import { loadIdentity } from '../../../node/host/network/identity.ts';
 import { storeExitCode } from '../../../node/host/store/store-errors.ts';
 import { ringOfFile } from '../../../node/kernel/model/keys.ts';

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { readManifest } from '../../../node/host/store/level-manifest.ts';
+import { readManifest } from '../../../node/host/store/level-files.ts';
 import { openStore } from '../../../node/host/store/store.ts';
 import {
   isCorruption,

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ThreadBoard } from '../../../node/host/threads/thread-board.ts';
 import type { Work } from '../../../node/host/threads/thread-slot.ts';
-import { beginGrace, extendedLeftMs, isBlocked, nextLookMs } from '../../../node/host/threads/time-limits.ts';
+import { beginGrace, extendedLeftMs, isBlocked, nextLookMs } from '../../../node/host/threads/thread-time.ts';
 
 const times = { taskTimeoutMs: 30_000, taskGraceMs: 1_000 };
 

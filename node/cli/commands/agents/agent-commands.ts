@@ -1,10 +1,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Command } from 'commander';
-import { Option } from 'commander';
+import { type Command, Option } from 'commander';
 import { deployFlows, flowSettingsOf } from '../../../features/flows/cli/deploy-flows.ts';
 import { flowFolderOf } from '../../../features/flows/cli/flow-folder.ts';
 import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/intents.ts';
+import type { HistoryJson } from '../../../http/json/inspection-json.ts';
 import type { FullAgent } from '../../../http/json/views.ts';
+import { type Difference, differencesBetween } from '../../../lib/json-differences.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Client } from '../../client/client.ts';
 import type { Session } from '../../client/session.ts';
@@ -14,8 +15,9 @@ import {
   withDeployOptions,
   withRemoteOptions,
 } from '../../options/deploy-options.ts';
-import { CommandRefused } from '../../output/command-error.ts';
-import { colors, print } from '../../output/output.ts';
+import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { bytesText, colors, print } from '../../output/output.ts';
+import { printable } from '../../output/terminal-text.ts';
 import { noteAgentFile } from '../../packaging/bundle.ts';
 import { Deletion, forced, yesOption } from '../deletion.ts';
 import { agentsTable, agentText } from '../status.ts';
@@ -24,9 +26,64 @@ import { registerExplain } from './explain.ts';
 import { registerForks } from './forks.ts';
 import { registerMigrate } from './migrate.ts';
 import { registerRecoverAgent } from './recover-agent.ts';
-import { registerState } from './state.ts';
-import { registerTaskCommands } from './task-commands.ts';
-import { registerTopics } from './topics-command.ts';
+import { printProvisional, registerTaskCommands } from './task-commands.ts';
+
+/** Registers `conclave state`. */
+export function registerState(program: Command, session: Session): void {
+  program
+    .command('state')
+    .argument('<agent>')
+    .description("print an agent's state (in base64 if it is not JSON)")
+    .option('--history', 'print what its latest steps changed, oldest first')
+    .addHelpText('after', '\nExamples:\n  conclave state trading-1\n  conclave state trading-1 --history')
+    .action((agent: string, { history }: { history?: boolean }) =>
+      history === true ? printHistory(session, agent) : printState(session, agent),
+    );
+}
+
+function printState(session: Session, agent: string): Promise<void> {
+  return session.withClient(async (client, { json }) => {
+    const answer = await client.get<{ encoding: string; state: unknown; branch?: string }>(pathOf(agent, '/state'));
+    const { encoding, state } = answer;
+    printProvisional(session, json, answer);
+    print(session.console, json, answer, () =>
+      encoding === 'base64' ? String(state) : JSON.stringify(state, null, 2),
+    );
+  });
+}
+
+function printHistory(session: Session, agent: string): Promise<void> {
+  return session.withClient(async (client, { json }) => {
+    const answer = await client.get<HistoryJson>(pathOf(agent, '/history'));
+    printProvisional(session, json, answer);
+    print(session.console, json, answer, () => historyText(answer));
+  });
+}
+
+/** Registers `conclave topics`, which sets the topics that an agent subscribes to. */
+export function registerTopics(program: Command, session: Session): void {
+  program
+    .command('topics')
+    .argument('<agent>')
+    .argument('[topic...]', 'the new list of topics, which replaces the present one')
+    .description('set the topics whose messages an agent receives')
+    .option('--none', 'remove all topics')
+    .addHelpText('after', '\nExamples:\n  conclave topics trading-1 prices trades\n  conclave topics trading-1 --none')
+    .action((agent: string, topics: string[], { none }: { none?: boolean }) =>
+      session.withClient(async (client, { json }) => {
+        if ((none === true) === topics.length > 0) {
+          throw new UsageError('Give either the new list of topics or --none. Nothing was changed.');
+        }
+        const path = pathOf(agent, '/topics');
+        const answer = (await client.put<{ agent: FullAgent }>(path, { topics })).agent;
+        print(session.console, json, answer, () =>
+          answer.topics.length === 0
+            ? `${agent} no longer has topics.`
+            : `${agent} has the topics ${answer.topics.join(', ')}.`,
+        );
+      }),
+    );
+}
 
 /** Pause between two queries. Replicas report to the leader within some 50 ms. */
 const failuresPauseMs = 60;
@@ -141,4 +198,43 @@ async function withFailures(client: Client, deployed: FullAgent[]): Promise<Full
     // The answer contains what is known so far.
   }
   return agents;
+}
+
+type Step = HistoryJson['steps'][number];
+
+/** Number of differences that are printed for one step, and characters of one value. */
+const differencesMax = 20;
+const valueLengthMax = 100;
+
+/** An agent's steps, oldest first, each with what it changed. */
+export function historyText({ note, steps }: HistoryJson): string {
+  const parts = steps.map((step, at) => [headOf(step), ...changesOf(steps[at + 1], step).map((line) => `  ${line}`)]);
+  return [colors.gray(printable(note)), ...parts.reverse().flat()].join('\n');
+}
+
+function headOf({ sequence, epoch, task, at_ms: atMs }: Step): string {
+  const cause = task === null ? '' : `  task ${printable(task)}`;
+  return `${colors.bold(`step ${sequence}`)}  ${new Date(atMs).toISOString()}  epoch ${epoch}${cause}`;
+}
+
+function changesOf(before: Step | undefined, { encoding, bytes, state }: Step): string[] {
+  if (encoding === 'omitted') return [`${bytesText(bytes)}, too large for the history`];
+  if (encoding === 'base64') return [`${bytesText(bytes)} that are not JSON; --json prints them in base64`];
+  if (before?.encoding !== 'json') return [valueText(state)];
+  const differences = differencesBetween(before.state, state);
+  const more = differences.length - differencesMax;
+  const lines = differences.slice(0, differencesMax).map(differenceText);
+  return more > 0 ? [...lines, `… and ${more} more; --json prints the whole states`] : lines;
+}
+
+function differenceText(difference: Difference): string {
+  const path = printable(difference.path) || 'the state';
+  if (difference.kind === 'added') return colors.green(`+ ${path}: ${valueText(difference.after)}`);
+  if (difference.kind === 'removed') return colors.red(`- ${path}: ${valueText(difference.before)}`);
+  return `~ ${path}: ${valueText(difference.before)} → ${valueText(difference.after)}`;
+}
+
+function valueText(value: unknown): string {
+  const text = printable(JSON.stringify(value));
+  return text.length > valueLengthMax ? `${text.slice(0, valueLengthMax)}…` : text;
 }

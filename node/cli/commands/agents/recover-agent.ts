@@ -3,8 +3,8 @@ import type { FullAgent, lossJson } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
+import { stuckText } from '../../output/decision-lines.ts';
 import { print } from '../../output/output.ts';
-import { stuckText } from '../../output/stuck-text.ts';
 
 interface Recovered extends ReturnType<typeof lossJson> {
   agent: string;

@@ -4,7 +4,7 @@ import type { agentTasksJson } from '../../../http/json/views.ts';
 import { parseExactly } from '../../../lib/json.ts';
 import { partOf, pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
-import { whole } from '../../options/whole-number.ts';
+import { whole } from '../../options/values.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
 import { colors, exitCodes, print, tableOf } from '../../output/output.ts';

@@ -1,5 +1,5 @@
 import { colors } from '../../output/output.ts';
-import { printable, printableLines } from '../../output/printable.ts';
+import { printable, printableLines } from '../../output/terminal-text.ts';
 
 /** Prints lines and the pieces of streams, which arrive mixed. Users' text cannot control the terminal. */
 export class DevScreen {

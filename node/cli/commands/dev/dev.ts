@@ -1,16 +1,15 @@
 import type { Command } from 'commander';
 import { ConclaveError } from '../../../../sdk/client/errors.ts';
 import type { Session } from '../../client/session.ts';
-import { whole } from '../../options/whole-number.ts';
+import { whole } from '../../options/values.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { onInterrupt } from '../../output/interrupt.ts';
 import { noteAgentFile } from '../../packaging/bundle.ts';
 import { Activity } from './activity.ts';
-import { type DevCluster, openDevCluster } from './dev-cluster.ts';
+import { type DevCluster, openDevCluster, provideTools } from './dev-cluster.ts';
 import { DevCode } from './dev-code.ts';
 import { provideModels } from './dev-models.ts';
 import { DevScreen } from './dev-screen.ts';
-import { provideTools } from './dev-tools.ts';
 import { FolderWatch } from './folder-watch.ts';
 
 const help = `

@@ -1,5 +1,5 @@
 import { bytesText, plural, tableOf } from '../../../cli/output/output.ts';
-import { printable } from '../../../cli/output/printable.ts';
+import { printable } from '../../../cli/output/terminal-text.ts';
 import type { BackupSummary } from '../host/file/summary.ts';
 
 const namedMax = 10;

@@ -1,5 +1,5 @@
 import { Option } from 'commander';
-import { readPassword } from '../../../cli/options/password-file.ts';
+import { readPassword } from '../../../cli/options/secret-input.ts';
 import { UsageError } from '../../../cli/output/command-error.ts';
 import { passphraseName } from '../host/stores/store.ts';
 

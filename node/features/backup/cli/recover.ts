@@ -5,7 +5,7 @@ import type { Session } from '../../../cli/client/session.ts';
 import { shortId } from '../../../cli/output/cluster-table.ts';
 import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { exitCodes, print, tableOf } from '../../../cli/output/output.ts';
-import { quoted } from '../../../cli/output/shell-word.ts';
+import { quoted } from '../../../cli/output/terminal-text.ts';
 import type * as Recoverer from '../host/recover/main.ts';
 import { passphraseOption, readPassphrase } from './passphrase.ts';
 import { salvageJson, salvageText, writeSalvage } from './snapshots.ts';

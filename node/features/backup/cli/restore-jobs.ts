@@ -2,7 +2,7 @@ import { FleetError } from '../../../../docker/fleet.ts';
 import type { Deletion } from '../../../cli/commands/deletion.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused } from '../../../cli/output/command-error.ts';
 import { plural } from '../../../cli/output/output.ts';
-import type { StatusLine } from '../../../cli/output/status-line.ts';
+import type { StatusLine } from '../../../cli/output/progress-view.ts';
 import type { AgentCheckpoint } from '../host/restore/checkpoints.ts';
 import type { OpenedBackup } from '../host/restore/opened-backup.ts';
 import type { RestoreJson } from '../http/restore-routes.ts';

@@ -6,7 +6,7 @@ import { loadBundle } from '../../../cli/commands/load-bundle.ts';
 import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { confirm } from '../../../cli/output/confirm.ts';
 import { print } from '../../../cli/output/output.ts';
-import { StatusLine } from '../../../cli/output/status-line.ts';
+import { StatusLine } from '../../../cli/output/progress-view.ts';
 import { BackupError } from '../host/file/backup-error.ts';
 import { readBackup } from '../host/file/reader.ts';
 import type { BackupRecord } from '../host/file/records.ts';

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import type { Session } from '../../../cli/client/session.ts';
-import { whole } from '../../../cli/options/whole-number.ts';
+import { whole } from '../../../cli/options/values.ts';
 import { colors, print } from '../../../cli/output/output.ts';
-import { printable } from '../../../cli/output/printable.ts';
+import { printable } from '../../../cli/output/terminal-text.ts';
 import type { ApprovalAnswer, ApprovalsAnswer, RunAnswer } from '../http/run-json.ts';
 import { momentText, valueText } from './run-text.ts';
 import { failIfIncomplete } from './runs.ts';

@@ -4,8 +4,8 @@ import { basename, dirname, join } from 'node:path';
 import type { BuildFailure, BuildOptions, BuildResult, Message, PluginBuild } from 'esbuild';
 import { packageDirectory } from '../../../cli/local-cluster/package-directory.ts';
 import { UsageError } from '../../../cli/output/command-error.ts';
-import { quoted } from '../../../cli/output/shell-word.ts';
-import { bundleTarget } from '../../../cli/packaging/bundle-target.ts';
+import { quoted } from '../../../cli/output/terminal-text.ts';
+import { bundleTarget } from '../../../cli/packaging/bundle.ts';
 import { boundQueues } from './bound-queues.ts';
 import type { FlowFolder } from './flow-folder.ts';
 

@@ -5,7 +5,7 @@ import type { Session } from '../../../cli/client/session.ts';
 import { CommandRefused } from '../../../cli/output/command-error.ts';
 import { onInterrupt } from '../../../cli/output/interrupt.ts';
 import { type Console, colors, exitCodes, print } from '../../../cli/output/output.ts';
-import { printable, printableJson, printableText } from '../../../cli/output/printable.ts';
+import { printable, printableJson, printableText } from '../../../cli/output/terminal-text.ts';
 import type { RunDetailAnswer, RunEventAnswer } from '../http/run-json.ts';
 import { runPath } from './run-path.ts';
 import { delayText } from './run-text.ts';

@@ -1,6 +1,5 @@
 import { colors } from '../../../cli/output/output.ts';
-import { printable, printableJson } from '../../../cli/output/printable.ts';
-import { clipped, columnsOf } from '../../../cli/output/terminal-text.ts';
+import { clipped, columnsOf, printable, printableJson } from '../../../cli/output/terminal-text.ts';
 import type { ChartRow, RunChartAnswer } from '../http/run-chart-json.ts';
 import type { RunAnswer, RunEventAnswer } from '../http/run-json.ts';
 

@@ -1,4 +1,4 @@
-import { withAdvice } from '../../../host/confinement/refusal-advice.ts';
+import { withAdvice } from '../../../host/confinement/confinement.ts';
 import { isObject, isWhole } from '../../../lib/json.ts';
 import { cutText } from '../../../lib/text.ts';
 import type { Failure, FromExecutor, OperationSpec } from '../../flows/model/executor-protocol.ts';

@@ -1,5 +1,5 @@
 import { bytesText, tableOf } from '../../../cli/output/output.ts';
-import { printable, printableJson } from '../../../cli/output/printable.ts';
+import { printable, printableJson } from '../../../cli/output/terminal-text.ts';
 import type { RegistrantAnswer } from '../http.ts';
 
 /** Resources or a load in one line. */

@@ -5,7 +5,7 @@ import type { Client } from '../../../cli/client/client.ts';
 import { loadBundle } from '../../../cli/commands/load-bundle.ts';
 import type { StatusJson } from '../../../cli/commands/status.ts';
 import { type Console, exitCodes, print, tableOf } from '../../../cli/output/output.ts';
-import { printable } from '../../../cli/output/printable.ts';
+import { printable } from '../../../cli/output/terminal-text.ts';
 import type { DiscoveryView, FoundProgram } from '../discovery.ts';
 import { amountsText } from './containers-text.ts';
 

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import { whole } from '../../../cli/options/whole-number.ts';
+import { whole } from '../../../cli/options/values.ts';
 import type { AllowBody } from '../http/site-json.ts';
 import type { Runtime } from '../model/allowance.ts';
 

@@ -6,7 +6,7 @@ import { Deletion, forced } from '../../../cli/commands/deletion.ts';
 import { type DeployOptions, deploymentOf } from '../../../cli/options/deploy-options.ts';
 import { CallRefused, CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { print } from '../../../cli/output/output.ts';
-import { printable } from '../../../cli/output/printable.ts';
+import { printable } from '../../../cli/output/terminal-text.ts';
 import { lostIn } from '../../../lib/loss-text.ts';
 import type { IntentAnswer, SiteAnswer } from '../http/site-json.ts';
 import { intentLine, siteAgentsTable, stateText } from './site-text.ts';

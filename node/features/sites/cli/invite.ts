@@ -1,9 +1,9 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import type { Session } from '../../../cli/client/session.ts';
 import { clusterNameDefault } from '../../../cli/commands/up.ts';
-import { duration } from '../../../cli/options/duration.ts';
+import { duration } from '../../../cli/options/values.ts';
 import { print } from '../../../cli/output/output.ts';
-import { printableLines } from '../../../cli/output/printable.ts';
+import { printableLines } from '../../../cli/output/terminal-text.ts';
 import { isLoopbackAddress, toSiteAddress } from '../../../lib/site-invitation-text.ts';
 import type { SiteInviteAnswer } from '../http/join-routes.ts';
 

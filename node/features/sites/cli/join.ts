@@ -7,8 +7,8 @@ import type { Globals, Session } from '../../../cli/client/session.ts';
 import { fleetOptions, type UpOptions, up } from '../../../cli/commands/up.ts';
 import { type Fleet, openFleet } from '../../../cli/local-cluster/fleet.ts';
 import { upTimeoutS, withFleetOptions } from '../../../cli/options/fleet-options.ts';
-import { readInvitation } from '../../../cli/options/invitation-input.ts';
-import { whole } from '../../../cli/options/whole-number.ts';
+import { readInvitation } from '../../../cli/options/secret-input.ts';
+import { whole } from '../../../cli/options/values.ts';
 import { CallRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { print } from '../../../cli/output/output.ts';
 import {

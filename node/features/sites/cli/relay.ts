@@ -9,7 +9,7 @@ import type { Session } from '../../../cli/client/session.ts';
 import { loadBundle } from '../../../cli/commands/load-bundle.ts';
 import { homeDirectory, writePrivately } from '../../../cli/local-cluster/home.ts';
 import { ignoreStateFolder } from '../../../cli/local-cluster/ignore-files.ts';
-import { whole } from '../../../cli/options/whole-number.ts';
+import { whole } from '../../../cli/options/values.ts';
 import { CommandRefused } from '../../../cli/output/command-error.ts';
 import { onInterrupt } from '../../../cli/output/interrupt.ts';
 import { print } from '../../../cli/output/output.ts';

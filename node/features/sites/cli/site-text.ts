@@ -1,5 +1,5 @@
 import { bytesText, colors, tableOf } from '../../../cli/output/output.ts';
-import { printable } from '../../../cli/output/printable.ts';
+import { printable } from '../../../cli/output/terminal-text.ts';
 import type { HomeLineAnswer } from '../../../http/json/home-line-json.ts';
 import type { AllowanceAnswer, HomeAnswer, IntentAnswer, SiteAnswer } from '../http/site-json.ts';
 

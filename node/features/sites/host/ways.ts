@@ -1,6 +1,5 @@
 import type { LookupFunction } from 'node:net';
-import { meaningsOf } from '../../../outgoing/machine-hosts.ts';
-import { type ProxySettings, proxyFor } from '../../../outgoing/proxy.ts';
+import { meaningsOf, type ProxySettings, proxyFor } from '../../../outgoing/proxy.ts';
 
 /** What only this side knows about the network. */
 export interface Surroundings {

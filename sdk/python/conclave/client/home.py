@@ -60,7 +60,7 @@ class Home:
         return found
 
     def member_fingerprints(self, trust: Trust) -> list[str]:
-        """Those of the members on other hosts, as in node/cli/client/member-trust.ts. `trust` accepts the own nodes."""
+        """Those of the members on other hosts, as in node/cli/client/client.ts. `trust` accepts the own nodes."""
         if not any((self._directory / file).exists() for file in ("host.json", "engines.json")):
             return []
         with suppress(ClusterUnreachable):

@@ -5,8 +5,7 @@ import { readSiteLinks } from '../../../../node/features/sites/host/settings.ts'
 import { waysTo, wayText } from '../../../../node/features/sites/host/ways.ts';
 import { toWord } from '../../../../node/lib/invitation-text.ts';
 import { formatSiteInvitation, parseSiteInvitation, toSiteAddress } from '../../../../node/lib/site-invitation-text.ts';
-import { gatewayIn } from '../../../../node/outgoing/machine-hosts.ts';
-import { readProxy } from '../../../../node/outgoing/proxy.ts';
+import { gatewayIn, readProxy } from '../../../../node/outgoing/proxy.ts';
 import { HomeLog } from './stage.ts';
 
 const ways = (address: string, variables: Record<string, string>, machineHosts: string[] = []): string[] =>

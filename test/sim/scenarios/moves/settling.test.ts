@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { stopSettingsOf } from '../../../../node/config/stop-settings.ts';
+import { stopSettingsOf } from '../../../../node/config/environment.ts';
 import type { AgentView, Results } from '../../../../node/kernel/interface/operation.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 

@@ -1,14 +1,14 @@
 import { join } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
-import type { BaseOptions } from '../../../../docker/base-image.ts';
-import { connectEngine, EngineUnreachable, engineMessage } from '../../../../docker/engine.ts';
-import { FleetError } from '../../../../docker/fleet.ts';
-import { ensureImage } from '../../../../docker/image.ts';
-import type { Session } from '../../client/session.ts';
-import { packageDirectory } from '../../local-cluster/package-directory.ts';
-import { pullOption } from '../../options/fleet-options.ts';
-import { print } from '../../output/output.ts';
-import { plainProgress } from '../../output/progress-view.ts';
+import type { BaseOptions } from '../../../docker/base-image.ts';
+import { connectEngine, EngineUnreachable, engineMessage } from '../../../docker/engine.ts';
+import { FleetError } from '../../../docker/fleet.ts';
+import { ensureImage } from '../../../docker/image.ts';
+import type { Session } from '../client/session.ts';
+import { packageDirectory } from '../local-cluster/package-directory.ts';
+import { pullOption } from '../options/fleet-options.ts';
+import { print } from '../output/output.ts';
+import { plainProgress } from '../output/progress-view.ts';
 
 const help = `
 "up" and "join" build their image by themselves. This command is for compose
