@@ -1,3 +1,4 @@
+import { agents } from './agents/module.ts';
 import { accounts } from './features/accounts/module.ts';
 import { blobs } from './features/blobs/module.ts';
 import { flows } from './features/flows/module.ts';
@@ -8,13 +9,14 @@ import { protocols } from './features/protocols/module.ts';
 import { sites } from './features/sites/module.ts';
 import { tokens } from './features/tokens/module.ts';
 import { webhook } from './features/webhook/module.ts';
+import { nodes } from './kernel/nodes.ts';
 import { Registry } from './kernel/registry.ts';
 
 /**
  * The pure part of each feature. Hooks are called, and records are restored, in this order. Add new modules at the end,
  * since an interrupted restore skips the batches of records by their numbers.
  */
-const list = [kv, tokens, accounts, sites, gateway, webhook, hub, blobs, flows, protocols] as const;
+const list = [nodes, agents, kv, tokens, accounts, sites, gateway, webhook, hub, blobs, flows, protocols] as const;
 
 export const modules = new Registry(list);
 

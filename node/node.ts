@@ -8,6 +8,7 @@ import { pastStates } from './agents/model/inspection.ts';
 import { Holder } from './agents/replication/holder.ts';
 import { restore } from './agents/replication/restored.ts';
 import { Addressing } from './agents/requests/addressing.ts';
+import { CodeProposals } from './agents/requests/code-proposals.ts';
 import { nodeCodeTypes, Queries } from './agents/requests/code-queries.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
@@ -182,6 +183,7 @@ export class Node {
   readonly #hosting: Hosting;
   readonly #autonomy: Autonomy;
   readonly #manager: Manager;
+  readonly #codeProposals: CodeProposals;
   readonly #guard: DeletionGuard;
   readonly #operator: Operator;
   readonly #views: Views;
@@ -259,10 +261,11 @@ export class Node {
     this.#views = views;
     const guard = new DeletionGuard(context, decisions, this.#ask);
     this.#guard = guard;
-    const operator = new Operator(context, decisions, manager, views, this.#fitness, guard);
+    this.#codeProposals = new CodeProposals(decisions);
+    const operator = new Operator(context, decisions, manager, this.#fitness);
     this.#operator = operator;
     this.#queries = new Queries(context, hosting);
-    this.#restores = new Restores(context, decisions, manager, holder, operator.codeProposals, guard);
+    this.#restores = new Restores(context, decisions, manager, holder, this.#codeProposals, guard);
     this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
     this.#startModules(init);
@@ -296,6 +299,11 @@ export class Node {
     const agents: AgentServices = {
       views: this.#views,
       hosting: this.#hosting,
+      autonomy: this.#autonomy,
+      manager: this.#manager,
+      codeProposals: this.#codeProposals,
+      queries: this.#queries,
+      hostRoute: this.#requests,
       preview: (agent) => this.#manager.term.scheduler.preview(agent),
       guard: this.#guard,
       loads: this.#loads,
@@ -303,7 +311,14 @@ export class Node {
       restores: this.#restores,
       builtinTypes,
     };
-    this.#features.start({ context: this.#context, log: this.#decisions, ask: this.#ask, agents });
+    this.#features.start({
+      context: this.#context,
+      log: this.#decisions,
+      peers: this.#peers,
+      fitness: this.#fitness,
+      ask: this.#ask,
+      agents,
+    });
   }
 
   #createBackups(): Backups {
@@ -861,7 +876,6 @@ export class Node {
     for (const agent of applied.agents) {
       if (applied.kind === 'agentDeleted') this.#manager.term.deletions.onDeleted();
       if (applied.kind === 'agentGone') this.#holder.onGone(agent, Number(applied.details.index));
-      if (applied.kind === 'agentGone') this.#operator.onGone(agent);
       this.#autonomy.onDecided(agent);
       this.#hosting.onDecided(agent);
       this.#queries.onDecided(agent);
@@ -890,7 +904,6 @@ export class Node {
     this.#requests.onSnapshotInstalled();
     this.#holder.onSnapshotInstalled(index, (agent) => state.hasRecord(agent));
     this.#autonomy.reports.onSnapshotInstalled(before);
-    this.#operator.onSnapshotInstalled();
     this.#features.onSnapshotInstalled();
   }
 

@@ -1,18 +1,25 @@
 import type { Decision } from '../../strategies/strategy.ts';
+import type { Autonomy } from '../agents/branches/autonomy.ts';
 import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
+import type { Manager } from '../agents/controllers/manager.ts';
 import type { Hosting } from '../agents/hosting/hosting.ts';
 import type { NodeCode } from '../agents/model/node-code.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
+import type { CodeProposals } from '../agents/requests/code-proposals.ts';
+import type { Queries } from '../agents/requests/code-queries.ts';
+import type { Views } from '../agents/requests/views.ts';
 import type { Restores } from '../features/backup/restore/restores.ts';
 import type { Controller, PerTerm } from './controller.ts';
 import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
 import type { Report } from './interface/effect.ts';
 import type { EventOf, ModuleEventType } from './interface/event.ts';
-import type { AgentView, Done, Operation, OperationOf, Outcome } from './interface/operation.ts';
+import type { Done, Operation, OperationOf, Outcome, Results } from './interface/operation.ts';
 import type { Decisions } from './log/decisions.ts';
+import type { Fitness } from './membership/fitness.ts';
 import type { LoadBoard } from './membership/load-board.ts';
+import type { Peers } from './membership/peers.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from './model/errors.ts';
 import type { EventLevel } from './model/event-codes.ts';
 import type { Attributed, RequesterLine } from './model/requester.ts';
@@ -22,7 +29,7 @@ import type { EntryNodes } from './rpc/entry-nodes.ts';
 import type { Applied } from './state/applied.ts';
 import type { AgentRecord, ClusterState } from './state/cluster-state.ts';
 import type { Command as AnyCommand, Draft } from './state/command.ts';
-import type { Message, MessageOf, MessageType, NodeId } from './wire/message.ts';
+import type { Message, MessageOf, MessageType, NodeId, TraceContext } from './wire/message.ts';
 
 /**
  * What a module declares. It has no handlers, so the kernel's unions can be derived from its type while the handlers
@@ -87,6 +94,9 @@ export interface Kernel<State = ClusterState> {
   context: Context;
   /** The replicated log, with the whole state. */
   log: Decisions;
+  peers: Peers;
+  /** Which members are fit to lead. */
+  fitness: Fitness;
   /** Performs an operation, on whichever node can. */
   ask(operation: Operation, done: Done): void;
   agents: AgentServices;
@@ -94,9 +104,21 @@ export interface Kernel<State = ClusterState> {
 
 /** What the domain of agents offers to modules. */
 export interface AgentServices {
-  views: { agent(id: string): AgentView | undefined };
+  views: Views;
   /** The instances on this node. */
-  hosting: Pick<Hosting, 'get'>;
+  hosting: Hosting;
+  /** The branches on this node. */
+  autonomy: Autonomy;
+  /** The leader's controllers. */
+  manager: Manager;
+  codeProposals: CodeProposals;
+  queries: Queries;
+  hostRoute: {
+    isKnown(agent: string): boolean;
+    hostOf(agent: string): NodeId | undefined;
+    relay(request: string, operation: OperationOf<'task'>, done: Done<'task'>, trace?: TraceContext): void;
+    tasksHere(question: Omit<OperationOf<'doorTasks'>, 'type'>): Results['doorTasks'];
+  };
   /** Where the leader would place an agent now. */
   preview(agent: AgentToPlace): Decision;
   /** Reviews the unfinished work of the agents that a command would delete. */
@@ -113,8 +135,11 @@ export interface AgentServices {
 export interface Call<Output> {
   /** Unique in the cluster, and the same for every attempt. */
   id: string;
+  trace?: TraceContext | undefined;
+  /** Only if the operation `isAudited`. */
+  requester?: RequesterLine | undefined;
   /** Answers the operation, now or later. */
-  done(outcome: { ok: true; result: Output } | { ok: false; error: ErrorBody }): void;
+  done: (outcome: { ok: true; result: Output } | { ok: false; error: ErrorBody }) => void;
 }
 
 export interface CommandCall<Output, Command> extends Pick<Call<Output>, 'done'> {
@@ -138,12 +163,15 @@ type Handler<O, Command, Input = TypeIn<O, 'input'>, Output = TypeIn<O, 'output'
     ? (input: Input, call: CommandCall<Output, Command>) => ConclaveError | void
     : (input: Input, call: Call<Output>) => void;
 
+/** The handlers of some operations that may propose any command. */
+export type Handlers<Operations> = Hooks<Operations, Draft>['handle'];
+
 type Intercepted = 'delete' | 'cancelMigration';
 
 /** The places at which the kernel calls a module, in the order of the list. */
 export interface Hooks<Operations = Record<never, never>, Command = never> {
   handle: { [Name in keyof Operations]: Handler<Operations[Name], Command> };
-  /** Finds the node for a call that `runsOn` a `target`; undefined while there is none. `attempts`: those sent so far. */
+  /** Finds the node for an operation, in place of `runsOn`; undefined while there is none. `attempts`: those sent so far. */
   targets?: {
     [Name in keyof Operations]?: (input: TypeIn<Operations[Name], 'input'>, attempts: number) => NodeId | undefined;
   };
@@ -182,8 +210,8 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
 
 type AnyHandler = (input: object, call?: Call<unknown> | CommandCall<unknown, Draft>) => unknown;
 
-const outcomeOf = (result: unknown): Outcome =>
-  result instanceof ConclaveError ? refusal(result) : ({ ok: true, result } as Outcome);
+export const outcomeOf = <Output>(result: Output | ConclaveError) =>
+  result instanceof ConclaveError ? refusal(result) : { ok: true as const, result };
 
 /** The started modules of one node. */
 export class RunningModules {
@@ -215,30 +243,28 @@ export class RunningModules {
   }
 
   query(operation: Operation): Outcome {
-    return outcomeOf(this.#run(operation));
+    return outcomeOf(this.#run(operation)) as Outcome;
   }
 
   command(operation: Operation, by: Attributed, done: Done): void {
+    const type = operation.type as Intercepted;
+    if (this.#hooks.some(({ intercept }) => intercept?.[type]?.(operation as never, by, done))) return;
     const propose: CommandCall<unknown, Draft>['propose'] = (command, answer, ifRefused) =>
       this.#log.propose({ ...command, by }, (result) => {
-        if (result.ok) return done(outcomeOf(answer(result.index)));
+        if (result.ok) return done(outcomeOf(answer(result.index)) as Outcome);
         const instead = ifRefused?.(result.error);
-        done(instead === undefined ? result : outcomeOf(instead));
+        done(instead === undefined ? result : (outcomeOf(instead) as Outcome));
       });
     const error = this.#run(operation, { by, done: done as Call<unknown>['done'], propose });
     if (error instanceof ConclaveError) refuseInLog(this.#log, error, by, done);
   }
 
-  call(operation: Operation, id: string, done: Done): void {
-    this.#run(operation, { id, done: done as Call<unknown>['done'] });
+  call(operation: Operation, call: Omit<Call<unknown>, 'done'>, done: Done): void {
+    this.#run(operation, { ...call, done: done as Call<unknown>['done'] });
   }
 
-  targetOf(operation: Operation, attempts: number): NodeId | undefined {
-    return this.#targets[operation.type]?.(operation, attempts);
-  }
-
-  intercepts<T extends Intercepted>(operation: OperationOf<T>, by: Attributed, done: Done<T>): boolean {
-    return this.#hooks.some(({ intercept }) => intercept?.[(operation as Operation).type as T]?.(operation, by, done));
+  targetOf(type: string): ((operation: Operation, attempts: number) => NodeId | undefined) | undefined {
+    return this.#targets[type];
   }
 
   readonly onEvent = (event: EventOf<ModuleEventType>): void => this.#events[event.type]?.(event);

@@ -3,7 +3,7 @@ import type { Typed } from './declared.ts';
 import { consistencies } from './interface/consistency.ts';
 import type { Right, Role } from './model/requester.ts';
 import type { OperationKind, RecordChecks } from './registry.ts';
-import { checkOf, optional } from './schema.ts';
+import { checkOf, optional, text } from './schema.ts';
 
 /**
  * How an operation appears in the HTTP API. Field names are those of the input. Bodies and answers spell them in
@@ -43,8 +43,19 @@ export interface RouteOptions<Field extends string = string> {
 
 const consistency = optional(Type.Enum([...consistencies], { description: 'how fresh the answer must be' }));
 
+/** For the input of a query that only the leader's controllers can answer. */
+export const leaderOnly = { consistency: Type.Literal('leader') };
+
+/** For the input of a query that returns a `Page` of a list. */
+export const pageFields = {
+  limit: optional(Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER })),
+  after: optional(text('only items after this one: the `next` of the previous answer')),
+};
+
 type Kind = OperationKind['kind'];
-type FieldsOf<K extends Kind, Input> = K extends 'query' ? Input & { consistency: typeof consistency } : Input;
+type FieldsOf<K extends Kind, Input> = K extends 'query'
+  ? Input & Omit<{ consistency: typeof consistency }, keyof Input>
+  : Input;
 
 export interface OperationDeclaration<
   K extends Kind = Kind,
@@ -69,15 +80,24 @@ export function defineOperation<
   Output extends TSchema,
   const Route extends RouteOptions<keyof FieldsOf<K, Input> & string> | undefined = undefined,
 >(
-  declared: { kind: K; input: Input; output: Output; route?: Route } & Pick<
-    OperationKind,
-    'runsOn' | 'isUrgent' | 'isSentOnce' | 'isSalted'
-  >,
+  declared: Omit<OperationKind, 'check'> & {
+    kind: K;
+    input: Input;
+    /** A condition between fields that are each valid. Returns what is wrong, as `field: rule`. */
+    rule?(input: Static<TObject<NoInfer<Input>>>): string | undefined;
+    output: Output;
+    route?: Route;
+  },
 ): OperationDeclaration<K, FieldsOf<K, Input>, Output, Route> &
   Typed<{ input: Static<TObject<FieldsOf<K, Input>>>; output: Static<Output> }> {
-  const { input, route, ...rest } = declared;
-  const fields = { ...input, ...(rest.kind === 'query' && { consistency }) } as FieldsOf<K, Input>;
-  return { ...rest, fields, route: route as Route, check: checkOf(fields) };
+  const { input, rule, route, ...rest } = declared;
+  const fields = {
+    ...input,
+    ...(rest.kind === 'query' && { consistency: input['consistency'] ?? consistency }),
+  } as FieldsOf<K, Input>;
+  const checkFields = checkOf(fields);
+  const check: OperationKind['check'] = rule ? (given) => checkFields(given) ?? rule(given as never) : checkFields;
+  return { ...rest, fields, route: route as Route, check };
 }
 
 type RecordOf<Kinds extends Record<string, TProperties>> = {

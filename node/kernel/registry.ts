@@ -38,16 +38,20 @@ export interface OperationKind {
   kind: 'query' | 'command' | 'call';
   /**
    * The node that runs a call, or a query without a consistency; `leader` when omitted. `host`: that of the input's
-   * `agent`, for a call that only reads. `target`: see `Hooks.targets`.
+   * `agent`, and the handler runs only if the agent exists. `target`: see `Hooks.targets`.
    */
   runsOn?: 'leader' | 'self' | 'host' | 'target';
+  /** A call on a host that does more than read, so its outcome is unknown if an attempt got no answer. */
+  changesAgent?: true;
+  /** A call that gets its requester, as a command does, and may be refused by `Hooks.authorize`. */
+  isAudited?: true;
   /** The call is not safe to run twice, so it fails instead of being sent again. */
   isSentOnce?: true;
   /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */
   isUrgent?: true;
   /** Each attempt of a request gives the input other random bytes, so a retry is recognised by its URL and body. */
   isSalted?: true;
-  check(input: Fields): string | undefined;
+  check: (input: Fields) => string | undefined;
 }
 
 /** The check of each kind of record. */

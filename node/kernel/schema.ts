@@ -18,6 +18,9 @@ export const list = <T extends TSchema>(item: T, description?: string) =>
 export const whole = (description?: string) =>
   Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, ...about(description) });
 
+export const between = (minimum: number, maximum: number, description?: string) =>
+  Type.Integer({ minimum, maximum, ...about(description) });
+
 /** A field that may be missing or undefined. An answer over HTTP has `null` in its place. */
 export const optional = <T extends TSchema>(schema: T) =>
   Type.Optional(schema) as unknown as TOptional<TUnsafe<Static<T> | undefined>>;
@@ -90,11 +93,17 @@ function wrongField(schemas: TProperties, fields: Fields): string | undefined {
   for (const [name, schema] of Object.entries(schemas)) {
     const value = fields[name];
     if (value === undefined ? Type.IsOptional(schema) : Check(schema, value)) continue;
-    const { properties, pattern = '' } = schema as { properties?: TProperties; pattern?: string };
+    const { properties } = schema as { properties?: TProperties };
     if (properties !== undefined && isObject(value)) return wrongField(properties, value) ?? name;
-    const rule = Type.IsRefine(schema) ? schema['~refine'][0]?.error(value) : patternWords.get(pattern);
+    const rule = Type.IsRefine(schema) ? schema['~refine'][0]?.error(value) : ruleOf(schema);
     if (namesItself in schema) return rule;
     return rule ? `${name}: ${rule}` : name;
   }
   return undefined;
+}
+
+function ruleOf(schema: { pattern?: string; minimum?: number; maximum?: number; maxItems?: number }) {
+  const { pattern = '', minimum, maximum = Number.MAX_SAFE_INTEGER, maxItems } = schema;
+  if (minimum !== undefined && maximum < Number.MAX_SAFE_INTEGER) return `${minimum} to ${maximum}`;
+  return maxItems === undefined ? patternWords.get(pattern) : `at most ${maxItems} valid items`;
 }

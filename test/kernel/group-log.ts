@@ -1,10 +1,10 @@
 import { GroupController } from '../../node/agents/controllers/group-controller.ts';
 import { MigrationController } from '../../node/agents/controllers/migration-controller.ts';
 import type { GroupCondition, GroupSpec } from '../../node/agents/model/agent-spec.ts';
+import { groupView } from '../../node/agents/operations/groups.ts';
 import type { Health } from '../../node/agents/placement/health.ts';
 import { LastResort } from '../../node/agents/placement/last-resort.ts';
 import { Placer } from '../../node/agents/placement/placer.ts';
-import { groupView } from '../../node/agents/requests/group-views.ts';
 import type { Context } from '../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../node/kernel/log/decisions.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';

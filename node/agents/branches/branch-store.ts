@@ -1,5 +1,5 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import type { Operation, Outcome } from '../../kernel/interface/operation.ts';
+import type { OperationOf, Outcome } from '../../kernel/interface/operation.ts';
 import { idPattern } from '../../kernel/interface/operation-check.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { keys } from '../../kernel/log/records.ts';
@@ -281,7 +281,7 @@ export class BranchReports {
   }
 }
 
-type ForkOperation = Extract<Operation, { type: 'fork' }>;
+type ForkOperation = Omit<OperationOf<'fork'>, 'type'>;
 
 /** This node, and the nodes that it can reach. */
 export interface Reach {

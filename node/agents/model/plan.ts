@@ -124,20 +124,3 @@ export interface PlannedMove {
 
 /** Log command that applies a plan. The plan of a drain comes with `drainBegin` instead. */
 export type PlanCommand = { kind: 'planApply' } & PlanToApply;
-
-export type PlanOperation =
-  /**
-   * Makes a plan and changes nothing. Only the leader can do that, since it knows the loads and the sizes of states.
-   */
-  | { type: 'plan'; consistency: 'leader'; asked: PlanAsked }
-  /**
-   * Applies a plan. Refused when a later decision changed the data that the plan was made from. Answered as soon as it
-   * is decided.
-   */
-  | ({ type: 'applyPlan'; drain?: NodeId } & PlanToApply);
-
-/** `index`: log index of the decision. */
-export interface PlanApplied {
-  index: number;
-  moves: number;
-}

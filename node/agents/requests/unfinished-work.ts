@@ -14,7 +14,7 @@ interface HostParts {
   decisions: Pick<Decisions, 'state' | 'mayLead'>;
 }
 
-type Asked = OperationOf<'unfinishedWork'>;
+type Asked = Omit<OperationOf<'unfinishedWork'>, 'type'>;
 
 /**
  * Reports at an agent's host what a deletion would destroy. The answer is a linearizable read, so a host that was

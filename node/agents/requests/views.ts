@@ -10,7 +10,6 @@ import type {
   LeaderView,
   LoadView,
   NodeView,
-  Outcome,
   Page,
   StatusView,
 } from '../../kernel/interface/operation.ts';
@@ -21,7 +20,6 @@ import type { Detector } from '../../kernel/membership/detector.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
 import type { VoterChanges } from '../../kernel/membership/voter-changes.ts';
 import type { DrainView } from '../../kernel/model/drain.ts';
-import { refusal } from '../../kernel/model/errors.ts';
 import { nodeKey, nodesInOrder, pageOf } from '../../kernel/rpc/page.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../kernel/state/cluster-state.ts';
 import { offerOf } from '../../kernel/state/offer.ts';
@@ -30,9 +28,8 @@ import type { Autonomy } from '../branches/autonomy.ts';
 import { whyUnsettled } from '../controllers/holder-board.ts';
 import type { Manager } from '../controllers/manager.ts';
 import type { Hosting } from '../hosting/hosting.ts';
-import type { Migration, MigrationView, RebalanceView } from '../model/migration.ts';
+import type { Migration, MigrationView } from '../model/migration.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
-import type { PlanAsked } from '../model/plan.ts';
 import type { TypeView } from '../model/rollout.ts';
 import { engineDownText, explanationOf, whyOnHost } from '../placement/explanation.ts';
 import { countWaitingForRoom, lacksEngine } from '../placement/placement.ts';
@@ -135,15 +132,6 @@ export class Views {
     };
   }
 
-  /** Makes a what-if plan from the leader's view of the cluster. */
-  plan(asked: PlanAsked): Outcome<'plan'> {
-    try {
-      return { ok: true, result: this.#manager.term.plans.make(asked) };
-    } catch (error) {
-      return refusal(error);
-    }
-  }
-
   leader(): LeaderView | undefined {
     const id = this.#decisions.leader;
     if (id === '') return undefined;
@@ -153,10 +141,6 @@ export class Views {
 
   whyUnsettled(node: NodeId): string | undefined {
     return whyUnsettled(this.#decisions.state, this.#manager.term.holders, node);
-  }
-
-  rebalance(): RebalanceView {
-    return this.#manager.term.rebalancer.view();
   }
 
   nodes(page: Page = {}): NodeView[] {

@@ -1,11 +1,11 @@
 import type { DeletionConsent } from '../../agents/model/branch.ts';
+import { groupOperations } from '../../agents/operations/groups.ts';
 import { auditLimits } from '../../core/model/access/audit.ts';
 import type { ModuleRecord } from '../../kernel/declared.ts';
 import {
   type Check,
   checkConsent,
   checkConsistency,
-  checkSetGroup,
   isId,
   isIndex,
   isText,
@@ -75,7 +75,7 @@ const firstProblem = (list: unknown, what: string, check: Check): string | undef
 const recordChecks: Record<Exclude<RestoredRecord, ModuleRecord>['kind'], Check> = {
   code: ({ code, numbers = {} }) =>
     isObject(numbers) && Object.values(numbers).every((one) => isIndex(one ?? 0)) ? checkCode(code) : 'version',
-  group: ({ group }) => (isObject(group) && isIndex(group.since) ? checkSetGroup(group) : 'group'),
+  group: ({ group }) => (isObject(group) && isIndex(group.since) ? groupOperations.setGroup.check(group) : 'group'),
   request: ({ request, agents, contentHash = 0 }) =>
     isText(request, 256) && isListOf(agents, limits.deployCountMax, isId) && isIndex(contentHash)
       ? undefined

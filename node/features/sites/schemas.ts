@@ -1,15 +1,9 @@
 import { type TProperties, type TSchema, Type } from 'typebox';
 import { hasCode } from '../../agents/model/agent-type.ts';
 import { namePattern } from '../../agents/model/constraints.ts';
-import {
-  type Check,
-  checkConsent,
-  checkScaleGroup,
-  checkSetGroup,
-  checkUpgrade,
-  isId,
-  isIndex,
-} from '../../kernel/interface/operation-check.ts';
+import { groupOperations } from '../../agents/operations/groups.ts';
+import { typeOperations } from '../../agents/operations/types.ts';
+import { type Check, checkConsent, isId, isIndex } from '../../kernel/interface/operation-check.ts';
 import { tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { checkedBy, flag, Id, optional, testOf, textUpTo, whole } from '../../kernel/schema.ts';
@@ -161,10 +155,11 @@ const moveOrderChecks: Record<MoveOrder['kind'], Check> = {
 /** An order has the fields of the operation on agents that it becomes, so the checks of those operations apply. */
 const orderChecks: { [K in Order['kind']]: Check } = {
   ...moveOrderChecks,
-  deploy: (f) => (f.isFallback === undefined || typeof f.isFallback === 'boolean' ? checkSetGroup(f) : 'code'),
-  scale: checkScaleGroup,
+  deploy: (f) =>
+    f.isFallback === undefined || typeof f.isFallback === 'boolean' ? groupOperations.setGroup.check(f) : 'code',
+  scale: groupOperations.scaleGroup.check,
   // Without code, home adds its own code of the type.
-  upgrade: (f) => checkUpgrade(hasCode(f) ? f : { ...f, source: '' }),
+  upgrade: (f) => typeOperations.upgrade.check(hasCode(f) ? f : { ...f, source: '' }),
   delete: (f) => (isId(f.name) ? checkConsent(f) : 'name'),
 };
 

@@ -1,12 +1,11 @@
 import type { Operation, OperationOf, OperationType, Outcome } from '../../kernel/interface/operation.ts';
-import { checkRead, checkTask, checkTaskCancel } from '../../kernel/interface/operation-check.ts';
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Fields } from '../../lib/json.ts';
 import type { SiteCall } from './model/account.ts';
 import { type AtSite, atSite } from './state/site-names.ts';
 
-const read = { allowance: 'stateReads', check: checkRead, fields: [] } as const;
+const read = { allowance: 'stateReads', fields: [] } as const;
 
 /**
  * The operations on an agent that cross the line, with what the owner has to allow, and the fields that cross.
@@ -16,12 +15,11 @@ const read = { allowance: 'stateReads', check: checkRead, fields: [] } as const;
 export const crossing = {
   task: {
     allowance: 'tasks',
-    check: checkTask,
     fields: ['task', 'payload', 'contentHash', 'priority', 'key', 'retry', 'settledBelow', 'sentBeforeMs'],
   },
-  tasks: { allowance: 'tasks', check: checkRead, fields: [] },
-  unfinishedWork: { allowance: 'tasks', check: checkRead, fields: [] },
-  taskCancel: { allowance: 'tasks', check: checkTaskCancel, fields: ['task', 'waitsAtHome'] },
+  tasks: { allowance: 'tasks', fields: [] },
+  unfinishedWork: { allowance: 'tasks', fields: [] },
+  taskCancel: { allowance: 'tasks', fields: ['task', 'waitsAtHome'] },
   state: read,
   history: read,
   output: read,

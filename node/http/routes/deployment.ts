@@ -1,7 +1,7 @@
 import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
 import type { RemoteOptions } from '../../agents/model/remote-spec.ts';
+import { numberedLengthMax } from '../../agents/operations/groups.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
-import { numberedLengthMax } from '../../kernel/interface/operation-check.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { constraintsIn, nameIn } from '../json/constraints-json.ts';

@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
 import type { AgentSpec, CodeSpec, GroupCondition, GroupView } from '../../agents/model/agent-spec.ts';
 import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
-import type { GroupOperation } from '../../kernel/interface/operation.ts';
+import type { OperationOf } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
 import { AgentAnswer } from '../json/answers.ts';
@@ -110,7 +110,7 @@ export function declarationIn(body: GroupBody): (AgentSpec & CodeSpec) | undefin
   };
 }
 
-function toSetGroup(api: Api, request: FastifyRequest): GroupOperation {
+function toSetGroup(api: Api, request: FastifyRequest): OperationOf<'setGroup' | 'scaleGroup'> {
   const body = request.body as GroupBody;
   const size = { group: groupOf(request), replicas: body.replicas, ...conditionIn(request) };
   const declaration = declarationIn(body);
@@ -125,7 +125,7 @@ function toSetGroup(api: Api, request: FastifyRequest): GroupOperation {
 }
 
 async function setGroup(api: Api, request: FastifyRequest) {
-  const operation = toSetGroup(api, request) as Extract<GroupOperation, { type: 'setGroup' | 'scaleGroup' }>;
+  const operation = toSetGroup(api, request);
   return groupJson((await perform<'setGroup' | 'scaleGroup'>(api, operation)).group);
 }
 

@@ -2,30 +2,10 @@ import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
 import type { AgentLoss } from '../../agents/model/agent-loss.ts';
-import type {
-  CodeSpec,
-  CrashLoop,
-  Deployment,
-  GroupCondition,
-  GroupSpec,
-  GroupView,
-  Partition,
-} from '../../agents/model/agent-spec.ts';
-import type { NamedRequest } from '../../agents/model/asked-before.ts';
-import type { BranchEntry, DeletionConsent } from '../../agents/model/branch.ts';
-import type {
-  Beginning,
-  ChangingStep,
-  Delivery,
-  FailuresView,
-  FenceView,
-  StateSize,
-  StuckView,
-} from '../../agents/model/inspection.ts';
-import type { BranchOutputs } from '../../agents/model/mailbox.ts';
-import type { MigrationEnd, MigrationView, RebalanceView, RebalanceWish } from '../../agents/model/migration.ts';
-import type { Plan, PlanApplied, PlanOperation } from '../../agents/model/plan.ts';
-import type { TypeView } from '../../agents/model/rollout.ts';
+import type { CrashLoop, Partition } from '../../agents/model/agent-spec.ts';
+import type { BranchEntry } from '../../agents/model/branch.ts';
+import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents/model/inspection.ts';
+import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
 import type { AuditFilter, AuditPage } from '../../core/model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';
 import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
@@ -38,14 +18,11 @@ import type { HomeLine } from '../../features/sites/model/home.ts';
 import type { SiteMoveView } from '../../features/sites/model/move.ts';
 import type { MoveOperation, SealedResults } from '../../features/sites/move-operations.ts';
 import type { ModuleOperation, ModuleResults } from '../../kernel/declared.ts';
-import type { UnfinishedWork } from '../../lib/loss-text.ts';
 import type { DrainView } from '../model/drain.ts';
 import type { ErrorBody } from '../model/errors.ts';
-import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { HealthView } from '../model/health-score.ts';
 import type { KeyKind, KeysView } from '../model/keys.ts';
-import type { TimeoutProfile, TimeoutsView } from '../model/settings.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
@@ -53,13 +30,13 @@ import type { FlowOperation, FlowResults } from './flow-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
-  after?: string;
-  limit?: number;
+  after?: string | undefined;
+  limit?: number | undefined;
 }
 
 export interface AgentsAsked extends Page {
   /** Lists only the subscribers of this topic. */
-  topic?: string;
+  topic?: string | undefined;
 }
 
 /**
@@ -67,172 +44,23 @@ export interface AgentsAsked extends Page {
  * creates them directly. Every node accepts every operation and forwards those that another node must handle.
  */
 export type Operation =
-  /** Without `consistency`, the result comes from the local state of the node that was asked. */
-  | { type: 'status'; consistency?: Consistency }
-  /** The status in numbers, for the metrics of the node that was asked. */
-  | { type: 'counts' }
-  | ({ type: 'nodes'; consistency?: Consistency } & Page)
-  | ({ type: 'agents'; consistency?: Consistency } & AgentsAsked)
-  /**
-   * Without `consistency`, the result comes from the local state of the node that was asked; the error that there is no
-   * such agent comes only after asking the leader.
-   */
-  | { type: 'agent'; agent: string; consistency?: Consistency }
-  | ({
-      type: 'deploy';
-      /** `source` is built into the program: a type that the cluster knows keeps its own code. */
-      builtin?: true;
-      /**
-       * Log index of the plan that this deployment follows. The deployment is refused if a later decision affects
-       * plans.
-       */
-      plan?: number;
-    } & NamedRequest &
-      Deployment)
-  | GroupOperation
-  /** Rolls new code of a type out to its agents, one after the other. Answered as soon as it is decided. */
-  | ({
-      type: 'upgrade';
-      agentType: string;
-      /** Rolls back to the version before the present one, in place of new code. */
-      previous?: true;
-      /** Number of failures that each agent may have while it is watched; 2 when omitted. */
-      maxFailures?: number;
-      /** How long each agent has to run without failing before the next one is upgraded, ms; 10 s when omitted. */
-      settleMs?: number;
-    } & NamedRequest &
-      CodeSpec)
-  /** Rolls a rollout back, as if an agent had failed. */
-  | { type: 'cancelUpgrade'; agentType: string }
   | { type: 'audit'; filter: AuditFilter; limit: number; consistency?: Consistency }
-  | { type: 'agentTypes'; consistency?: Consistency }
-  | { type: 'agentType'; agentType: string; consistency?: Consistency }
-  | ({ type: 'delete'; agent: string } & DeletionConsent)
-  /** Asks the host what a deletion would destroy. `closedBy`: the log index by which `DeletionGuard` closed the agent. */
-  | { type: 'unfinishedWork'; agent: string; closedBy?: number | undefined; ttlMs: number }
-  /** Explains why an agent is on its node, or on none; only the leader knows. */
-  | { type: 'explain'; agent: string; consistency: 'leader' }
-  /**
-   * Moves an agent to another node. Answered once the agent answers there, or within 10 s; with `wait` false, as soon
-   * as the move is decided.
-   */
-  | {
-      type: 'migrate';
-      agent: string;
-      target?: NodeId;
-      /** Id or name of a registrant. Without it and without `target`, a remote agent moves to any other registrant. */
-      container?: string;
-      reason?: string;
-      wait?: boolean;
-    }
-  /**
-   * Cancels a migration, as long as the agent still answers on its old node. Also runs a sealed copy whose move between
-   * home and a site can no longer end, unless `unseal` is false.
-   */
-  | { type: 'cancelMigration'; agent: string; unseal?: boolean }
-  /** Replaces the topics that the agent subscribes to. */
-  | { type: 'setTopics'; agent: string; topics: string[] }
-  /**
-   * Recovers an agent without a majority of its holders, from the named surviving checkpoint; without `from`, from the
-   * best one.
-   */
-  | { type: 'recoverAgent'; agent: string; from?: NodeId; epoch: number; sequence: number }
-  /**
-   * Moves all agents, states and roles away from a node. `deadlineMs`: time after which the drain is reported as
-   * overdue.
-   */
-  | { type: 'drain'; node: NodeId; deadlineMs?: number }
-  | { type: 'undrain'; node: NodeId }
   | InvitationOperation
   | RemovalOperation
-  /** Reads how evenly the agents are spread and what the leader is doing about it. */
-  | { type: 'rebalance'; consistency: 'leader' }
-  | { type: 'settling'; node: NodeId; consistency: 'leader' }
-  | { type: 'orderRebalance'; wish: RebalanceWish }
-  | { type: 'timeouts'; consistency: 'leader' }
-  | { type: 'setTimeouts'; profile: TimeoutProfile }
   | { type: 'keys'; consistency: 'leader' }
   /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
   | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing' | 'join'; publicKey: string }))
   /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
   | { type: 'retireKeys'; kind: KeyKind; spares?: string }
-  /** Between nodes: writes an event that one node saw into the log, so that all nodes report it. */
-  | ({ type: 'reportEvent' } & Omit<EventCommand, 'kind'>)
-  /** Transfers leadership to the given voter. Answered once the voter was told to stand for election. */
-  | { type: 'lead'; node: NodeId }
-  | PlanOperation
   | RegistrantOperation
   | RestoreOperation
-  | TaskOperation
   | FlowOperation
   | MoveOperation
   | CutOperation
   | ScheduleOperation
-  /** Lists an agent's running, waiting and dead-lettered tasks. */
-  | { type: 'tasks'; agent: string; ttlMs: number }
-  /**
-   * Cancels a task without an effect: a waiting or dead-lettered one, or a running one if its code allows that.
-   * `waitsAtHome`: at a site, the task is pending at an entry node of home.
-   */
-  | { type: 'taskCancel'; agent: string; task: string; ttlMs: number; waitsAtHome?: boolean }
-  /**
-   * Between nodes: asks an entry node for its tasks of an agent. With an empty `task`: those that wait there behind
-   * others with the same key. With a task id: whether that task is pending there. `cancelled`: the task was cancelled,
-   * and the entry node answers its client so. `branch`: only this branch has cancelled the task.
-   */
-  | { type: 'doorTasks'; agent: string; task: string; cancelled: boolean; branch?: string }
-  | { type: 'state'; agent: string; ttlMs: number }
-  /** Reads the latest states of an agent, as far as its host remembers them. */
-  | { type: 'history'; agent: string; ttlMs: number }
-  /** Reads the latest lines that an agent printed on its host. */
-  | { type: 'output'; agent: string; ttlMs: number }
-  /** Reads an agent's pending messages and its timers. */
-  | { type: 'mailbox'; agent: string; ttlMs: number }
-  /** Reads the state of a fork, from a node that keeps it. */
-  | { type: 'fork'; agent: string; fork: string; number: number }
-  | { type: 'forkDelete'; agent: string; fork: string; number: number }
   | ModuleOperation;
 
-/** Operations on groups. A group keeps a number of agents of one type running for as long as it exists. */
-export type GroupOperation =
-  | { type: 'groups'; consistency?: Consistency }
-  | { type: 'group'; group: string; consistency?: Consistency }
-  /** Creates or changes a group. The code is as in `deploy`, for a new type. Answered as soon as it is decided. */
-  | ({ type: 'setGroup'; builtin?: true } & CodeSpec & GroupSpec & GroupCondition & DeletionConsent)
-  | ({ type: 'scaleGroup'; group: string; replicas: number } & GroupCondition & DeletionConsent)
-  /** Deletes a group and its agents. */
-  | ({ type: 'deleteGroup'; group: string } & GroupCondition & DeletionConsent)
-  /** Asks whether all agents of a type run this code, or are being upgraded to it. */
-  | ({ type: 'compareCode'; agentType: string; consistency?: Consistency } & CodeSpec);
-
-export interface TaskOperation {
-  type: 'task';
-  agent: string;
-  task: string;
-  payload: Uint8Array;
-  /** Hash of the payload, if the user chose the id: a different task with the same id is refused. */
-  contentHash?: number;
-  ttlMs: number;
-  /** Priority, 0 to 9, higher first; 5 when omitted. */
-  priority?: number;
-  /**
-   * Ordering key: tasks with the same key that arrive at the same entry node run one after the other, in their order.
-   */
-  key?: string;
-  /** Id of a request to retry a dead-lettered task with the payload that was kept. Each id takes effect once. */
-  retry?: string;
-  /** The client wants the task's intermediate output, too. */
-  progress?: boolean;
-  /** For a task from another agent: the sender has settled all messages to this agent from steps below this one. */
-  settledBelow?: number;
-  /**
-   * For a task from another agent that waits for the answer: the sender's name. It gets the outcome of a later retry as
-   * well.
-   */
-  answerTo?: string;
-  /** How long ago another node may have sent the task to the agent for the first time, ms. */
-  sentBeforeMs?: number;
-}
+export type TaskOperation = OperationOf<'task'>;
 
 export { type Consistency, consistencies } from './consistency.ts';
 
@@ -482,32 +310,7 @@ export interface Results
     FlowResults,
     RegistrantResults,
     RestoreResults {
-  status: StatusView;
-  counts: CountsView;
-  nodes: NodeView[];
-  agents: AgentView[];
-  agent: AgentView;
-  deploy: { agents: AgentView[] };
-  upgrade: { type: TypeView };
-  cancelUpgrade: { type: TypeView };
   audit: AuditPage;
-  agentTypes: TypeView[];
-  agentType: TypeView;
-  delete: { agent: string };
-  explain: ExplanationView;
-  groups: GroupView[];
-  group: GroupView;
-  setGroup: { group: GroupView };
-  scaleGroup: { group: GroupView };
-  deleteGroup: { group: string };
-  unfinishedWork: UnfinishedWork;
-  compareCode: { type: string; known: boolean; same: boolean };
-  migrate: { agent: AgentView };
-  cancelMigration: { agent: AgentView };
-  setTopics: { agent: AgentView };
-  recoverAgent: Omit<AgentLoss, 'index'> & { agent: string; waits?: FenceView | undefined; text: string };
-  drain: { node: NodeView };
-  undrain: { node: NodeView };
   invite: InvitationView;
   invitations: InvitationView[];
   invitationKey: InvitationKey;
@@ -515,52 +318,9 @@ export interface Results
   removeNode: RemovedNode;
   /** A node that was a member before keeps the rights that it had. */
   redeemInvitation: Rights & { invitedBy: string };
-  plan: Plan;
-  applyPlan: PlanApplied;
-  rebalance: RebalanceView;
-  /** What a node still has to receive since its start; empty when it has settled. */
-  settling: { waitsFor: string };
-  orderRebalance: RebalanceView;
-  timeouts: TimeoutsView;
-  setTimeouts: TimeoutsView;
   keys: KeysView;
   rotateKey: KeysView;
   retireKeys: KeysView;
-  reportEvent: { event: string };
-  /** `from`: the previous leader; the same node when it was the leader already. */
-  lead: { node: NodeId; from: NodeId };
-  /**
-   * `value`: the agent's result, JSON bytes. `provisional`: a branch ran the task, and its history has yet to be
-   * reconciled with that of the majority.
-   */
-  task: { agent: string; task: string; value: Uint8Array; provisional?: true; branch?: string };
-  tasks: { agent: string } & AgentTasksView;
-  doorTasks: { agent: string; waiting: number; first: { task: string; priority: number; key: string }[] };
-  /** `was`: status of the task when it was cancelled, perhaps by an earlier attempt of the same request. */
-  taskCancel: {
-    agent: string;
-    task: string;
-    was: 'waiting' | 'running' | 'setAside' | 'cancelled';
-    provisional?: true;
-    branch?: string;
-  };
-  /** `state`: the agent's checkpoint, JSON bytes for agents without their own `checkpoint`. */
-  state: { agent: string; epoch: number; sequence: number; state: Uint8Array; provisional?: true; branch?: string };
-  /** `steps`: newest first, without `state` where it is too large. */
-  history: FromHost & { begins: Beginning; steps: (ChangingStep & { bytes: number; state?: Uint8Array })[] };
-  /** `lines`: oldest first. */
-  output: FromHost & { begins: Beginning; lines: { atMs: number; text: string }[] };
-  /** `mailbox`: from `encodeMailbox`, which keeps users' JSON exact. `deliveries`: one for each of its messages. */
-  mailbox: FromHost & { mailbox: Uint8Array; deliveries: Delivery[] };
-  fork: {
-    agent: string;
-    fork: string;
-    number: number;
-    base: Uint8Array;
-    state: Uint8Array;
-    branch: BranchEntry;
-  } & BranchOutputs;
-  forkDelete: { agent: string; fork: string };
 }
 
 export type Outcome<T extends OperationType = OperationType> =

@@ -1,12 +1,9 @@
 import type { Serial } from '../../../consensus/sessions.ts';
 import type { Autonomy } from '../../agents/branches/autonomy.ts';
-import { askFork, keeperOf } from '../../agents/branches/branch-store.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { kindOf as kindOfTask } from '../../agents/model/task.ts';
 import { isPending } from '../../agents/registry/agent-silence.ts';
 import { checkNodeCodeTypes, checkQuery, nodeCodeTypes, type Queries } from '../../agents/requests/code-queries.ts';
-import { compareCode, groupView, groupViews } from '../../agents/requests/group-views.ts';
-import { reportWork } from '../../agents/requests/unfinished-work.ts';
 import type { Views } from '../../agents/requests/views.ts';
 import {
   invitationKey,
@@ -24,7 +21,6 @@ import { restoreChecks } from '../../features/backup/operations.ts';
 import type { Restores } from '../../features/backup/restore/restores.ts';
 import { registrantChecks } from '../../features/registrants/operations.ts';
 import { moveChecks } from '../../features/sites/move-operations.ts';
-import { siteAgentExplanation, siteAgentView } from '../../features/sites/site-agent-views.ts';
 import { atSite } from '../../features/sites/state/site-names.ts';
 import type { ModuleOperation } from '../../kernel/declared.ts';
 import type { RunningModules } from '../../kernel/module.ts';
@@ -38,7 +34,6 @@ import type {
   OperationOf,
   OperationType,
   Outcome,
-  Results,
   TaskOperation,
 } from '../interface/operation.ts';
 import * as check from '../interface/operation-check.ts';
@@ -47,13 +42,11 @@ import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
 import type { KeyRotation } from '../membership/key-rotation.ts';
 import type { Peers } from '../membership/peers.ts';
-import { type ConclaveError, errors, refusal } from '../model/errors.ts';
+import { errors, refusal } from '../model/errors.ts';
 import { attributed, type RequesterLine } from '../model/requester.ts';
 import type { NodeId, TraceContext } from '../wire/message.ts';
-import type { EntryNodes } from './entry-nodes.ts';
 import type { HostAsks } from './host-asks.ts';
 import type { Operator } from './operator.ts';
-import { setTimeouts } from './timeouts.ts';
 
 type QueryTypeOf<O extends Operation> = O extends Operation
   ? 'consistency' extends keyof O
@@ -73,16 +66,11 @@ export interface Parts {
   operator: Operator;
   hosting: Hosting;
   hostAsks: HostAsks;
-  entryNodes: EntryNodes;
   backups: Backups;
   queries: Queries;
   keys: KeyRotation;
   restores: Restores;
   features: RunningModules;
-  /** The tasks that wait at this entry node. */
-  tasksHere(question: OperationOf<'doorTasks'>): Results['doorTasks'];
-  /** Sends a task that another node passed on to the agent's host. `request` is unique in the cluster. */
-  relayTask(request: string, operation: TaskOperation, done: Done<'task'>, trace?: TraceContext): void;
   /** Answers for an agent that this node does not know. */
   refuseUnknown(agent: string, done: (outcome: Outcome<never>) => void): void;
 }
@@ -127,10 +115,6 @@ interface Kind<T extends OperationType> {
 
 const leaderOf = ({ context, decisions }: Parts): NodeId | undefined =>
   decisions.mayLead() ? context.self : decisions.leader || undefined;
-
-/** The result of a query, or an error if nothing was found. */
-const found = <T extends OperationType>(result: Results[T] | undefined, error: () => ConclaveError): Outcome<T> =>
-  result === undefined ? refusal(error()) : { ok: true, result };
 
 /**
  * A query that is answered from the replicated state. `target` has the answer if the request asks for no consistency.
@@ -180,7 +164,7 @@ function command<T extends OperationType>(
 }
 
 /** The host of an agent; the leader if this node does not know the agent. */
-function hostOf({ agent: id }: { agent: string }, at: Parts): NodeId | undefined {
+export function hostOf({ agent: id }: { agent: string }, at: Parts): NodeId | undefined {
   const agent = at.decisions.state.agents.get(id);
   return at.autonomy.hostOf(id) ?? (agent === undefined ? leaderOf(at) : agent.placement?.host);
 }
@@ -224,91 +208,20 @@ const ifThere =
 export const isKnown = (agent: string, { decisions: { state } }: Pick<Parts, 'decisions'>): boolean =>
   state.agents.has(agent) || atSite(state, agent) !== undefined;
 
-const agentQuery = query<'agent'>(check.checkAgentQuery, 'self', ({ agent }, { views, decisions }) =>
-  found(siteAgentView(decisions.state, agent) ?? views.agent(agent), () => errors.agentUnknown({ agent })),
-);
+/** This node, if it can reach the agent's host or has to wait until there is one. */
+export function taskTarget({ agent: id }: TaskOperation, at: Parts): NodeId | undefined {
+  const agent = at.decisions.state.agents.get(id);
+  const host = at.autonomy.hostOf(id) ?? placedHostOf(id, at);
+  const isInReach = host === undefined || host === at.context.self || at.peers.canReach(host);
+  return (agent !== undefined || host !== undefined) && isInReach ? at.context.self : leaderOf(at);
+}
 
 /** The operations that belong to no module: who carries them out, and how. */
 const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {
-  status: query(check.checkConsistency, 'self', (_, { context, views }) => ({
-    ok: true,
-    result: views.status(context.out.cluster),
-  })),
-  counts: {
-    check: () => undefined,
-    target: 'self',
-    does: 'other',
-    // A scrape must show a disk that hangs, so it cannot wait for that disk.
-    isUrgent: true,
-    handle: (_, { context, views }, _info, done) =>
-      done({ ok: true, result: views.counts(context.out.cluster, context.wallMs) }),
-  },
-  nodes: query(check.checkList, 'self', (page, { views }) => ({ ok: true, result: views.nodes(page) })),
-  agents: query(check.checkAgentList, 'self', (asked, { views }) => ({ ok: true, result: views.agents(asked) })),
-  agent: {
-    ...agentQuery,
-    target: ({ agent }, at) => (isKnown(agent, at) ? at.context.self : leaderOf(at)),
-    handle(operation, at, info, done) {
-      const { agent, consistency } = operation;
-      // Without a consistency, only the leader can answer that there is no such agent.
-      if (consistency === undefined && !isKnown(agent, at)) at.refuseUnknown(agent, done);
-      else agentQuery.handle(operation, at, info, done);
-    },
-  },
-  explain: query(
-    (f) => check.checkAgent(f) ?? check.checkLeaderQuery(f),
-    'leader',
-    ({ agent }, { views, decisions }) =>
-      found(siteAgentExplanation(decisions.state, agent) ?? views.explain(agent), () => errors.agentUnknown({ agent })),
-  ),
-  agentTypes: query(check.checkConsistency, 'self', (_, { views }) => ({ ok: true, result: views.types() })),
-  agentType: query(check.checkTypeQuery, 'self', ({ agentType: type }, { decisions, views }) => {
-    const record = decisions.state.types.get(type);
-    return found(record && views.type(record), () => errors.typeUnknown({ type }));
-  }),
-  groups: query(check.checkConsistency, 'leader', (_, { decisions, views }) => ({
-    ok: true,
-    result: groupViews(decisions.state, views.reasonOf()),
-  })),
-  group: query(check.checkGroupQuery, 'leader', ({ group }, { decisions: { state }, views }) => {
-    const record = state.groups.get(group);
-    return found(record && groupView(state, record, views.reasonOf()), () => errors.groupUnknown({ group }));
-  }),
-  compareCode: query(check.checkCompareCode, 'leader', (operation, { decisions }) => ({
-    ok: true,
-    result: compareCode(decisions.state, operation),
-  })),
   audit: query(check.checkAudit, 'self', ({ filter, limit }, { decisions }) => ({
     ok: true,
     result: decisions.state.trail.page(filter, limit),
   })),
-  rebalance: query(check.checkLeaderQuery, 'leader', (_, { views }) => ({ ok: true, result: views.rebalance() })),
-  settling: query(
-    (f) => check.checkNode(f) ?? check.checkLeaderQuery(f),
-    'leader',
-    ({ node }, { views }) => ({ ok: true, result: { waitsFor: views.whyUnsettled(node) ?? '' } }),
-  ),
-  plan: query(check.checkPlan, 'leader', ({ asked }, { views }) => views.plan(asked)),
-
-  deploy: command(check.checkDeploy, ({ operator }, ...info) => operator.deploy(...info)),
-  delete: command(
-    check.checkDelete,
-    ({ operator, features }, ...info) => features.intercepts(...info) || operator.delete(...info),
-  ),
-  setGroup: command(check.checkSetGroup, ({ operator }, ...info) => operator.setGroup(...info)),
-  scaleGroup: command(check.checkScaleGroup, ({ operator }, ...info) => operator.scaleGroup(...info)),
-  deleteGroup: command(check.checkDeleteGroup, ({ operator }, ...info) => operator.deleteGroup(...info)),
-  upgrade: command(check.checkUpgrade, ({ operator }, ...info) => operator.upgrade(...info)),
-  cancelUpgrade: command(check.checkType, ({ operator }, ...info) => operator.cancelUpgrade(...info)),
-  migrate: command(check.checkMigrate, ({ operator }, ...info) => operator.migrate(...info)),
-  cancelMigration: command(
-    check.checkCancelMigration,
-    ({ operator, features }, ...info) => features.intercepts(...info) || operator.cancelMigration(...info),
-  ),
-  setTopics: command(check.checkSetTopics, ({ operator }, ...info) => operator.setTopics(...info)),
-  recoverAgent: command(check.checkRecoverAgent, ({ operator }, ...info) => operator.recoverAgent(...info)),
-  drain: command(check.checkDrain, ({ operator }, ...info) => operator.drain(...info)),
-  undrain: command(check.checkNode, ({ operator }, ...info) => operator.undrain(...info)),
   invite: command(check.checkInvite, invite),
   invitations: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: invitationViews(at) })),
   invitationKey: query(check.checkInvitationKey, 'leader', ({ id }, at) => ({
@@ -318,18 +231,9 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
   withdrawInvitation: command(check.checkWithdrawInvitation, withdrawInvitation),
   redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
   removeNode: command(check.checkRemoveNode, ({ operator }, ...info) => operator.removals.remove(...info)),
-  applyPlan: command(check.checkApplyPlan, ({ operator }, ...info) => operator.applyPlan(...info)),
   keys: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: keysView(at) })),
   rotateKey: command(checkRotateKey, rotateKey),
   retireKeys: command(checkRetireKeys, retireKeys),
-  timeouts: query(check.checkLeaderQuery, 'leader', (_, { decisions }) => ({
-    ok: true,
-    result: decisions.timeouts.view(decisions.raft),
-  })),
-  setTimeouts: command(check.checkTimeoutProfile, setTimeouts),
-  orderRebalance: command(check.checkRebalanceWish, ({ operator }, ...info) => operator.orderRebalance(...info)),
-  reportEvent: command(check.checkReportEvent, ({ operator }, ...info) => operator.reportEvent(...info)),
-  forkDelete: command(check.checkFork, ({ operator }, ...info) => operator.deleteFork(...info)),
 
   register: command(registrantChecks.register, ({ operator }, ...info) => operator.registry.register(...info)),
   deregister: command(registrantChecks.deregister, ({ operator }, ...info) => operator.registry.deregister(...info)),
@@ -413,61 +317,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     handle: (operation, { backups }, _info, done) => done(backups.pins.piece(operation)),
   },
 
-  lead: {
-    check: check.checkNode,
-    target: 'leader',
-    does: 'other',
-    handle: (operation, { operator }, { requester }, done) => done(operator.handOver(operation, requester)),
-  },
-  task: {
-    check: check.checkTask,
-    does: 'changesAgent',
-    isUrgent: true,
-    // This node, if it can reach the agent's host or has to wait until there is one.
-    target({ agent: id }, at) {
-      const agent = at.decisions.state.agents.get(id);
-      const host = at.autonomy.hostOf(id) ?? placedHostOf(id, at);
-      const isInReach = host === undefined || host === at.context.self || at.peers.canReach(host);
-      return (agent !== undefined || host !== undefined) && isInReach ? at.context.self : leaderOf(at);
-    },
-    handle: ifThere((operation, { relayTask }, { request, trace }, done) => relayTask(request, operation, done, trace)),
-  },
-  state: {
-    check: check.checkRead,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readState(agent, done)),
-  },
-  history: {
-    check: check.checkRead,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readHistory(agent, done)),
-  },
-  output: {
-    check: check.checkRead,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readOutput(agent, done)),
-  },
-  mailbox: {
-    check: check.checkRead,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.readMailbox(agent, done)),
-  },
-  tasks: {
-    check: check.checkRead,
-    target: hostOf,
-    does: 'readsAgent',
-    handle: ifThere(({ agent }, { hostAsks }, _info, done) => hostAsks.listTasks(agent, done)),
-  },
-  taskCancel: {
-    check: check.checkTaskCancel,
-    target: hostOf,
-    does: 'changesAgent',
-    handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.cancelTask(operation, done)),
-  },
   nodeCodeTypes: {
     ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
       ok: true,
@@ -482,53 +331,35 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     isUrgent: true,
     handle: ifThere((operation, { queries }, { request }, done) => queries.ask(request, operation, done)),
   },
-  unfinishedWork: {
-    check: check.checkUnfinishedWork,
-    // An agent that never was active may have no host, and only the leader knows that it still never was.
-    target: (asked, at) => (at.decisions.state.agents.get(asked.agent)?.active ? hostOf(asked, at) : leaderOf(at)),
-    does: 'readsAgent',
-    handle: ifThere((operation, at, { request }, done) => reportWork(at, request, operation, done)),
-  },
   noteRun: command(checkRunNote, noteRun),
-  doorTasks: {
-    check: check.checkWaitingTasks,
-    target: 'self',
-    does: 'other',
-    handle: (operation, at, _info, done) => done({ ok: true, result: at.tasksHere(operation) }),
-  },
-  fork: {
-    check: check.checkFork,
-    does: 'readsAgent',
-    target(operation, at, tries) {
-      const { context, decisions, autonomy, peers } = at;
-      const reach = { self: context.self, canReach: (node: NodeId) => peers.canReach(node) };
-      return keeperOf(decisions.state, autonomy.store, reach, operation, tries) ?? leaderOf(at);
-    },
-    handle: (operation, { decisions, autonomy, peers }, _info, done) =>
-      askFork(decisions, autonomy.store, (node) => peers.canReach(node), operation, done),
-  },
 };
 
 type AnyKind = Kind<OperationType>;
 
 /** The entry for an operation of a module. */
-function entryFor({ kind, check: fields, runsOn = 'leader', isUrgent }: OperationKind): AnyKind {
+function entryFor({ kind, check: fields, runsOn = 'leader', isUrgent, changesAgent }: OperationKind): AnyKind {
+  const target = runsOn === 'host' ? (hostOf as AnyKind['target']) : runsOn === 'target' ? () => undefined : runsOn;
   const entries = {
-    query: () =>
-      query(
+    query(): AnyKind {
+      const read = query(
         fields,
-        runsOn === 'self' ? runsOn : 'leader',
+        'self',
         (operation, at) => at.features.query(operation) as Outcome<QueryType>,
-      ) as AnyKind,
+      ) as AnyKind;
+      if (runsOn !== 'host') return { ...read, target };
+      const handle: AnyKind['handle'] = (operation, at, info, done) => {
+        const { agent, consistency } = operation as OperationOf<'agent'>;
+        if (consistency === undefined && !isKnown(agent, at)) at.refuseUnknown(agent, done);
+        else read.handle(operation, at, info, done);
+      };
+      return { ...read, target, handle };
+    },
     command: () => command(fields, (at, operation, by, done) => at.features.command(operation, by, done)),
     call(): AnyKind {
-      const handle: AnyKind['handle'] = (operation, at, { request }, done) =>
-        at.features.call(operation, request, done);
-      if (runsOn === 'host')
-        return { check: fields, target: hostOf as AnyKind['target'], does: 'readsAgent', handle: ifThere(handle) };
-      const target: AnyKind['target'] =
-        runsOn === 'target' ? (operation, at, tries) => at.features.targetOf(operation, tries) : runsOn;
-      return { check: fields, target, does: 'other', handle };
+      const handle: AnyKind['handle'] = (operation, at, { request, trace, requester }, done) =>
+        at.features.call(operation, { id: request, trace, requester }, done);
+      if (runsOn !== 'host') return { check: fields, target, does: 'other', handle };
+      return { check: fields, target, does: changesAgent ? 'changesAgent' : 'readsAgent', handle: ifThere(handle) };
     },
   };
   return { ...entries[kind](), ...(isUrgent && { isUrgent }) };
@@ -563,7 +394,9 @@ export class Operations {
 
   /** Whether an operation changes the cluster, so that the audit trail wants to know who asked. */
   isAudited(operation: Operation): boolean {
-    return this.whatDoes(operation) === 'changesLog' || operation.type === 'lead';
+    return (
+      this.whatDoes(operation) === 'changesLog' || this.#modules.operations.get(operation.type)?.isAudited === true
+    );
   }
 
   /** Whether the answer to an operation need not wait for this node's disk. */
@@ -575,6 +408,9 @@ export class Operations {
   targetOf(operation: Operation, at: Parts, tries: number): NodeId | undefined {
     const consistency = this.#consistencyOf(operation);
     if (consistency !== undefined) return consistency === 'stale' ? at.context.self : leaderOf(at);
+    if (operation.type === 'task') return taskTarget(operation, at);
+    const own = at.features.targetOf(operation.type);
+    if (own !== undefined) return own(operation, tries);
     const { target } = this.#entryOf(operation);
     if (target === 'leader') return leaderOf(at);
     return target === 'self' ? at.context.self : target(operation, at, tries);

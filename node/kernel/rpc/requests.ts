@@ -36,6 +36,7 @@ import { LineQueues } from './line-queues.ts';
 import {
   branchHostOf,
   type Does,
+  hostOf,
   isKnown,
   isThere,
   Operations,
@@ -57,7 +58,7 @@ export interface TaskEvents {
   answered(): void;
 }
 
-interface RequestsInit extends Omit<Parts, 'hostAsks' | 'entryNodes' | 'tasksHere' | 'refuseUnknown' | 'relayTask'> {
+interface RequestsInit extends Omit<Parts, 'hostAsks' | 'refuseUnknown'> {
   events: TaskEvents;
   /** One name for all names that may mean the same agent. */
   receiverOf(name: string): string;
@@ -233,7 +234,7 @@ export class Requests {
       (pending) => this.#dispatch(pending),
       init.decisions.state.modules,
     );
-    const tasksHere: Parts['tasksHere'] = (question) => this.#tasksHere(question);
+    const tasksHere = (question: OperationOf<'doorTasks'>) => this.tasksHere(question);
     const alive = () => init.decisions.state.alive().map(({ node }) => node);
     const peers = {
       reachable: (): NodeId[] => init.peers.reachable().filter((node) => !isStranger(init.decisions, node)),
@@ -242,11 +243,8 @@ export class Requests {
     this.entryNodes = new EntryNodes(init.context, { peers, routes: this.routes, alive, here: tasksHere });
     this.#parts = {
       ...init,
-      hostAsks: new HostAsks(init, this.entryNodes),
-      entryNodes: this.entryNodes,
-      tasksHere,
+      hostAsks: new HostAsks(init.hosting),
       refuseUnknown: (agent, done) => this.#refuseUnknown(agent, done),
-      relayTask: (request, operation, done, trace) => this.#relayTask(request, operation, done as Done, trace),
     };
   }
 
@@ -260,6 +258,14 @@ export class Requests {
     else this.#enter(request, operation, asker);
   }
 
+  isKnown(agent: string): boolean {
+    return isKnown(agent, this.#parts);
+  }
+
+  hostOf(agent: string): NodeId | undefined {
+    return hostOf({ agent }, this.#parts);
+  }
+
   /** Whether every request has its answer. */
   get isIdle(): boolean {
     return this.#pendingOperations.size === 0;
@@ -271,10 +277,10 @@ export class Requests {
   }
 
   /** Sends a task that another node passed on to this one. `request` is unique: a known one is a repetition. */
-  #relayTask(request: string, operation: TaskOperation, done: Done, trace: TraceContext | undefined): void {
+  relay(request: string, operation: TaskOperation, done: Done<'task'>, trace?: TraceContext): void {
     const { ttlMs } = operation;
     const deadlineMs = this.#context.nowMs + ttlMs;
-    this.#enterTask(request, operation, { done, ttlMs, deadlineMs, isRelayed: true, trace });
+    this.#enterTask(request, operation, { done: done as Done, ttlMs, deadlineMs, isRelayed: true, trace });
   }
 
   /** The time limit of an operation, ms. */
@@ -648,7 +654,7 @@ export class Requests {
    * Lists tasks at this entry node: those that wait behind others of their key or, with a task id, that task if it has
    * no answer here yet. Ends them if they are cancelled.
    */
-  #tasksHere({ agent, task, cancelled, branch }: OperationOf<'doorTasks'>): Results['doorTasks'] {
+  tasksHere({ agent, task, cancelled, branch }: Omit<OperationOf<'doorTasks'>, 'type'>): Results['doorTasks'] {
     if (task === '') {
       const behind = [...this.#keyOrder.behind()].map(({ operation }) => operation as TaskOperation);
       return waitingTasksOf(

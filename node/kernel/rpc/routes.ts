@@ -6,6 +6,10 @@ import type { Message, MessageOf, NodeId } from '../wire/message.ts';
 /** A node that is out of reach for a shorter time has probably died or restarted, and the leader would not reach it either. */
 const brokenAfterMs = 1_000;
 
+/** This node while it may lead, or else the leader that it knows. */
+export const leaderOf = ({ self }: Context, log: Decisions): NodeId | undefined =>
+  log.mayLead() ? self : log.leader || undefined;
+
 type Routable = Extract<Message, { type: 'forward' | 'answer' }>;
 
 /** The message that carries a request or an answer to `target`, if it is sent to `hop`. */

@@ -1,5 +1,6 @@
 import { followsMax } from '../../../agents/model/rollout.ts';
-import { checkDeploy, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
+import { agentOperations } from '../../../agents/operations/agents.ts';
+import { isId, isIndex } from '../../../kernel/interface/operation-check.ts';
 import { type Fields, isListOf, isObject } from '../../../lib/json.ts';
 import { restoreLimits } from './restore.ts';
 
@@ -14,7 +15,14 @@ export function checkCode(code: unknown): string | undefined {
   if (!Array.isArray(follows) || follows.length > followsMax || !follows.every(isHash)) return 'order of versions';
   if (typeof source !== 'string') return 'source';
   const hasSource = source !== '' || (container ?? remote) === undefined;
-  return checkDeploy({ ...deployment, ...(hasSource && { source }), interpreter, container, remote, isolation });
+  return agentOperations.deploy.check({
+    ...deployment,
+    ...(hasSource && { source }),
+    interpreter,
+    container,
+    remote,
+    isolation,
+  });
 }
 
 /** Checks a `RestoredAgent` from outside. */
@@ -27,5 +35,8 @@ export function checkRestoredAgent({ name, remote, step, formerly, marks = {}, .
   if (pause !== 'original' && pause !== 'copy') return 'pause';
   if (group !== undefined && !(isObject(group) && isId(group.name) && isIndex(group.since))) return 'group';
   const { agentType, count } = deployment;
-  return checkDeploy({ ...spec, agentType, count }) ?? (remote && checkDeploy({ ...deployment, ...remote }));
+  return (
+    agentOperations.deploy.check({ ...spec, agentType, count }) ??
+    (remote && agentOperations.deploy.check({ ...deployment, ...remote }))
+  );
 }

@@ -16,8 +16,8 @@ const refusals = {
 const handlerOf =
   (type: CrossingType): CallHandler =>
   (call, { decisions: { state }, home, ask }, done) => {
-    const { allowance, check } = crossing[type];
-    const wrong = check(call);
+    const { allowance } = crossing[type];
+    const wrong = state.modules.operations.get(type)?.check(fieldsOf(type, call));
     if (wrong !== undefined) return done(refusal(errors.bodyMalformed({ reason: `${type} has a wrong ${wrong}` })));
     if (!home.allow[allowance])
       return done(refusal(errors.siteRefuses({ site: home.site, reason: refusals[allowance] })));

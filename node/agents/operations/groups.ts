@@ -1,0 +1,126 @@
+import { Type } from 'typebox';
+import { mixOf } from '../../../strategies/mix.ts';
+import { strategies } from '../../../strategies/registry.ts';
+import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
+import { errors } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { type Call, type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';
+import { defineOperation } from '../../kernel/operation.ts';
+import { conclude } from '../../kernel/rpc/conclusion.ts';
+import { between, Id, optional, text, typed, where } from '../../kernel/schema.ts';
+import type { Result } from '../../kernel/state/applied.ts';
+import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
+import { whyClusterPaused } from '../registry/pauses.ts';
+import { withKeptSource } from '../requests/code-proposals.ts';
+import { consent, specFields, specRule } from './fields.ts';
+
+/** Maximum length of a name to which a number is added to name an agent. */
+export const numberedLengthMax = 120;
+
+const group = where(
+  Id,
+  ({ length }) => length <= numberedLengthMax,
+  `the name of an agent, of at most ${numberedLengthMax} characters`,
+);
+const replicas = between(0, limits.deployCountMax);
+const conditions = {
+  ...consent,
+  ifReplicas: optional(
+    between(
+      0,
+      limits.deployCountMax,
+      'number of replicas that the client believes the group to have; 0: no group. If that has changed, a request for fewer agents is refused, and the details of `groupChanged` have the present `replicas`',
+    ),
+  ),
+};
+
+const Changed = typed<{ group: GroupView }>();
+
+/** The commands are answered once they are committed. `GroupController` then creates and deletes agents to match. */
+export const groupOperations = {
+  groups: defineOperation({ kind: 'query', input: {}, output: typed<GroupView[]>() }),
+  group: defineOperation({ kind: 'query', input: { group }, output: typed<GroupView>() }),
+  setGroup: defineOperation({
+    kind: 'command',
+    input: { group, replicas, ...conditions, ...specFields },
+    rule: (spec) => specRule(spec, spec.group),
+    output: Changed,
+  }),
+  scaleGroup: defineOperation({ kind: 'command', input: { group, replicas, ...conditions }, output: Changed }),
+  deleteGroup: defineOperation({
+    kind: 'command',
+    input: { group, ...conditions },
+    output: Type.Object({ group: text() }),
+  }),
+};
+
+export function groupHandlers({ state, log, agents }: Kernel): Handlers<typeof groupOperations> {
+  const { views, guard, codeProposals } = agents;
+  const answerWith = (name: string, done: Call<{ group: GroupView }>['done']) => (result: Result) => {
+    if (!result.ok) return done(result);
+    const record = state.groups.get(name);
+    // Another command may have deleted the group since.
+    done(outcomeOf(record ? { group: groupView(state, record) } : errors.outcomeUnknown({ what: 'command' })));
+  };
+  return {
+    groups() {
+      const reasonOf = views.reasonOf();
+      const all = [...state.groups.values()].map((record) => groupView(state, record, reasonOf));
+      return all.sort((a, b) => (a.group < b.group ? -1 : 1));
+    },
+    group({ group }) {
+      const record = state.groups.get(group);
+      return record ? groupView(state, record, views.reasonOf()) : errors.groupUnknown({ group });
+    },
+    setGroup(input, { by, done }) {
+      const { source, builtin, force, along, ...spec } = withKeptSource(state, input, log.proposedDrafts());
+      const { group, strategy } = spec;
+      const answer = answerWith(group, done);
+      if (mixOf(strategy, strategies) === undefined)
+        return conclude(log, errors.strategyUnknown({ strategy, known: [...strategies.keys()] }), by, answer);
+      const draft = { kind: 'groupSet', ...spec, source, by } as const;
+      guard.propose(draft, { force, along }, answer, (cleared, then) =>
+        codeProposals.propose({ ...draft, cleared }, builtin === true, then),
+      );
+    },
+    scaleGroup: ({ group, replicas, ifReplicas, ...consent }, { by, done }) =>
+      guard.propose({ kind: 'groupScale', group, replicas, ifReplicas, by }, consent, answerWith(group, done)),
+    deleteGroup: ({ group, ifReplicas, ...consent }, { by, done }) =>
+      guard.propose({ kind: 'groupDelete', group, ifReplicas, by }, consent, (result) =>
+        done(result.ok ? { ok: true, result: { group } } : result),
+      ),
+  };
+}
+
+type ReasonOf = (agent: AgentRecord) => string;
+
+/**
+ * The reason in the log. It may be out of date for an agent that waits for a node; `Views.reasonOf` has the present
+ * one.
+ */
+const loggedReason: ReasonOf = ({ reason }) => reason;
+
+export function groupView(state: ClusterState, group: GroupRecord, reasonOf = loggedReason): GroupView {
+  const view = viewOf(group, state.agents.ofGroup(group.group), reasonOf);
+  const needsChange = view.agents.length !== view.replicas || view.outdated > 0;
+  // The leader changes no group during a restore, and adds no agents while that is paused.
+  const restoring = needsChange ? (unfinishedRestore(state) ?? whyClusterPaused(state)) : undefined;
+  return restoring === undefined ? view : { ...view, reason: restoring };
+}
+
+function viewOf(
+  { since, isLeaving = false, ...spec }: GroupRecord,
+  agents: readonly AgentRecord[],
+  reasonOf: ReasonOf,
+): GroupView {
+  const waiting = agents.find(({ placement }) => placement === undefined);
+  return {
+    ...spec,
+    agents: agents.map(({ id }) => id),
+    active: agents.filter(({ placement, active }) => active !== undefined && active.epoch === placement?.epoch).length,
+    outdated: agents.filter(({ group }) => group?.since !== since).length,
+    reason: waiting && `${waiting.id}: ${reasonOf(waiting)}`,
+    isLeaving,
+  };
+}

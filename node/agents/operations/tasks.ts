@@ -1,0 +1,140 @@
+import { Type } from 'typebox';
+import type { AgentTasksView } from '../../kernel/interface/operation.ts';
+import { taskPattern } from '../../kernel/interface/operation-check.ts';
+import { errors, refusal } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { Handlers, Kernel } from '../../kernel/module.ts';
+import { defineOperation } from '../../kernel/operation.ts';
+import { type EntryNodeAnswers, withEntryNodes } from '../../kernel/rpc/entry-nodes.ts';
+import { between, bytes, flag, Id, optional, text, typed, where, whole } from '../../kernel/schema.ts';
+import type { NodeId } from '../../kernel/wire/message.ts';
+import type { Cancelled } from '../tasks/task-queue.ts';
+import { atHost, instanceOf, provisional, TtlMs } from './fields.ts';
+
+export const TaskId = Type.String({ pattern: taskPattern.source });
+
+export const taskOperations = {
+  task: defineOperation({
+    kind: 'call',
+    runsOn: 'host',
+    changesAgent: true,
+    // The outcome is on a majority of disks, or promises nothing.
+    isUrgent: true,
+    input: {
+      ...atHost,
+      task: TaskId,
+      payload: bytes(limits.payloadBytesMax),
+      /** Hash of the payload, if the user chose the id: a different task with the same id is refused. */
+      contentHash: optional(whole()),
+      /** Higher ones run first; `taskPriorityDefault` when omitted. */
+      priority: optional(between(0, limits.taskPriorityMax)),
+      /** Tasks with the same key that arrive at the same entry node run one after the other, in their order. */
+      key: optional(Id),
+      /** Id of a request to retry a dead-lettered task with the payload that was kept. Each id takes effect once. */
+      retry: optional(Id),
+      /** The caller wants the task's intermediate output, too. */
+      progress: optional(flag()),
+      /** Of a message: the sender has settled all messages to this agent from steps below this one. */
+      settledBelow: optional(whole()),
+      /** Of a message whose sender waits for the answer: the sender, which also gets the outcome of a later retry. */
+      answerTo: optional(Id),
+      /** How long ago another node may have sent the task to the agent for the first time. */
+      sentBeforeMs: optional(TtlMs),
+    },
+    /** `value`: JSON. `provisional`: a branch ran the task, and has yet to be reconciled. */
+    output: typed<{ agent: string; task: string; value: Uint8Array; provisional?: true; branch?: string }>(),
+  }),
+  tasks: defineOperation({
+    kind: 'call',
+    runsOn: 'host',
+    input: atHost,
+    output: typed<{ agent: string } & AgentTasksView>(),
+  }),
+  taskCancel: defineOperation({
+    kind: 'call',
+    runsOn: 'host',
+    changesAgent: true,
+    /** `waitsAtHome`: at a site, the task is pending at an entry node of home. */
+    input: { ...atHost, task: TaskId, waitsAtHome: optional(flag()) },
+    output: Type.Object({
+      agent: text(),
+      task: text(),
+      was: Type.Enum(['waiting', 'running', 'setAside', 'cancelled'], {
+        description: '`running`: its code gave it up; `cancelled`: before this request',
+      }),
+      ...provisional,
+    }),
+  }),
+  /**
+   * From a host to an entry node. With an empty `task`: the tasks that wait there behind others of their key. Otherwise:
+   * whether that task is pending there. `cancelled`: the entry node ends it, in the name of `branch` if there is one.
+   */
+  doorTasks: defineOperation({
+    kind: 'call',
+    runsOn: 'self',
+    input: {
+      agent: Id,
+      task: where(text(), (task) => task === '' || taskPattern.test(task)),
+      cancelled: flag(),
+      branch: optional(text()),
+    },
+    rule: ({ task, cancelled }) => (cancelled && task === '' ? 'cancelled: of one task' : undefined),
+    output: typed<{ agent: string; waiting: number; first: { task: string; priority: number; key: string }[] }>(),
+  }),
+};
+
+export function taskHandlers({ state, agents }: Kernel): Handlers<typeof taskOperations> {
+  return {
+    task: (task, { id, trace, done }) => agents.hostRoute.relay(id, { type: 'task', ...task }, done, trace),
+    tasks({ agent }, { done }) {
+      const refuse = (): void => done(refusal(errors.agentNotReady({ agent })));
+      if (instanceOf(agents, agent) === undefined) return refuse();
+      agents.entryNodes.ask(agent, '', (answers) => {
+        // Read after the entry nodes have answered: a task that left one of them meanwhile has arrived here.
+        const view = instanceOf(agents, agent)?.tasks();
+        if (view === undefined) refuse();
+        else done({ ok: true, result: { agent, ...withEntryNodes(state, view, answers) } });
+      });
+    },
+    taskCancel: ({ agent, task, waitsAtHome = false }, { done }) =>
+      cancelTask(agents, { agent, task, waitsAtHome }, (was) => {
+        // The majority's side may still run a task that a branch has cancelled.
+        const mark = was.branch !== undefined && { provisional: true, branch: was.branch };
+        done(was.ok ? { ok: true, result: { agent, task, was: was.was, ...mark } } : refusal(was.error));
+      }),
+    doorTasks: (question, { done }) => done({ ok: true, result: agents.hostRoute.tasksHere(question) }),
+  };
+}
+
+/** The outcome of a cancellation, and the branch that decided it, if one did. */
+type CancelledBy = Cancelled & { branch?: string | undefined };
+
+/** A cancellation is final only when the task waits at no entry node any more, since the agent's host will forget it. */
+function cancelTask(
+  agents: Kernel['agents'],
+  { agent, task, waitsAtHome }: { agent: string; task: string; waitsAtHome: boolean },
+  answer: (was: CancelledBy) => void,
+): void {
+  const notReady = (): void => answer({ ok: false, error: errors.agentNotReady({ agent }) });
+  const atInstance = (waitsElsewhere: boolean, done: (was: CancelledBy) => void): void => {
+    const instance = instanceOf(agents, agent);
+    const branch = instance?.assignment.branch?.id;
+    if (instance?.cancel(task, (was) => done({ ...was, branch }), waitsElsewhere) !== true) notReady();
+  };
+  const atEntryNodes = (nodes: readonly NodeId[] | undefined, was: CancelledBy): void =>
+    agents.entryNodes.end(agent, task, nodes, ({ silent }) => (silent === 0 ? answer(was) : notReady()), was.branch);
+  /** Marks the task as cancelled at this host before it arrives here. */
+  const beforeArrival = ({ tasks, silent }: EntryNodeAnswers): void => {
+    const nodes = tasks.map(({ node }) => node);
+    if (nodes.length > 0 || waitsAtHome) atInstance(true, (was) => (was.ok ? atEntryNodes(nodes, was) : answer(was)));
+    // The task may wait at a node that did not answer.
+    else if (silent > 0) notReady();
+    else answer({ ok: false, error: errors.taskUnknown({ agent, task }) });
+  };
+  atInstance(false, (was) => {
+    if (!was.ok && was.error.code === 'taskUnknown') agents.entryNodes.ask(agent, task, beforeArrival);
+    // An earlier attempt may have failed to end the task at the entry nodes, so they are told again.
+    else if (was.ok && was.was === 'cancelled') atEntryNodes(undefined, was);
+    else answer(was);
+  });
+}

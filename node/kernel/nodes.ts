@@ -1,0 +1,106 @@
+import { Type } from 'typebox';
+import type { CountsView, NodeView, StatusView } from './interface/operation.ts';
+import { errors } from './model/errors.ts';
+import { limits, type TimeoutsView, timeoutProfileNames } from './model/settings.ts';
+import { type Handlers, type Kernel, type Module, outcomeOf } from './module.ts';
+import { defineOperation, leaderOnly, pageFields } from './operation.ts';
+import { conclude } from './rpc/conclusion.ts';
+import { between, Id, mapOf, optional, text, textUpTo, typed, where, whole } from './schema.ts';
+
+/** The details of a reported event name the other nodes that it concerns. */
+const detailsLengthMax = 16_384;
+/** Maximum number of reports that one `reportEvent` combines. */
+const reportsMax = 200;
+
+const Drained = typed<{ node: NodeView }>();
+
+const operations = {
+  status: defineOperation({ kind: 'query', runsOn: 'self', input: {}, output: typed<StatusView>() }),
+  /** The status in numbers. A scrape must show a disk that hangs, so it cannot wait for that disk. */
+  counts: defineOperation({ kind: 'call', runsOn: 'self', isUrgent: true, input: {}, output: typed<CountsView>() }),
+  nodes: defineOperation({ kind: 'query', runsOn: 'self', input: pageFields, output: typed<NodeView[]>() }),
+  /** What a node still has to receive since its start; empty when it has settled. */
+  settling: defineOperation({
+    kind: 'query',
+    input: { node: Id, ...leaderOnly },
+    output: Type.Object({ waitsFor: text() }),
+  }),
+  drain: defineOperation({
+    kind: 'command',
+    input: {
+      node: Id,
+      deadlineMs: optional(between(1, limits.drainDeadlineMsMax, 'time after which the drain is reported as overdue')),
+    },
+    output: Drained,
+  }),
+  undrain: defineOperation({ kind: 'command', input: { node: Id }, output: Drained }),
+  lead: defineOperation({
+    kind: 'call',
+    isAudited: true,
+    input: { node: Id },
+    output: Type.Object({ node: text(), from: text('the former leader; the same as `node` if that led already') }),
+  }),
+  timeouts: defineOperation({ kind: 'query', input: leaderOnly, output: typed<TimeoutsView>() }),
+  setTimeouts: defineOperation({
+    kind: 'command',
+    input: { profile: Type.Enum(timeoutProfileNames) },
+    output: typed<TimeoutsView>(),
+  }),
+  /** Writes an `EventCommand` for what one node saw, so that all nodes report it. */
+  reportEvent: defineOperation({
+    kind: 'command',
+    input: {
+      event: textUpTo(64),
+      text: textUpTo(2 * limits.reasonLengthMax),
+      details: where(
+        mapOf(Type.Unknown()),
+        (details) => JSON.stringify(details).length <= detailsLengthMax,
+        `at most ${detailsLengthMax} characters`,
+      ),
+      firstMs: whole(),
+      lastMs: whole(),
+      count: whole(),
+      start: textUpTo(64),
+      numbers: Type.Immutable(Type.Array(whole(), { maxItems: reportsMax })),
+    },
+    output: Type.Object({ event: text() }),
+  }),
+};
+
+function handlersOf({ context, log, fitness, agents: { views } }: Kernel): Handlers<typeof operations> {
+  const timeouts = () => log.timeouts.view(log.raft);
+  const drained = (node: string) => {
+    const view = views.nodes().find(({ id }) => id === node);
+    return view ? { node: view } : errors.nodeUnknown({ node });
+  };
+  return {
+    status: () => views.status(context.out.cluster),
+    counts: (_, { done }) => done({ ok: true, result: views.counts(context.out.cluster, context.wallMs) }),
+    nodes: (page) => views.nodes(page),
+    settling: ({ node }) => ({ waitsFor: views.whyUnsettled(node) ?? '' }),
+    drain: ({ node, deadlineMs }, { propose }) =>
+      propose({ kind: 'drainBegin', node, boot: undefined, deadlineMs }, () => drained(node)),
+    // Only the log knows whether there is a drain, since its command may still be on its way. If there is none, the log
+    // refuses, which is a success for the user.
+    undrain: ({ node }, { by, done }) =>
+      log.propose({ kind: 'drainUndo', node, by }, (result) =>
+        done(result.ok || result.error.code === 'commandInvalid' ? outcomeOf(drained(node)) : result),
+      ),
+    lead: ({ node }, { requester, done }) => done(fitness.handOver(node, requester)),
+    timeouts,
+    setTimeouts({ profile }, { by, done, propose }) {
+      const isDefault = profile === 'lan' && timeouts().profile === 'lan' && !timeouts().isInLog;
+      if (!isDefault || log.isProposed('timeouts', '')) return propose({ kind: 'timeoutsSet', profile }, timeouts);
+      conclude(log, undefined, by, (result) => done(result.ok ? { ok: true, result: timeouts() } : result));
+    },
+    reportEvent: ({ event, text, details, firstMs, lastMs, count, start, numbers }, { propose }) =>
+      propose({ kind: 'eventReported', event, text, details, firstMs, lastMs, count, start, numbers }, () => ({
+        event,
+      })),
+  };
+}
+
+const declared = { name: 'nodes', title: 'Cluster and nodes', operations };
+
+/** The kernel's own operations: the status of the cluster, its nodes, leadership and timeouts. */
+export const nodes: Module<typeof declared> = { ...declared, start: (kernel) => ({ handle: handlersOf(kernel) }) };
