@@ -44,7 +44,7 @@ const orders = {
     'agents/controllers',
     'kernel/rpc|agents/requests|core/requests',
   ],
-  'node/features/flows': ['model', 'journal', 'hosting', 'service'],
+  'node/features/flows': ['model', 'journal', 'hosting'],
   'node/http': ['json', 'streams', 'routes'],
   'node/cli': [
     'local-cluster',
@@ -203,7 +203,7 @@ const rules = [
         '^sim/',
         httpParts,
       ],
-      pathNot: ['^node/lib/', '^node/features/(gateway/settings\\.ts$|flows/model/|blobs/large-code\\.ts$)'],
+      pathNot: ['^node/lib/', '^node/features/(gateway/settings\\.ts$|flows/model/|blobs/protocol\\.ts$)'],
       dependencyTypesNot: ['type-only'],
     },
   ),

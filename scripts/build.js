@@ -171,7 +171,7 @@ function bundles() {
     },
     ...['a2a', 'mcp'].map((name) => ({
       ...program,
-      entryPoints: [`node/features/protocols/http/${name}/${name}-server.ts`],
+      entryPoints: [`node/features/protocols/http/${name}.ts`],
       outfile: `dist/${name}.mjs`,
       ...smallest,
     })),

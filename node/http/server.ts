@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import Fastify from 'fastify';
 import { type RunStreamLimits, RunStreams, runStreamLimits } from '../features/flows/http/run-stream.ts';
-import { FlowService } from '../features/flows/service/flow-service.ts';
+import { FlowService } from '../features/flows/service.ts';
 import { proxyBase, proxyRoutes } from '../features/hub/http/proxy.ts';
 import { type CallContainer, createHub } from '../features/hub/http/state.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from '../features/observability/http/event-stream.ts';

@@ -528,8 +528,8 @@ export class FakeNode {
         }),
       schedules: () => import('../../node/features/flows/model/schedule.ts'),
       protocols: {
-        a2a: () => import('../../node/features/protocols/http/a2a/a2a-server.ts'),
-        mcp: () => import('../../node/features/protocols/http/mcp/mcp-server.ts'),
+        a2a: () => import('../../node/features/protocols/http/a2a.ts'),
+        mcp: () => import('../../node/features/protocols/http/mcp.ts'),
       },
       reports: this.reports,
       ready: () => this.readiness,

@@ -1,6 +1,6 @@
 // The answers of the HTTP API, as the schemas of the node describe them.
 import type { Static } from 'typebox';
-import type { ChartRow, RunChartAnswer } from '../../node/features/flows/http/run-chart-json.ts';
+import type { ChartRow, RunChartAnswer } from '../../node/features/flows/http/run-chart.ts';
 import type {
   ApprovalsAnswer,
   FlowAnswer,

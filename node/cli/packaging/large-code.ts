@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { codeLimits, sourceForHash } from '../../features/blobs/large-code.ts';
+import { codeLimits, sourceForHash } from '../../features/blobs/protocol.ts';
 import type { Client } from '../client/client.ts';
 import { UsageError } from '../output/command-error.ts';
 

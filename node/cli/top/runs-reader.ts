@@ -1,5 +1,5 @@
-import { runPath } from '../../features/flows/cli/run-path.ts';
-import type { RunChartAnswer } from '../../features/flows/http/run-chart-json.ts';
+import { runPath } from '../../features/flows/cli/run-text.ts';
+import type { RunChartAnswer } from '../../features/flows/http/run-chart.ts';
 import type {
   ApprovalAnswer,
   ApprovalsAnswer,

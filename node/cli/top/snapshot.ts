@@ -1,4 +1,4 @@
-import type { RunChartAnswer } from '../../features/flows/http/run-chart-json.ts';
+import type { RunChartAnswer } from '../../features/flows/http/run-chart.ts';
 import type { ApprovalAnswer, RunAnswer } from '../../features/flows/http/run-json.ts';
 import type { reportJson } from '../../http/json/report-json.ts';
 import type { FullAgent, nodeJson } from '../../http/json/views.ts';

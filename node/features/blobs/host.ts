@@ -1,10 +1,14 @@
 import { join } from 'node:path';
+import type { NodeAgent } from '../../agents/hosting/node-agent.ts';
 import { defineHost, type HostPart } from '../../host/host-part.ts';
-import { performWithBlobs } from './host/blob-requests.ts';
-import { BlobRunner } from './host/blob-runner.ts';
-import { createBlobs } from './host/blobs.ts';
-import { CodeFiles } from './host/code-files.ts';
+import { allReferences } from './collector.ts';
+import { BlobRunner, CodeFiles } from './host/blob-runner.ts';
+import { createBlobs, unique } from './host/blob-store.ts';
+import { performWithBlobs } from './host/large-results.ts';
 import { largeCodeInUse } from './module.ts';
+import { shardOf } from './protocol.ts';
+import { Shard } from './shard.ts';
+import type { Ask } from './shard-client.ts';
 
 /** In a cluster up to this size any node may be the next host of any agent, so each fetches all large code. */
 const prefetchingMembersMax = 16;
@@ -31,3 +35,18 @@ export const blobsHost = defineHost({
     } satisfies HostPart;
   },
 });
+
+/** Throws for an agent whose source only imitates that of the shards. */
+export function createShard(agent: string, ask: Ask): NodeAgent {
+  if (shardOf(agent) === undefined) throw new TypeError('only the nodes themselves create shards of blobs');
+  return new Shard(agent, {
+    monotonicMs: () => performance.now(),
+    later(afterMs, run) {
+      const timer = setTimeout(run, afterMs).unref();
+      return () => clearTimeout(timer);
+    },
+    unique,
+    ask,
+    references: () => allReferences(ask),
+  });
+}

@@ -13,7 +13,8 @@ import { refuseInLog } from '../../kernel/rpc/conclusion.ts';
 import { Id, list, text } from '../../kernel/schema.ts';
 import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
-import { blobErrors, blobsType, isOfBlobs, shardOf } from './protocol.ts';
+import { blobsType, isOfBlobs, shardOf } from './protocol.ts';
+import { blobErrors } from './shard-client.ts';
 
 /**
  * Has the leader create the missing shard that a node writes to, so that a cluster without blobs has none. Returns the

@@ -1,22 +1,55 @@
-import { ConclaveError, errors } from '../../kernel/model/errors.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import { ConclaveError, defineError, defineErrors, errors, statusOf } from '../../kernel/model/errors.ts';
 import { fromBytes, noBytes } from '../../lib/text.ts';
-import { type Ask, resultOf } from './ask.ts';
 import { type PartRequest, PartWindow, type PartWindowInit, ttlMs } from './part-window.ts';
-import { headerBytes, headerOf, partBytes, partCount, recordBytes, recordOf } from './parts.ts';
 import {
   type BlobPlace,
-  blobErrors,
   blobLimits,
   blobsType,
   type Holding,
+  headerBytes,
+  headerOf,
   type PutResult,
+  partBytes,
+  partCount,
   putPrefix,
+  recordBytes,
+  recordOf,
   type ShardQuery,
   shardName,
   shardOf,
   shardsMax,
   type WantedBlob,
 } from './protocol.ts';
+
+export const blobErrors = defineErrors({
+  blobUnknown: defineError<{ blob: string }>(
+    404,
+    'the cluster has no such blob',
+    (d) => `The cluster has no blob "${d.blob}": one that nothing refers to is removed after an hour. Upload it again.`,
+  ),
+  blobsFull: defineError<{ bytesMax: number }>(
+    409,
+    'the store of blobs has no room',
+    (d) =>
+      `The store of blobs is full: it keeps at most ${d.bytesMax} bytes of large code, inputs and results. The blob was ` +
+      'not stored. Unused blobs go within 80 minutes, but a run of a flow keeps its own for up to 7 days after its end. ' +
+      'To free these sooner, delete flows whose runs are not needed.',
+  ),
+});
+
+export type Ask = (operation: Operation) => Promise<Outcome>;
+
+/** Rejects with a `ConclaveError` if the operation is refused. */
+export async function resultOf<T extends OperationType>(
+  ask: Ask,
+  operation: OperationOf<T> & { type: T },
+): Promise<Results[T]> {
+  const outcome = (await ask(operation)) as Outcome<T>;
+  if (outcome.ok) return outcome.result;
+  const { code, message, details } = outcome.error;
+  throw new ConclaveError(code, statusOf(code), message, details);
+}
 
 /** A writer does not wait long for a shard that is being recovered while others have room. */
 const lookTtlMs = 2_000;

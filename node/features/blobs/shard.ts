@@ -1,17 +1,137 @@
 import type { NodeAgent, NodeAgentStep } from '../../agents/hosting/node-agent.ts';
-import { noBytes, toBytes } from '../../lib/text.ts';
+import type { StateChange } from '../../agents/model/state-change.ts';
+import { joined, noBytes, toBytes } from '../../lib/text.ts';
 import { Collector, type CollectorPorts } from './collector.ts';
-import { headerBytes, headerOf, recordBytes } from './parts.ts';
 import {
   blobLimits,
   type Holding,
+  headerBytes,
+  headerOf,
+  type PartHeader,
   type PutResult,
+  partCount,
   putPrefix,
+  recordBytes,
   removePrefix,
   type ShardLimits,
   type ShardQuery,
+  storedBytes,
 } from './protocol.ts';
-import { isWhole, ShardState } from './shard-state.ts';
+
+export interface StoredBlob {
+  size: number;
+  /** By the index of the part. */
+  records: Map<number, Uint8Array>;
+  /** Size of the records. */
+  bytes: number;
+}
+
+export interface ShardRoom {
+  shardBytesMax: number;
+  blobsOfShardMax: number;
+}
+
+export const isWhole = ({ size, records }: StoredBlob): boolean => records.size === partCount(size);
+
+/**
+ * The state of a shard: the records of parts, one behind the other. A part is inserted behind the others of its blob, so
+ * that one change removes a blob.
+ */
+export class ShardState {
+  readonly #room: ShardRoom;
+  /** By hash, in the order of the state. */
+  readonly #blobs = new Map<string, StoredBlob>();
+  #length = 0;
+  /** The length that the state has when all blobs are whole. */
+  #reservedBytes = 0;
+  /** The header or record that a restore is filling. */
+  #filling = { bytes: new Uint8Array(headerBytes), filled: 0, header: undefined as PartHeader | undefined };
+
+  constructor(room: ShardRoom = blobLimits) {
+    this.#room = room;
+  }
+
+  get blobs(): ReadonlyMap<string, StoredBlob> {
+    return this.#blobs;
+  }
+
+  /** Reads the next bytes of a stored state. Throws `SyntaxError` if they are not those of a shard. */
+  restore(bytes: Uint8Array): void {
+    for (let at = 0; at < bytes.byteLength;) {
+      const filling = this.#filling;
+      const next = bytes.subarray(at, at + filling.bytes.byteLength - filling.filled);
+      filling.bytes.set(next, filling.filled);
+      filling.filled += next.byteLength;
+      at += next.byteLength;
+      if (filling.filled === filling.bytes.byteLength) this.#onFilled();
+    }
+  }
+
+  #onFilled(): void {
+    const { bytes } = this.#filling;
+    const header = this.#filling.header ?? headerOf(bytes);
+    if (header === undefined) throw new SyntaxError('the state is not that of a shard of blobs');
+    if (bytes.byteLength === recordBytes(header)) {
+      this.#keep(header, bytes);
+      this.#filling = { bytes: new Uint8Array(headerBytes), filled: 0, header: undefined };
+      return;
+    }
+    this.#filling = { bytes: new Uint8Array(recordBytes(header)), filled: headerBytes, header };
+    this.#filling.bytes.set(bytes);
+  }
+
+  endRestore(): void {
+    if (this.#filling.filled > 0) throw new SyntaxError('the state does not end with a whole part of a blob');
+  }
+
+  /** The first part of a blob reserves the room for all of them. */
+  hasRoom(hash: string, size: number): boolean {
+    const { shardBytesMax, blobsOfShardMax } = this.#room;
+    if (this.#blobs.has(hash)) return true;
+    return this.#blobs.size < blobsOfShardMax && this.#reservedBytes + storedBytes(size) <= shardBytesMax;
+  }
+
+  /** Undefined if the state has the part. */
+  add(header: PartHeader, record: Uint8Array): StateChange | undefined {
+    const blob = this.#blobs.get(header.hash);
+    if (blob?.records.has(header.index)) return undefined;
+    const previousLength = this.#length;
+    const offset = blob === undefined ? previousLength : this.#offsetOf(blob) + blob.bytes;
+    // A copy: the payload may be a view of a larger frame.
+    const inserted = joined([record]);
+    this.#keep(header, inserted);
+    return { previousLength, offset, removed: 0, inserted };
+  }
+
+  remove(hash: string): StateChange | undefined {
+    const blob = this.#blobs.get(hash);
+    if (blob === undefined) return undefined;
+    const offset = this.#offsetOf(blob);
+    const change = { previousLength: this.#length, offset, removed: blob.bytes, inserted: noBytes };
+    this.#blobs.delete(hash);
+    this.#length -= blob.bytes;
+    this.#reservedBytes -= storedBytes(blob.size);
+    return change;
+  }
+
+  #keep({ hash, size, index }: PartHeader, record: Uint8Array): void {
+    const blob = this.#blobs.get(hash) ?? { size, records: new Map(), bytes: 0 };
+    if (blob.records.size === 0) this.#reservedBytes += storedBytes(size);
+    this.#blobs.set(hash, blob);
+    blob.records.set(index, record);
+    blob.bytes += record.byteLength;
+    this.#length += record.byteLength;
+  }
+
+  #offsetOf(blob: StoredBlob): number {
+    let offset = 0;
+    for (const other of this.#blobs.values()) {
+      if (other === blob) break;
+      offset += other.bytes;
+    }
+    return offset;
+  }
+}
 
 const refused = (refusal: string): NodeAgentStep => ({ result: null, change: undefined, refusal });
 

@@ -8,10 +8,9 @@ import { parseTask } from '../../cli/commands/agents/task-commands.ts';
 import { Deletion, forced, yesOption } from '../../cli/commands/deletion.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
 import { clipped, printable } from '../../cli/output/terminal-text.ts';
-import { registerApprovals } from './cli/approvals.ts';
 import { followRun } from './cli/follow-run.ts';
 import { costText } from './cli/run-text.ts';
-import { registerRuns } from './cli/runs.ts';
+import { registerApprovals, registerRuns } from './cli/runs.ts';
 import type { FlowAnswer, FlowsAnswer, RunAnswer } from './http/run-json.ts';
 
 const runExamples = `

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import { readState } from '../../features/flows/http/journal-state.ts';
+import { readState } from '../../features/flows/http.ts';
 import type { OperationOf } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { AgentAnswer, RecoveryAnswer, StateAnswer } from '../json/answers.ts';

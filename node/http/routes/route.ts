@@ -3,7 +3,7 @@ import type { BackupService } from '../../features/backup/host/service.ts';
 import type { BlobStore } from '../../features/blobs/protocol.ts';
 import type { RunStreams } from '../../features/flows/http/run-stream.ts';
 import type * as Schedules from '../../features/flows/model/schedule.ts';
-import type { FlowService } from '../../features/flows/service/flow-service.ts';
+import type { FlowService } from '../../features/flows/service.ts';
 import type { SealedSecret, SecretName } from '../../features/gateway/schemas.ts';
 import type { Hub } from '../../features/hub/http/state.ts';
 import type { EventStream } from '../../features/observability/http/event-stream.ts';

@@ -1,5 +1,5 @@
-import { lostOutputOf } from '../../../node/features/flows/model/demand.ts';
 import type { CallDemand, ModelCall } from '../../../node/features/flows/model/model-call.ts';
+import { lostOutputOf } from '../../../node/features/flows/model/model-call.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Reply, Work } from './border.ts';
 import type { Fact, FactOf, Place } from './facts.ts';

@@ -1,6 +1,5 @@
 import { commandTaskId } from '../../../node/agents/model/task.ts';
-import { partBytes } from '../../../node/features/blobs/parts.ts';
-import { blobLimits, shardName } from '../../../node/features/blobs/protocol.ts';
+import { blobLimits, partBytes, shardName } from '../../../node/features/blobs/protocol.ts';
 import type { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import type { Answers, Command, Query } from '../../../node/features/flows/model/requests.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { BlobRef, BlobStore } from '../../../node/features/blobs/protocol.ts';
-import { blobErrors } from '../../../node/features/blobs/protocol.ts';
+import { blobErrors } from '../../../node/features/blobs/shard-client.ts';
 
 /** A store of blobs without a cluster. */
 export class MemoryBlobs implements BlobStore {

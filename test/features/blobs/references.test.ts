@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { sourceIn } from '../../../node/agents/model/blob-references.ts';
 import { needOf } from '../../../node/agents/model/constraints.ts';
+import { allReferences } from '../../../node/features/blobs/collector.ts';
 import { blobRoots } from '../../../node/features/blobs/module.ts';
-import { allReferences } from '../../../node/features/blobs/references.ts';
 import { Journal } from '../../../node/features/flows/journal/journal.ts';
 import { Views } from '../../../node/features/flows/journal/views.ts';
 import { sourceOf } from '../../../node/features/flows/model/manifest.ts';

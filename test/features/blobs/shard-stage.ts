@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { blobLimits, blobsType } from '../../../node/features/blobs/protocol.ts';
+import type { ShardRoom } from '../../../node/features/blobs/shard.ts';
 import { Shard } from '../../../node/features/blobs/shard.ts';
-import type { ShardRoom } from '../../../node/features/blobs/shard-state.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { joined, noBytes, toBytes } from '../../../node/lib/text.ts';

@@ -1,8 +1,8 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { partBytes } from '../../../node/features/blobs/parts.ts';
 import type { BlobPlace } from '../../../node/features/blobs/protocol.ts';
+import { partBytes } from '../../../node/features/blobs/protocol.ts';
 import { ShardClient } from '../../../node/features/blobs/shard-client.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
+import { SendWindow } from '../../../node/features/flows/journal/journal.ts';
 import { toParent } from '../../../node/features/flows/journal/records.ts';
 import type { Link } from '../../../node/features/flows/journal/run.ts';
-import { SendWindow } from '../../../node/features/flows/journal/send-window.ts';
 
 test('a large message gets its turn among receivers that always have a next one', () => {
   const window = new SendWindow();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { FlowService } from '../../../node/features/flows/service/flow-service.ts';
+import { FlowService } from '../../../node/features/flows/service.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { flow } from '../../../sdk/flow/flow.ts';

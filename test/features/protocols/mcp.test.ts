@@ -1,6 +1,6 @@
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { expect, onTestFinished, test } from 'vitest';
-import { toolsOf } from '../../../node/features/protocols/http/mcp/tools.ts';
+import { toolsOf } from '../../../node/features/protocols/http/mcp.ts';
 import { allRoutes } from '../../../node/http/routes/all-routes.ts';
 import { agentView } from '../../http/fake-node.ts';
 import { echo, flowsBehindServers, tokenWith, twice } from './listening.ts';

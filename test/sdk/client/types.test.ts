@@ -1,6 +1,6 @@
 // The compiler checks these: `npm run typecheck` fails when an expectation does.
 import { expectTypeOf, it } from 'vitest';
-import type { FlowsDeployed } from '../../../node/features/flows/http/deploy-routes.ts';
+import type { FlowsDeployed } from '../../../node/features/flows/http/deployment.ts';
 import type * as Api from '../../../node/features/flows/http/run-json.ts';
 import type { Client } from '../../../sdk/client/client.ts';
 import type * as Wire from '../../../sdk/client/wire.ts';

@@ -6,7 +6,7 @@ import type { DeployOptions } from '../../../cli/options/deploy-options.ts';
 import { constraintsOf } from '../../../cli/options/deploy-options.ts';
 import { UsageError } from '../../../cli/output/command-error.ts';
 import { print } from '../../../cli/output/output.ts';
-import type { FlowsDeployed } from '../http/deploy-routes.ts';
+import type { FlowsDeployed } from '../http/deployment.ts';
 import type { FlowFolder } from './flow-folder.ts';
 import { deployPackage, type FlowPackage, type FlowSettings, packFlows } from './flow-package.ts';
 

@@ -7,8 +7,7 @@ import { onInterrupt } from '../../../cli/output/interrupt.ts';
 import { type Console, colors, exitCodes, print } from '../../../cli/output/output.ts';
 import { printable, printableJson, printableText } from '../../../cli/output/terminal-text.ts';
 import type { RunDetailAnswer, RunEventAnswer } from '../http/run-json.ts';
-import { runPath } from './run-path.ts';
-import { delayText } from './run-text.ts';
+import { delayText, runPath } from './run-text.ts';
 
 type OnEvent = (event: RunEventAnswer) => void;
 

@@ -1,6 +1,6 @@
 import { colors } from '../../../cli/output/output.ts';
 import { clipped, columnsOf, printable, printableJson } from '../../../cli/output/terminal-text.ts';
-import type { ChartRow, RunChartAnswer } from '../http/run-chart-json.ts';
+import type { ChartRow, RunChartAnswer } from '../http/run-chart.ts';
 import type { RunAnswer, RunEventAnswer } from '../http/run-json.ts';
 
 export const statusTones = {
@@ -141,3 +141,7 @@ export function runHeadline(chart: RunChartAnswer): string {
   const cost = [costText(usage), budget && `budget ${costText(budget)}`].filter(Boolean).join('; ');
   return `${flow} ${id}: ${status}${ended === null ? `, ${spanText(ms)} so far` : ` after ${spanText(ms)}`}${cost && `; ${cost}`}`;
 }
+
+/** The path of a run below `/api/v1`, or of a part of it such as `/cancel`. */
+export const runPath = (flow: string, run: string, part = ''): string =>
+  `/flows/${encodeURIComponent(flow)}/runs/${encodeURIComponent(run)}${part}`;

@@ -14,9 +14,32 @@ import type { FlowPorts } from '../../flows/hosting/ports.ts';
 import { Directory, type FlowType } from '../../flows/model/directory.ts';
 import { type Code, manifestIn } from '../../flows/model/manifest.ts';
 import type { BeginModelCall } from '../../flows/model/model-call.ts';
+import type { Answers } from '../../flows/model/requests.ts';
+import { runStatuses } from '../../flows/model/views.ts';
 import { ExecutorProcesses, type ExecutorProcessesInit } from './executor-processes.ts';
 import { ProcessExecutor } from './process-executor.ts';
-import { runMetrics } from './run-metrics.ts';
+
+/** The runs of the agents on one node. A scrape sends no message, and the sums over all nodes are the cluster's. */
+export function runMetrics(agents: readonly (Answers['counts'] & { type: string })[]): Metric[] {
+  const types = [...Map.groupBy(agents, ({ type }) => type)];
+  const sum = (all: typeof agents, key: keyof Answers['counts']) => all.reduce((total, one) => total + one[key], 0);
+  return [
+    {
+      name: 'conclave_runs',
+      help: 'Runs that the agents on this node keep, by type and status',
+      type: 'gauge',
+      values: types.flatMap(([type, all]) =>
+        runStatuses.map((status) => ({ value: sum(all, status), labels: { type, status } })),
+      ),
+    },
+    {
+      name: 'conclave_approvals_open',
+      help: 'Approvals that the runs on this node wait for, by type',
+      type: 'gauge',
+      values: types.map(([type, all]) => ({ value: sum(all, 'approvals'), labels: { type } })),
+    },
+  ];
+}
 
 export interface NodeFlowsInit extends ExecutorProcessesInit {
   host(): {

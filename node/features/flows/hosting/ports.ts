@@ -2,8 +2,8 @@ import type { Outcome, TaskOperation } from '../../../kernel/interface/operation
 import type { FlowType } from '../model/directory.ts';
 import type { FromExecutor, ToExecutor } from '../model/executor-protocol.ts';
 import type { Code } from '../model/manifest.ts';
-import type { RunTracer } from '../model/run-tracer.ts';
 import type { Value } from '../model/value.ts';
+import type { RunTracer } from '../model/views.ts';
 
 /** What a flow agent tells an executor, which has loaded its code by itself. */
 export type ExecutorOrder = Exclude<ToExecutor<Value>, { type: 'load' | 'ping' }>;

@@ -1,6 +1,6 @@
 import type { Operation, Run } from '../journal/run.ts';
-import { contextLabel, type RunTracer, type TracePlace } from '../model/run-tracer.ts';
 import type { RunEvent } from '../model/views.ts';
+import { contextLabel, type RunTracer, type TracePlace } from '../model/views.ts';
 import type { Flushes } from './flushes.ts';
 
 /** How many events of a run were read, and the round that they have reached, with its beginning. */

@@ -3,7 +3,6 @@ import { flag, list, number, orNull, text } from '../../../http/json/fields.ts';
 import type { FlowType } from '../../flows/model/directory.ts';
 import type { Failure } from '../../flows/model/executor-protocol.ts';
 import type { Budget } from '../../flows/model/manifest.ts';
-import type { Usage } from '../../flows/model/usage.ts';
 import {
   type ApprovalView,
   endStatuses,
@@ -13,7 +12,23 @@ import {
   type RunSummary,
   runStatuses,
 } from '../../flows/model/views.ts';
-import { costFields, costJson } from './cost-json.ts';
+import type { Usage } from '../model/model-call.ts';
+
+/** What calls of models have cost, by the prices at the time of each call. */
+export const costFields = {
+  usd: orNull(number(), '`null` if a model had no price, so that the cost is unknown'),
+  priced_usd: Type.Optional(number('if `usd` is `null`: the cost of the calls that had a price')),
+  unpriced_calls: Type.Optional(number('if `usd` is `null`: the calls without a price')),
+};
+
+export interface CostJson {
+  usd: number | null;
+  priced_usd?: number;
+  unpriced_calls?: number;
+}
+
+export const costJson = ({ usd, unpriced }: Omit<Usage, 'tokens'>): CostJson =>
+  unpriced === undefined ? { usd } : { usd: null, priced_usd: usd, unpriced_calls: unpriced };
 
 // The JSON of flows, runs and approvals, each schema with the function that makes it.
 

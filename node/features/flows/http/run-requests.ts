@@ -10,7 +10,7 @@ import { flowErrors } from '../model/errors.ts';
 import { flowLimits } from '../model/limits.ts';
 import type { Value } from '../model/value.ts';
 import { runStatuses } from '../model/views.ts';
-import type { TypeFilter } from '../service/flow-service.ts';
+import type { TypeFilter } from '../service.ts';
 
 export const flowsBase = '/api/v1/flows';
 

@@ -1,6 +1,5 @@
-import { costOf, type Demand, lostOutputOf } from '../model/demand.ts';
 import type { Budget } from '../model/manifest.ts';
-import { noUsage, sumOf, type Usage } from '../model/usage.ts';
+import { costOf, type Demand, lostOutputOf, noUsage, sumOf, type Usage } from '../model/model-call.ts';
 import type { Journal } from './journal.ts';
 import { type Denial, type Note, toParent } from './records.ts';
 import { isStep, type Reservation, type Run } from './run.ts';

@@ -4,10 +4,9 @@ import { flowLimits } from '../model/limits.ts';
 import { type Manifest, settingsOf } from '../model/manifest.ts';
 import { type Command, cancelledBy, readApprovalId } from '../model/requests.ts';
 import { isSameValue } from '../model/value.ts';
-import { cancelRun } from './cancellation.ts';
+import { cancelRun, retryRun } from './cancellation.ts';
 import type { Journal } from './journal.ts';
 import { type ApprovalAnswer, answerApproval, endIfTooLarge, killRun, takeSignal, waitFor } from './lifecycle.ts';
-import { retryRun } from './retry.ts';
 import type { Run } from './run.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { kind: K }>;

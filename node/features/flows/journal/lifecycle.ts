@@ -2,14 +2,54 @@ import { textHash } from '../../../lib/text.ts';
 import type { Failure, OperationSpec } from '../model/executor-protocol.ts';
 import { flowLimits } from '../model/limits.ts';
 import { type Code, type RunSettings, settingsOf } from '../model/manifest.ts';
-import type { Usage } from '../model/usage.ts';
+import type { Usage } from '../model/model-call.ts';
+import { approvalIdOf } from '../model/requests.ts';
 import { type Value, whyRounded } from '../model/value.ts';
-import type { StreamEvent } from '../model/views.ts';
+import type { Asked, QuestionEvent, StreamEvent } from '../model/views.ts';
 import { deny, passReservations, pauseAsked, raiseBudget, shortageText, tellParent, withdraw } from './budget.ts';
 import type { Journal } from './journal.ts';
-import { announceQuestions, settleQuestions } from './questions.ts';
 import type { Child, Closing, Opening, RunEnd, Streaming } from './records.ts';
 import { isStep, type Operation, type Run, streamOf } from './run.ts';
+
+/**
+ * A run that waits for a called run also waits for that run's approvals. So each approval is announced to all callers
+ * above, and each call holds the approvals below it in `questions`. Only ids travel: a token that may read the caller
+ * may not read a called flow of another type.
+ */
+
+function askedIn(run: Run, { approval, atMs, questions }: Operation): Asked[] {
+  if (approval === undefined) return [...(questions?.values() ?? [])];
+  return [{ type: 'asked', atMs, approval: approvalIdOf(run.agent, approval.code), run: run.id }];
+}
+
+/** The open approvals of a run and of the runs below it, from the oldest. */
+export const questionsOf = (run: Run): Asked[] =>
+  run
+    .open()
+    .flatMap((operation) => askedIn(run, operation))
+    .sort((a, b) => a.atMs - b.atMs);
+
+/** Call it for a new operation, and for each open one after a retry, whose caller has forgotten its approvals. */
+export function announceQuestions(journal: Journal, run: Run, operation: Operation): void {
+  for (const event of askedIn(run, operation)) tellParent(journal, run, { kind: 'question', event });
+}
+
+/** The operation is closed. `request`: the id that came with the answer to an approval. */
+export function settleQuestions(journal: Journal, run: Run, operation: Operation, request: string | undefined): void {
+  for (const { approval } of askedIn(run, operation)) {
+    const event = { type: 'settled', atMs: journal.nowMs(), approval, ...(request && { request }) } as const;
+    if (operation.approval === undefined) relayQuestion(journal, run, operation, event);
+    else tellParent(journal, run, { kind: 'question', event });
+  }
+}
+
+/** Takes the news of an approval below a call. */
+export function relayQuestion(journal: Journal, run: Run, call: Operation, event: QuestionEvent): void {
+  const isKnown = call.questions?.has(event.approval) === true;
+  if (event.type === 'asked' ? isKnown || call.closed !== undefined : !isKnown) return;
+  journal.write(run, { t: 'relayed', key: call.key, event });
+  tellParent(journal, run, { kind: 'question', event });
+}
 
 /** The decisions about a run, from its first operation to its end. */
 

@@ -1,7 +1,6 @@
-import type { Demand } from '../model/demand.ts';
 import type { EndCause, Failure, OperationKind, Outcome } from '../model/executor-protocol.ts';
 import type { Code, RunSettings } from '../model/manifest.ts';
-import type { Usage } from '../model/usage.ts';
+import type { Demand, Usage } from '../model/model-call.ts';
 import type { Value } from '../model/value.ts';
 import type { EndStatus, QuestionEvent, RunAddress, StreamEvent } from '../model/views.ts';
 

@@ -1,7 +1,7 @@
-import type { Demand } from '../model/demand.ts';
 import type { Failure } from '../model/executor-protocol.ts';
+import type { Demand } from '../model/model-call.ts';
+import { noUsage, sumOf, type Usage } from '../model/model-call.ts';
 import { approvalIdOf } from '../model/requests.ts';
-import { noUsage, sumOf, type Usage } from '../model/usage.ts';
 import type { Value } from '../model/value.ts';
 import type { Asked, Halts, RunEvent } from '../model/views.ts';
 import {

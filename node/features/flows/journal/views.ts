@@ -12,7 +12,7 @@ import {
 } from '../model/views.ts';
 import { limitOf } from './budget.ts';
 import type { Journal } from './journal.ts';
-import { questionsOf } from './questions.ts';
+import { questionsOf } from './lifecycle.ts';
 import { type Operation, peerOf, type Run } from './run.ts';
 
 const blobsListedMax = 10_000;

@@ -1,6 +1,6 @@
 import { type Fields, isObject, objectsIn } from '../../../lib/json.ts';
-import { lostOutputOf } from '../../flows/model/demand.ts';
 import type { CallDemand, ModelCall, Verdict } from '../../flows/model/model-call.ts';
+import { lostOutputOf } from '../../flows/model/model-call.ts';
 import type { Provider } from '../schemas.ts';
 import { countIn, type ModelRequest } from './model-request.ts';
 import { type ModelQuirks, OutputCap } from './output-cap.ts';

@@ -1,5 +1,5 @@
 import type { Fields } from '../../../lib/json.ts';
-import { usualOutputMax } from '../../flows/model/demand.ts';
+import { usualOutputMax } from '../../flows/model/model-call.ts';
 import type { Provider } from '../schemas.ts';
 import type { ModelRequest } from './model-request.ts';
 import { listingOf } from './prices.ts';

@@ -1,5 +1,5 @@
 import { calcPrice, findProvider, type ModelInfo, type ModelPrice, type PriceOptions } from '@pydantic/genai-prices';
-import type { Usage } from '../../flows/model/usage.ts';
+import type { Usage } from '../../flows/model/model-call.ts';
 import type { Price, Provider } from '../schemas.ts';
 import type { Tokens } from './answers.ts';
 import type { ModelRequest } from './model-request.ts';

@@ -2,8 +2,8 @@
 // for HTTP and for messaging, and those of 1.41 for generative AI. All but HTTP are in development and may change.
 import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { SpanWork } from '../../../kernel/interface/span.ts';
-import type { FinishedOperation, FinishedRun } from '../../flows/model/run-tracer.ts';
-import type { Usage } from '../../flows/model/usage.ts';
+import type { Usage } from '../../flows/model/model-call.ts';
+import type { FinishedOperation, FinishedRun } from '../../flows/model/views.ts';
 
 export interface SpanDescription {
   name: string;

@@ -2,8 +2,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { ROOT_CONTEXT, type SpanContext, SpanKind, TraceFlags, type Tracer } from '@opentelemetry/api';
 import { type IdGenerator, RandomIdGenerator, type Sampler, SamplingDecision } from '@opentelemetry/sdk-trace';
 import { interrupted } from '../../../kernel/interface/span.ts';
-import type { FinishedOperation, FinishedRun, RunTracer, TracePlace } from '../../flows/model/run-tracer.ts';
-import type { RunAddress } from '../../flows/model/views.ts';
+import type { FinishedOperation, FinishedRun, RunAddress, RunTracer, TracePlace } from '../../flows/model/views.ts';
 import { describeOperation, describeRun, type SpanDescription } from './conventions.ts';
 import { endSpan, readContext, startSpan, writeContext } from './spans.ts';
 

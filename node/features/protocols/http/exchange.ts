@@ -3,7 +3,7 @@ import type { FastifyInstance } from 'fastify';
 import type { Problem } from '../../../http/json/problem.ts';
 import type { AccessRules, Caller } from '../../../http/routes/access.ts';
 import type { FoundFlow } from '../../flows/model/directory.ts';
-import type { FlowService } from '../../flows/service/flow-service.ts';
+import type { FlowService } from '../../flows/service.ts';
 
 /**
  * One request with a valid token, which a bundle answers itself. A bundle has its own copy of each class, so it makes

@@ -1,4 +1,4 @@
-"""Packs a folder of flows as node/features/flows/cli/python-flows.ts does, and reads its flows."""
+"""Packs a folder of flows as node/features/flows/cli/flow-package.ts does, and reads its flows."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 import { commandTaskId } from '../../../../node/agents/model/task.ts';
-import { partBytes } from '../../../../node/features/blobs/parts.ts';
 import {
   type BlobPlace,
+  partBytes,
   refOf,
   shardName,
   shardsMax,

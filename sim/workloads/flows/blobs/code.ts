@@ -1,8 +1,8 @@
-import type { Ask } from '../../../../node/features/blobs/ask.ts';
 import type { CollectorPorts } from '../../../../node/features/blobs/collector.ts';
+import { allReferences } from '../../../../node/features/blobs/collector.ts';
 import type { ShardLimits } from '../../../../node/features/blobs/protocol.ts';
-import { allReferences } from '../../../../node/features/blobs/references.ts';
 import { Shard } from '../../../../node/features/blobs/shard.ts';
+import type { Ask } from '../../../../node/features/blobs/shard-client.ts';
 import { ShardClient } from '../../../../node/features/blobs/shard-client.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { ConclaveError } from '../../../../node/kernel/model/errors.ts';

@@ -1,7 +1,7 @@
 import type { StateChange } from '../../../../node/agents/model/state-change.ts';
 import { blobsType } from '../../../../node/features/blobs/protocol.ts';
 import type { Shard } from '../../../../node/features/blobs/shard.ts';
-import { ShardState } from '../../../../node/features/blobs/shard-state.ts';
+import { ShardState } from '../../../../node/features/blobs/shard.ts';
 import type { Answers } from '../../../../node/features/flows/model/requests.ts';
 import { fromBytes, joined, noBytes, reasonBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Answer, Program, ProgramHost, Running } from '../../../engine/program.ts';

@@ -2,8 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type FlowFolder, flowFolderOf } from '../../../../node/features/flows/cli/flow-folder.ts';
-import { flowCodeOf } from '../../../../node/features/flows/cli/flow-package.ts';
-import { readFlowSpecs } from '../../../../node/features/flows/cli/flow-specs.ts';
+import { flowCodeOf, readFlowSpecs } from '../../../../node/features/flows/cli/flow-package.ts';
 import { atNode } from '../../../cli/run.ts';
 import { DeployedFlows } from '../http/deployed-flows.ts';
 

@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import { JoinedPieces } from '../../../../node/features/flows/host/joined-pieces.ts';
+import { JoinedPieces } from '../../../../node/features/flows/host/process-executor.ts';
 
 afterEach(() => void vi.useRealTimers());
 

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { runChartJson } from '../../../../node/features/flows/http/run-chart-json.ts';
-import { withCalledRuns } from '../../../../node/features/flows/service/called-runs.ts';
+import { runChartJson, withCalledRuns } from '../../../../node/features/flows/http/run-chart.ts';
 import { flow } from '../../../../sdk/flow/flow.ts';
 import { SmallCluster } from '../../flows/small-cluster.ts';
 

@@ -1,6 +1,6 @@
 import { text as textOf } from 'node:stream/consumers';
 import { describe, expect, it, vi } from 'vitest';
-import { merged } from '../../../../node/features/flows/service/merged.ts';
+import { merged } from '../../../../node/features/flows/service.ts';
 import { fieldText } from '../../../../node/http/json/field-text.ts';
 import { errors } from '../../../../node/kernel/model/errors.ts';
 import { flow } from '../../../../sdk/flow/flow.ts';

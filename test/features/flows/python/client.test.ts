@@ -12,7 +12,7 @@ import { importSPKI, jwtVerify } from 'jose';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { openHome } from '../../../../node/cli/local-cluster/home.ts';
 import { fingerprintOf } from '../../../../node/cli/local-cluster/trust.ts';
-import { packPythonFlows } from '../../../../node/features/flows/cli/python-flows.ts';
+import { packPythonFlows } from '../../../../node/features/flows/cli/flow-package.ts';
 import { makeSelfSigned } from '../../../../node/http/self-signed.ts';
 import { python as plainPython, withPackage } from './python-cluster.ts';
 

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createOpenAI } from '@ai-sdk/openai';
 import { streamText } from 'ai';
 import { describe, expect, test } from 'vitest';
-import { blobErrors } from '../../../../node/features/blobs/protocol.ts';
+import { blobErrors } from '../../../../node/features/blobs/shard-client.ts';
 import { MemoryBlobs } from '../../blobs/memory-blobs.ts';
 import {
   before,

@@ -9,7 +9,7 @@ import type { Fields } from '../../../../lib/json.ts';
 import { joined, toJson } from '../../../../lib/text.ts';
 import { migrateSnapshot } from '../../../../migrations/snapshots.ts';
 import { modules } from '../../../../modules.ts';
-import { journalOfCopy } from '../../../flows/journal/copy.ts';
+import { journalOfCopy } from '../../../flows/journal/links.ts';
 import { gatewayOf, putCommand } from '../../../gateway/state.ts';
 import { tieBatches } from '../../../sites/log/ties.ts';
 import { sites } from '../../../sites/module.ts';

@@ -1,11 +1,11 @@
-import { commandTaskId } from '../../../agents/model/task.ts';
-import type { RunNote } from '../../../core/model/flows/run-note.ts';
-import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../../kernel/interface/operation.ts';
-import { isId } from '../../../kernel/interface/operation-check.ts';
-import { ConclaveError, type ErrorBody, errors, statusOf } from '../../../kernel/model/errors.ts';
-import { limits } from '../../../kernel/model/settings.ts';
-import { fromBytes, toBytes } from '../../../lib/text.ts';
-import type { Blobs } from '../../blobs/protocol.ts';
+import { commandTaskId } from '../../agents/model/task.ts';
+import type { RunNote } from '../../core/model/flows/run-note.ts';
+import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
+import { isId } from '../../kernel/interface/operation-check.ts';
+import { ConclaveError, type ErrorBody, errors, statusOf } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { fromBytes, toBytes } from '../../lib/text.ts';
+import type { Blobs } from '../blobs/protocol.ts';
 import {
   Directory,
   type FlowAgentEntry,
@@ -15,9 +15,9 @@ import {
   mayBeOlder,
   newestOf,
   rankedFor,
-} from '../model/directory.ts';
-import { flowErrors } from '../model/errors.ts';
-import { flowLimits } from '../model/limits.ts';
+} from './model/directory.ts';
+import { flowErrors } from './model/errors.ts';
+import { flowLimits } from './model/limits.ts';
 import {
   type Answers,
   type ApprovalFilter,
@@ -27,11 +27,50 @@ import {
   type Query,
   type RunFilter,
   readApprovalId,
-} from '../model/requests.ts';
-import { textOf, type Value, valueOf, whyRounded } from '../model/value.ts';
-import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from '../model/views.ts';
-import { merged } from './merged.ts';
-import { answerNote, cancelNote, retryNote } from './run-notes.ts';
+} from './model/requests.ts';
+import { bytesOf, textOf, type Value, valueOf, whyRounded } from './model/value.ts';
+import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from './model/views.ts';
+
+/** An agent may have cut a list that has no room for the largest item, which has an inline value and some texts. */
+const isFull = (list: readonly unknown[]): boolean =>
+  list.length >= flowLimits.listedMax || bytesOf(list) > flowLimits.pageBytesMax - 2 * flowLimits.inlineBytesMax;
+
+/** The first items of the agents' sorted lists. The page ends with the first list that was cut, so it skips no item. */
+export function merged<T>(
+  lists: T[][],
+  order: (a: T, b: T) => number,
+  limit: number,
+): { items: T[]; hasMore: boolean } {
+  const sorted = lists.flat().sort(order);
+  const ends = lists.filter(isFull).map((list) => sorted.indexOf(list.at(-1) as T) + 1);
+  return { items: sorted.slice(0, Math.min(limit, ...ends)), hasMore: ends.length > 0 || sorted.length > limit };
+}
+
+const detailsOf = ({ agent, type, flow, id: run }: RunSummary, by: string) => ({ agent, type, flow, run, by });
+const nameOf = ({ id, flow }: RunSummary): string => `the run ${id} of ${flow}`;
+/** An id may be used again after its run is forgotten, and a run may be cancelled again after each retry. */
+const roundOf = ({ agent, id, startedMs, retries = 0 }: RunSummary): string => `${agent} ${id} ${startedMs} ${retries}`;
+
+export const answerNote = (run: RunSummary, approval: string, approved: boolean, by: string): RunNote => ({
+  event: approved ? 'approvalGiven' : 'approvalRefused',
+  key: `${approval} ${run.startedMs}`,
+  text: `${by} ${approved ? 'approved' : 'rejected'} ${approval} for ${nameOf(run)}`,
+  details: { ...detailsOf(run, by), approval },
+});
+
+export const cancelNote = (run: RunSummary, by: string, kills: boolean): RunNote => ({
+  event: 'runCancelled',
+  key: kills ? `${roundOf(run)} killed` : roundOf(run),
+  text: `${by} cancelled ${nameOf(run)}${kills ? ' without its clean-up' : ''}`,
+  details: detailsOf(run, by),
+});
+
+export const retryNote = (run: RunSummary, by: string): RunNote => ({
+  event: 'runRetried',
+  key: roundOf(run),
+  text: `${by} retried ${nameOf(run)}`,
+  details: detailsOf(run, by),
+});
 
 export interface FlowServiceInit {
   ask(operation: Operation): Promise<Outcome>;

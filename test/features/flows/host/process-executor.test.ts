@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { type Blobs, blobLimits } from '../../../node/features/blobs/protocol.ts';
-import type { ProcessEvents } from '../../../node/features/flows/host/executor-processes.ts';
-import { ProcessExecutor } from '../../../node/features/flows/host/process-executor.ts';
-import { toBytes } from '../../../node/lib/text.ts';
+import { type Blobs, blobLimits } from '../../../../node/features/blobs/protocol.ts';
+import type { ProcessEvents } from '../../../../node/features/flows/host/executor-processes.ts';
+import { ProcessExecutor } from '../../../../node/features/flows/host/process-executor.ts';
+import { toBytes } from '../../../../node/lib/text.ts';
 
 /** An executor whose process reads its input only when the test says so. */
 async function stage(put: Blobs['put'] = undefined as never) {
