@@ -15,8 +15,8 @@ const cliParts = '^node/(cli/|migrations/cli/|features/[^/]+/cli[./])';
 const recoveryDecisions = '^node/features/backup/host/recover/(advice|recovery-plan|survivor)\\.ts$';
 const pureMigrations = '^node/migrations/[^/]+\\.ts$';
 const readersOfStoredData = [
-  '^node/kernel/log/(decisions|installation)\\.ts$',
-  '/(journal/journal|hosting/flow-agent|survivor|opened-backup|whole-snapshot)\\.ts$',
+  '^node/kernel/log/(decisions|snapshots)\\.ts$',
+  '/(journal/journal|hosting/flow-agent|survivor|opened-backup|invariants/snapshots)\\.ts$',
   '^node/host/store/store\\.ts$',
 ];
 
@@ -140,7 +140,7 @@ const rules = [
   never(
     'only-readers-know-migrations',
     'What an earlier release stored is converted where it is read. All other code knows only the present formats.',
-    { pathNot: ['^(node/migrations|node/cli|test)/', ...readersOfStoredData] },
+    { pathNot: ['^(node/migrations|test)/', cliParts, ...readersOfStoredData] },
     { path: '^node/migrations/' },
   ),
   only('migrations-are-pure', 'The log applies them, also in the simulator.', pureMigrations, [

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { AgentPrograms } from '../docker/agent-programs.ts';
 import type { Fleet, FleetNode } from '../docker/fleet.ts';
 import { freePort, isPortTaken } from '../docker/host-port.ts';
+import type { AgentPrograms } from '../docker/upgrade/node-setup.ts';
 import type { Isolation } from '../node/agents/model/agent-spec.ts';
 import type { AgentJson, StatusJson } from '../node/cli/commands/status.ts';
 import { bringUp } from '../node/cli/local-cluster/bring-up.ts';

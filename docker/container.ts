@@ -2,7 +2,7 @@ import type { ContainerCreateOptions, ContainerInfo } from 'dockerode';
 import tar from 'tar-stream';
 import { FrameScanner } from '../node/lib/framing.ts';
 import { type AdminAddress, ownAddress } from './admin-address.ts';
-import { type AgentPrograms, engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
+import { engineAccess, type NodeEngine, programVariables } from './agent-programs.ts';
 import { type Engine, engineStatus } from './engine.ts';
 import type { Share } from './engines/layout.ts';
 import type { FleetNode, HostSettings, NodeSecrets, NodeState } from './fleet.ts';
@@ -15,6 +15,7 @@ import {
   webhookSecretName,
 } from './node-settings.ts';
 import { siteBinding, sitePortOf, siteVariables } from './site-port.ts';
+import type { AgentPrograms } from './upgrade/node-setup.ts';
 
 /** Labels that mark containers, networks and volumes as a cluster's. */
 export const labels = {

@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import { finished } from 'node:stream/promises';
 import type { ContainerCreateOptions, NetworkCreateOptions, NetworkInspectInfo } from 'dockerode';
 import { type AdminAddress, findAdminAddress } from './admin-address.ts';
-import { type AgentPrograms, allAddresses, engineOption, type NodeEngine } from './agent-programs.ts';
+import { allAddresses, engineOption, type NodeEngine } from './agent-programs.ts';
 import {
   adminNetworkOf,
   adminPort,
@@ -63,7 +63,7 @@ import { checkSitePorts } from './site-port.ts';
 import { leaderOfMassJoin, type Starts, startInTurn } from './start-in-turn.ts';
 import { ContainerReplacer, type Remade } from './upgrade/container-replacer.ts';
 import { keptNodeOf } from './upgrade/given-settings.ts';
-import type { UserSecret } from './upgrade/node-setup.ts';
+import type { AgentPrograms, UserSecret } from './upgrade/node-setup.ts';
 
 /**
  * Gives a container the name `host.docker.internal`, which only Docker Desktop has by itself. A site finds a home on the

@@ -1,6 +1,7 @@
-import { type AgentPrograms, programVariables } from './agent-programs.ts';
+import { programVariables } from './agent-programs.ts';
 import { FleetError } from './fleet.ts';
 import { given, settingNames } from './node-settings.ts';
+import type { AgentPrograms } from './upgrade/node-setup.ts';
 
 /** An existing node that `up` does not replace, with the settings that it was created with. */
 export interface KeptNode {

@@ -3,10 +3,15 @@ import { readAgentVariables } from './config/agent-variables.ts';
 import { type Environment, readEnvironment } from './config/environment.ts';
 import { holdAfterFailure } from './host/failure-hold.ts';
 import { configureFeatures } from './host/features.ts';
-import type { HostSetup } from './host/host-part.ts';
 import { Lifecycle } from './host/lifecycle.ts';
 import { LogLines, WaitLog } from './host/log-lines.ts';
-import { announceUnstarted, checkInterpreters, openResources, redeemInvitation } from './host/resources.ts';
+import {
+  announceUnstarted,
+  checkInterpreters,
+  type HostSetup,
+  openResources,
+  redeemInvitation,
+} from './host/resources.ts';
 import { checkPublicKeys } from './http/public-keys.ts';
 import { LiveNode } from './live-node.ts';
 import type { Loader } from './start/loader.ts';

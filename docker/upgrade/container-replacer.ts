@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import tar from 'tar-stream';
-import { type AgentPrograms, allAddresses } from '../agent-programs.ts';
+import { allAddresses } from '../agent-programs.ts';
 import { nodeMajorOf } from '../base-image.ts';
 import { labels } from '../container.ts';
 import { type Engine, engineStatus } from '../engine.ts';
@@ -29,7 +29,7 @@ import { inParallel } from '../parallel.ts';
 import { buildOf, type Program } from '../program.ts';
 import { siteAddressName } from '../site-port.ts';
 import { KeptPrograms } from './kept-programs.ts';
-import type { ContainerSetup, GivenSettings, NodeSetup, UserSecret } from './node-setup.ts';
+import type { AgentPrograms, ContainerSetup, GivenSettings, NodeSetup, UserSecret } from './node-setup.ts';
 
 const programInImage = '/opt/conclave';
 const inFlightMax = 8;

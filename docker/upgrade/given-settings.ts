@@ -1,6 +1,6 @@
-import { type AgentPrograms, programVariables } from '../agent-programs.ts';
+import { programVariables } from '../agent-programs.ts';
 import { differingOf, type KeptNode } from '../kept-settings.ts';
-import type { GivenSettings, NodeSetup } from './node-setup.ts';
+import type { AgentPrograms, GivenSettings, NodeSetup } from './node-setup.ts';
 
 /** Variables that an option overrides. Given later, the variable has to override the option of an earlier command. */
 const optionKeyOf: Readonly<Record<string, keyof AgentPrograms>> = {

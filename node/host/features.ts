@@ -9,7 +9,8 @@ import { protocolsHost } from '../features/protocols/host.ts';
 import { registrantsHost } from '../features/registrants/host.ts';
 import { sitesHost } from '../features/sites/host.ts';
 import { webhookHost } from '../features/webhook/host.ts';
-import type { AskForClient, CreateRunner, HostKernel, HostPart, HostSetup, RunnerHooks } from './host-part.ts';
+import type { AskForClient, CreateRunner, HostKernel, HostPart, RunnerHooks } from './host-part.ts';
+import type { HostSetup } from './resources.ts';
 import type { Runners } from './runner-by-kind.ts';
 
 /** The host's part of each feature, in the order in which they start and are called. */

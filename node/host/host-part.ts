@@ -1,14 +1,13 @@
 import type { Server } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
-import type { Environment } from '../config/environment.ts';
 import type { EffectOf, ModuleEffectType, Report } from '../kernel/interface/effect.ts';
 import type { Metric } from '../kernel/interface/metric.ts';
 import type { EventCode } from '../kernel/model/event-codes.ts';
 import type { Settings } from '../kernel/model/settings.ts';
 import type { Profile } from '../kernel/wire/message.ts';
 import type { LiveHost, LiveHostInit } from './live-host.ts';
-import type { Resources } from './resources.ts';
+import type { HostSetup, Resources } from './resources.ts';
 import type { OnReport, Runner } from './runner/ports.ts';
 import type { Runners } from './runner-by-kind.ts';
 
@@ -16,17 +15,6 @@ import type { Runners } from './runner-by-kind.ts';
 export type ReportEvent = (kind: EventCode, what: string, details: Record<string, unknown>) => void;
 export type CreateRunner = (onReport: OnReport) => Runner;
 export type AskForClient = LiveHost['askForClient'];
-
-/** What a feature gets before the node has touched its data directory. */
-export interface HostSetup {
-  environment: Environment;
-  /** The variables of the process, as they were given. */
-  processVariables: NodeJS.ProcessEnv;
-  /** The variables of CONCLAVE_AGENT_ENV_FILE. */
-  agentVariables: Readonly<Record<string, string>>;
-  /** The place of a file beside the program. */
-  bundleUrl(path: string): URL;
-}
 
 /** What a feature gets of a live node. */
 export interface HostKernel extends HostSetup {

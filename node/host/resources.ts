@@ -13,7 +13,6 @@ import { openCertificate } from './api-certificate.ts';
 import { Confinement } from './confinement/confinement.ts';
 import { unconfined } from './confinement/mechanisms.ts';
 import { claimDataDirectory } from './data-directory.ts';
-import type { HostSetup } from './host-part.ts';
 import { joinByInvitation } from './join/invited-start.ts';
 import { Sponsor } from './join/sponsor.ts';
 import { KeyStore } from './keys/key-store.ts';
@@ -28,6 +27,17 @@ import { isLoopback } from './network/member-addresses.ts';
 import { createTransport } from './network/transport.ts';
 import { ownProgram } from './program.ts';
 import { openDisk } from './store/quarantine.ts';
+
+/** What is known before the node has touched its data directory. */
+export interface HostSetup {
+  environment: Environment;
+  /** The variables of the process, as they were given. */
+  processVariables: NodeJS.ProcessEnv;
+  /** The variables of CONCLAVE_AGENT_ENV_FILE. */
+  agentVariables: Readonly<Record<string, string>>;
+  /** The place of a file beside the program. */
+  bundleUrl(path: string): URL;
+}
 
 /** What the opening of a node's resources needs of its program. */
 export interface ResourcesInit extends HostSetup {

@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { createContainerRunner } from './containers/container-runner.ts';
 import type { HostParts } from './features.ts';
-import type { CreateRunner, HostKernel, HostSetup, RunnerHooks } from './host-part.ts';
+import type { CreateRunner, HostKernel, RunnerHooks } from './host-part.ts';
 import { createProcessRunner } from './processes/process-runner.ts';
+import type { HostSetup } from './resources.ts';
 import type { OnReport, Runner } from './runner/ports.ts';
 import { isFirstToGo, ProcessTable } from './runner/process-table.ts';
 import { Scratch } from './runner/scratch.ts';

@@ -7,7 +7,7 @@ import type { Session } from '../client/session.ts';
 import { whole } from '../options/values.ts';
 import { CommandRefused } from '../output/command-error.ts';
 import { print, tableOf } from '../output/output.ts';
-import { agentsText, type GroupJson, lossText, surplusOf } from './apply.ts';
+import { agentsText, type GroupJson, lossText, surplusOf } from './changes.ts';
 import { Deletion, forced, yesOption } from './deletion.ts';
 
 const pollMs = 200;

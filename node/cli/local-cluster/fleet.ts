@@ -1,6 +1,5 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AgentPrograms } from '../../../docker/agent-programs.ts';
 import type { PullPolicy } from '../../../docker/base-image.ts';
 import { createDockerFleet, type DockerFleet } from '../../../docker/docker-fleet.ts';
 import { type EngineChoice, findEngineChoice } from '../../../docker/endpoint.ts';
@@ -9,6 +8,7 @@ import type { GivenEngine } from '../../../docker/engines/engine-records.ts';
 import { type Layout, readLayout } from '../../../docker/engines/layout.ts';
 import { openSpreadFleet, type SpreadFleet } from '../../../docker/engines/spread-fleet.ts';
 import { type Fleet, FleetError } from '../../../docker/fleet.ts';
+import type { AgentPrograms } from '../../../docker/upgrade/node-setup.ts';
 import { unnotedEngineSetting } from '../../migrations/cli/earlier-releases.ts';
 import { type Home, type HomeNote, homeDirectory, openHome } from './home.ts';
 import { hasCertificate, trustHome } from './home-certificate.ts';

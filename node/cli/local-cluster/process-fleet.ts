@@ -5,13 +5,7 @@ import { getCompileCacheDir } from 'node:module';
 import { availableParallelism } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  type AgentPrograms,
-  engineOption,
-  localEngineSocket,
-  programVariables,
-} from '../../../docker/agent-programs.ts';
-import type { HealthCheck, OnProgress, UpResult } from '../../../docker/fleet.ts';
+import { engineOption, localEngineSocket, programVariables } from '../../../docker/agent-programs.ts';
 import {
   checkClusterName,
   checkCount,
@@ -22,8 +16,11 @@ import {
   type FleetNode,
   findNode,
   foundersMax,
+  type HealthCheck,
   isRemoved,
+  type OnProgress,
   type Replacer,
+  type UpResult,
 } from '../../../docker/fleet.ts';
 import { checkOwnPeerPort, checkPorts, freePort, peerPortFor } from '../../../docker/host-port.ts';
 import {
@@ -53,7 +50,7 @@ import { checkSitePorts, sitePortOf, siteVariables } from '../../../docker/site-
 import { type Starts, startInTurn } from '../../../docker/start-in-turn.ts';
 import { definedIn, keptNodeOf } from '../../../docker/upgrade/given-settings.ts';
 import { KeptPrograms } from '../../../docker/upgrade/kept-programs.ts';
-import type { NodeSetup } from '../../../docker/upgrade/node-setup.ts';
+import type { AgentPrograms, NodeSetup } from '../../../docker/upgrade/node-setup.ts';
 import { type Home, invitationFileOf } from './home.ts';
 import { accessHome } from './home-access.ts';
 import { certificateFiles, hasCertificate } from './home-certificate.ts';

@@ -1,8 +1,8 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { AgentPrograms } from '../../../docker/agent-programs.ts';
 import { FleetError, type HostSettings } from '../../../docker/fleet.ts';
+import type { AgentPrograms } from '../../../docker/upgrade/node-setup.ts';
 import { writePrivately } from './home.ts';
 import { accessHome } from './home-access.ts';
 import type { ProcessIdentity } from './process-identity.ts';
