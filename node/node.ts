@@ -9,7 +9,7 @@ import { Holder } from './agents/replication/holder.ts';
 import { restore } from './agents/replication/restored.ts';
 import { Addressing } from './agents/requests/addressing.ts';
 import { CodeProposals } from './agents/requests/code-proposals.ts';
-import { nodeCodeTypes, Queries } from './agents/requests/code-queries.ts';
+import { Queries } from './agents/requests/code-queries.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
 import { queuedTask } from './agents/tasks/task-queue.ts';
@@ -23,7 +23,6 @@ import type { ModuleMessageType } from './kernel/declared.ts';
 import { type Context, queuedBytes, reportLocally } from './kernel/interface/context.ts';
 import type { Effect } from './kernel/interface/effect.ts';
 import type { Event, EventOf, EventType, ModuleEventType } from './kernel/interface/event.ts';
-import type { NodeCodeType } from './kernel/interface/flow-operations.ts';
 import type { Done, LeaderView, Operation, Outcome } from './kernel/interface/operation.ts';
 import { isTaskAsk } from './kernel/interface/operation-check.ts';
 import { Outbox } from './kernel/interface/outbox.ts';
@@ -285,7 +284,6 @@ export class Node {
       views: this.#views,
       operator: this.#operator,
       autonomy: this.#autonomy,
-      queries: this.#queries,
       backups: this.#backups,
       restores: this.#restores,
       keys: this.#keys,
@@ -386,11 +384,6 @@ export class Node {
   isPlacedAt(agent: string, url: string): boolean {
     const { registrant = '', lost } = this.#decisions.state.agents.get(agent)?.placement ?? {};
     return lost === undefined && this.registrant(registrant)?.url === url;
-  }
-
-  /** The types whose code is part of the node's program, as far as this node has applied the log. */
-  nodeCodeTypes(code: string): NodeCodeType[] {
-    return nodeCodeTypes(this.#decisions.state, code);
   }
 
   /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */

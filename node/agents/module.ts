@@ -5,6 +5,7 @@ import { keeperOf } from './branches/branch-store.ts';
 import { agentHandlers, agentOperations } from './operations/agents.ts';
 import { groupHandlers, groupOperations } from './operations/groups.ts';
 import { inspectionHandlers, inspectionOperations } from './operations/inspection.ts';
+import { nodeCodeHandlers, nodeCodeOperations } from './operations/node-code.ts';
 import { planHandlers, planOperations } from './operations/plans.ts';
 import { taskHandlers, taskOperations } from './operations/tasks.ts';
 import { typeHandlers, typeOperations } from './operations/types.ts';
@@ -20,6 +21,7 @@ const declared = {
     ...typeOperations,
     ...groupOperations,
     ...planOperations,
+    ...nodeCodeOperations,
   },
 };
 
@@ -40,6 +42,7 @@ export const agents: Module<typeof declared> = {
         ...typeHandlers(kernel),
         ...groupHandlers(kernel),
         ...planHandlers(kernel),
+        ...nodeCodeHandlers(kernel),
       },
       targets: {
         agent: ({ agent }) => (hostRoute.isKnown(agent) ? context.self : leader()),

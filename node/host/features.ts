@@ -56,7 +56,7 @@ export class HostParts {
 
   readonly mask = (text: string): string => this.all.reduce((masked, part) => part.mask?.(masked) ?? masked, text);
 
-  merged<K extends 'settings' | 'profile' | 'effects' | 'loop'>(key: K): NonNullable<HostPart[K]> {
+  merged<K extends 'settings' | 'nodeCode' | 'profile' | 'effects' | 'loop'>(key: K): NonNullable<HostPart[K]> {
     return Object.assign({}, ...this.all.map((part) => part[key]));
   }
 

@@ -1,6 +1,7 @@
 import type { Server } from 'node:http';
 import type { FastifyInstance } from 'fastify';
 import type { Logger } from 'pino';
+import type { NodeAgent } from '../agents/hosting/node-agent.ts';
 import type { EffectOf, ModuleEffectType, Report } from '../kernel/interface/effect.ts';
 import type { Metric } from '../kernel/interface/metric.ts';
 import type { EventCode } from '../kernel/model/event-codes.ts';
@@ -8,7 +9,7 @@ import type { Settings } from '../kernel/model/settings.ts';
 import type { Profile } from '../kernel/wire/message.ts';
 import type { LiveHost, LiveHostInit } from './live-host.ts';
 import type { HostSetup, Resources } from './resources.ts';
-import type { OnReport, Runner } from './runner/ports.ts';
+import type { OnReport, Runner, StartedInstance } from './runner/ports.ts';
 import type { Runners } from './runner-by-kind.ts';
 
 /** Reports an event of this node, which the other nodes receive as well. */
@@ -55,6 +56,11 @@ export interface HostPart {
   services?: object;
   /** The runners for the feature's kinds of agents. */
   runners?(hooks: RunnerHooks): Partial<Runners>;
+  /** Creates an instance of the module's `nodeCode`, by the module's name. Throws the reason why the agent cannot start. */
+  nodeCode?: Record<
+    string,
+    (instance: StartedInstance, print: (line: string) => void) => NodeAgent | Promise<NodeAgent>
+  >;
   /** Middleware around all runners. That of the first feature in the list gets an order first. */
   aroundRunner?(create: CreateRunner, onReport: OnReport): Runner;
   /** Middleware around the operations of the API, in the same order. */

@@ -1,7 +1,9 @@
 import { join } from 'node:path';
+import { nodeCodeOf } from '../agents/model/node-code.ts';
 import { createContainerRunner } from './containers/container-runner.ts';
 import type { HostParts } from './features.ts';
 import type { CreateRunner, HostKernel, RunnerHooks } from './host-part.ts';
+import { NodeCodeRunner } from './node-code-runner.ts';
 import { createProcessRunner } from './processes/process-runner.ts';
 import type { HostSetup } from './resources.ts';
 import type { OnReport, Runner } from './runner/ports.ts';
@@ -41,6 +43,7 @@ export class NodeRunners {
       createRunnerByKind(outer, (onReport) => ({
         ...this.#localRunners({ onReport, log }),
         containers: this.#containerRunner({ onReport, log }),
+        nodeCode: this.#nodeCodeRunner({ onReport, log }),
         ...features.runners({ onReport, log }),
       }));
     this.#runner = features.aroundRunner(byKind)(onReport);
@@ -49,6 +52,16 @@ export class NodeRunners {
 
   async stopAll(): Promise<void> {
     await this.#runner?.stopAll();
+  }
+
+  #nodeCodeRunner({ onReport, log }: RunnerHooks): Runner {
+    const factories = new Map(Object.entries(this.#init.features.merged('nodeCode')));
+    return new NodeCodeRunner(onReport, async (instance) => {
+      const code = nodeCodeOf(instance.source) ?? '';
+      const create = factories.get(code);
+      if (create === undefined) throw new TypeError(`this node has no code named "${code}"`);
+      return create(instance, (line) => log(instance.agent, line));
+    });
   }
 
   #localRunners(hooks: RunnerHooks): Pick<Runners, 'workers' | 'processes'> {

@@ -37,9 +37,9 @@ function retryIdFor(
   number: number,
 ): string | undefined {
   const key = headers['idempotency-key'];
+  const { isNotice, isSalted } = modules.operations.get(operation.type) ?? {};
   // These operations carry ids of their own.
-  if (key === undefined || 'request' in operation || operation.type === 'noteRun') return undefined;
-  const isSalted = modules.operations.get(operation.type)?.isSalted;
+  if (key === undefined || 'request' in operation || isNotice) return undefined;
   const content = isSalted ? JSON.stringify([url, body]) : encodeOperation(operation, modules);
   return createHash('sha256')
     .update(JSON.stringify([key, caller && keySpaceOf(caller), number]))

@@ -45,6 +45,8 @@ export interface OperationKind {
   changesAgent?: true;
   /** A call that gets its requester, as a command does, and may be refused by `Hooks.authorize`. */
   isAudited?: true;
+  /** The command logs what has happened elsewhere. It has an id of its own, and `Hooks.authorize` cannot refuse it. */
+  isNotice?: true;
   /** The call is not safe to run twice, so it fails instead of being sent again. */
   isSentOnce?: true;
   /** The answer promises nothing about this node's disk, so it need not wait for pending writes. */

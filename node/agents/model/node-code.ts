@@ -1,3 +1,5 @@
+import type { NodeId } from '../../kernel/wire/message.ts';
+
 // A type may have code that is part of the node's program, and then its agents need no thread. The first line of its source
 // names the module that has the code, and carries the type's settings.
 
@@ -13,6 +15,25 @@ export interface NodeCode {
   whyPinned?: string;
   /** Why its agents cannot have branches. */
   whyNotAutonomous?: string;
+}
+
+/** A type with node code, with its agents from the oldest to the youngest. */
+export interface NodeCodeType {
+  type: string;
+  source: string;
+  /**
+   * `created`: log index. `host`: undefined unless the agent answers. `firstCreated`: only for an agent that was restored,
+   * the log index of its first creation, or 0 if that is no longer known. `isClosed`: its deletion is being decided.
+   * `isInert`: a paused copy of another agent.
+   */
+  agents: {
+    id: string;
+    created: number;
+    firstCreated?: number;
+    host: NodeId | undefined;
+    isClosed?: true;
+    isInert?: true;
+  }[];
 }
 
 /** `//conclave:code` marks a user's own module in a blob. */

@@ -1,16 +1,10 @@
-import { type Origin, restoreLimits } from '../../features/backup/restore/restore.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { EventOf } from '../../kernel/interface/event.ts';
-import type { NodeCodeType } from '../../kernel/interface/flow-operations.ts';
 import type { Done, OperationOf } from '../../kernel/interface/operation.ts';
-import { type Check, checkConsistency, checkRead } from '../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
-import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Hosting } from '../hosting/hosting.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { nodeCodeOf } from '../model/node-code.ts';
-import { isAnswering } from '../registry/agent-silence.ts';
-import { isInert } from '../registry/pauses.ts';
 
 interface OpenQuery {
   instance: Instance;
@@ -21,10 +15,6 @@ interface OpenQuery {
 }
 
 const openMax = 10_000;
-const questionLengthMax = 4_096;
-
-export const checkQuery: Check = (f) =>
-  typeof f.question === 'string' && f.question.length <= questionLengthMax ? checkRead(f) : 'question';
 
 /** The questions that the code of agents at this host has not answered yet. */
 export class Queries {
@@ -38,7 +28,7 @@ export class Queries {
     this.#hosting = hosting;
   }
 
-  ask(request: string, { agent, question, ttlMs }: OperationOf<'query'>, done: Done<'query'>): void {
+  ask(request: string, { agent, question, ttlMs }: Omit<OperationOf<'query'>, 'type'>, done: Done<'query'>): void {
     const instance = this.#hosting.get(agent);
     if (instance === undefined || !this.#isReady(instance)) return done(refusal(errors.agentNotReady({ agent })));
     if (nodeCodeOf(instance.assignment.source) === undefined) {
@@ -92,30 +82,4 @@ export class Queries {
   #isStanding({ instance, start }: OpenQuery): boolean {
     return this.#isReady(instance) && instance.runner.starts === start;
   }
-}
-
-export const checkNodeCodeTypes: Check = (f) => (typeof f.code === 'string' ? checkConsistency(f) : 'code');
-
-/** A full list of earlier incarnations may have lost its first entries. */
-const firstCreatedOf = ({ formerly }: Origin): number =>
-  formerly.length < restoreLimits.formerlyMax ? (formerly[0] ?? 0) : 0;
-
-/** The types that run this part of the node's program. All nodes list the agents of a type in the same order. */
-export function nodeCodeTypes(state: ClusterState, code: string): NodeCodeType[] {
-  const types = [...state.types.values()].filter(({ source }) => nodeCodeOf(source) === code);
-  return types.map(({ type, source }) => ({
-    type,
-    source,
-    agents: state.agents
-      .ofType(type)
-      .map((agent) => ({
-        id: agent.id,
-        created: agent.created,
-        ...(agent.origin && { firstCreated: firstCreatedOf(agent.origin) }),
-        ...(state.closedAgents.has(agent.id) && { isClosed: true as const }),
-        ...(isInert(agent) && { isInert: true as const }),
-        host: isAnswering(state, agent) ? agent.placement?.host : undefined,
-      }))
-      .sort((a, b) => a.created - b.created || (a.id < b.id ? -1 : 1)),
-  }));
 }

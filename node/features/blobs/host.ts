@@ -16,11 +16,13 @@ const prefetchingMembersMax = 16;
 export const blobsHost = defineHost({
   start({ environment, host }) {
     const directory = join(environment.dataDirectory, 'blobs');
-    const blobs = createBlobs({ ask: (operation) => host().ask(operation), directory });
+    const ask: Ask = (operation) => host().ask(operation);
+    const blobs = createBlobs({ ask, directory });
     const files = new CodeFiles(join(directory, 'code'), blobs);
     const isOfHome = (agent: string): boolean => host().node?.isOfHome(agent) === true;
     return {
       services: { blobs },
+      nodeCode: { blobs: ({ agent }) => createShard(agent, ask) },
       aroundRunner: (create, onReport) => new BlobRunner({ onReport, create, blobs, files, isOfHome }),
       aroundAsk:
         (next) =>

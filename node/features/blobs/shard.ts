@@ -18,7 +18,7 @@ import {
   storedBytes,
 } from './protocol.ts';
 
-export interface StoredBlob {
+interface StoredBlob {
   size: number;
   /** By the index of the part. */
   records: Map<number, Uint8Array>;

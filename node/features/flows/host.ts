@@ -1,23 +1,22 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { NodeAgent } from '../../agents/hosting/node-agent.ts';
-import { nodeCodeOf } from '../../agents/model/node-code.ts';
+import { nodeCodeTypes } from '../../agents/operations/node-code.ts';
 import { defineHost, type HostPart } from '../../host/host-part.ts';
-import { NodeCodeRunner } from '../../host/node-code-runner.ts';
 import type { StartedInstance } from '../../host/runner/ports.ts';
 import type { Metric } from '../../kernel/interface/metric.ts';
-import { blobsHost, createShard } from '../blobs/host.ts';
+import { blobsHost } from '../blobs/host.ts';
 import { gatewayHost } from '../gateway/host.ts';
 import { observabilityHost } from '../observability/host.ts';
 import type { NodeFlows, NodeFlowsInit } from './host/node-flows.ts';
 import type { BeginModelCall } from './model/model-call.ts';
 
-export interface FlowsOnDemandInit extends NodeFlowsInit {
+interface FlowsOnDemandInit extends NodeFlowsInit {
   load(): Promise<{ NodeFlows: typeof NodeFlows }>;
 }
 
 /** Loads the bundle of flows when the cluster has some, so that other clusters do not pay for it. */
-export class FlowsOnDemand {
+class FlowsOnDemand {
   readonly #init: FlowsOnDemandInit;
   #loading: Promise<NodeFlows> | undefined;
   #flows: NodeFlows | undefined;
@@ -42,7 +41,7 @@ export class FlowsOnDemand {
 
   /** To be called each second. */
   follow(): void {
-    if (this.#loading === undefined && !this.#init.host().node?.nodeCodeTypes('flows').length) return;
+    if (this.#loading === undefined && this.#init.types().length === 0) return;
     this.#load()
       .then((flows) => flows.follow())
       .catch((error: Error) => this.#init.warn(`this node cannot get ready for flows: ${error.message}`));
@@ -74,19 +73,17 @@ export const flowsHost = defineHost({
       mask: gateway.mask,
       blobs,
       host,
+      types() {
+        const { node } = host();
+        return node === undefined ? [] : nodeCodeTypes(node.state, 'flows');
+      },
       report: reportEvent,
       warn: (text) => log.warn(text),
     });
     partOf(gatewayHost).serve(flows);
     return {
       services: { schedules: <Bundle>(): Promise<Bundle> => importModule('./schedules.mjs') },
-      runners: (hooks) => ({
-        nodeCode: new NodeCodeRunner(hooks.onReport, async (instance) =>
-          nodeCodeOf(instance.source) === 'blobs'
-            ? createShard(instance.agent, (operation) => host().ask(operation))
-            : flows.createAgent(instance, (line) => hooks.log(instance.agent, line)),
-        ),
-      }),
+      nodeCode: { flows: (instance, print) => flows.createAgent(instance, print) },
       everySecond: () => flows.follow(),
       metrics: () => flows.metrics(),
     } satisfies HostPart;

@@ -85,7 +85,7 @@ function filterOf({ status, root, before }: RunsQuery): RunFilter {
 }
 
 /** The routes that list flows, and start, read, cancel and retry their runs. */
-export const runRoutes: readonly Route[] = [
+const runRoutes: readonly Route[] = [
   {
     method: 'GET',
     url: flowsBase,
@@ -231,7 +231,7 @@ function positionIn({ headers, query }: FastifyRequest): number {
 }
 
 /** The routes for the events that a run reports, and those that it waits for. */
-export const runEventRoutes: readonly Route[] = [
+const runEventRoutes: readonly Route[] = [
   {
     method: 'GET',
     url: eventsUrl,
@@ -297,7 +297,7 @@ async function silentOfRun({ flows }: Api, passes: TypeFilter, run: string, sile
 }
 
 /** The routes for the questions that runs ask persons. */
-export const approvalRoutes: readonly Route[] = [
+const approvalRoutes: readonly Route[] = [
   {
     method: 'GET',
     url: approvalsUrl,
@@ -381,3 +381,5 @@ export async function readState(api: Api, agent: string, ttlMs: number): Promise
   const state = toBytes(JSON.stringify({ runtime: 'flows', runs, open_approvals: approvals }));
   return { agent, epoch: step?.epoch ?? 0, sequence: step?.sequence ?? 0, state };
 }
+
+export const flowRoutes: readonly Route[] = [...runRoutes, ...runEventRoutes, ...approvalRoutes];

@@ -1,6 +1,29 @@
+import { Type } from 'typebox';
 import { clusterEvent, reportedEvent } from '../../kernel/model/event-codes.ts';
 import type { Module } from '../../kernel/module.ts';
+import { defineOperation } from '../../kernel/operation.ts';
+import { optional, text } from '../../kernel/schema.ts';
+import { accepted, unreported } from '../../kernel/state/applied.ts';
 import { flowErrors } from './model/errors.ts';
+
+/** Tells the log what a user has done to a run, for the audit trail and the events. The journal has the change already. */
+const RunNote = Type.Object({
+  event: Type.Enum(['approvalGiven', 'approvalRefused', 'runCancelled', 'runRetried']),
+  /** Names the change. A note is ignored while the audit trail has one with the same event and key. */
+  key: text(),
+  text: text(),
+  details: Type.Object({
+    agent: text(),
+    type: text(),
+    flow: text(),
+    run: text(),
+    by: text(),
+    approval: optional(text()),
+  }),
+});
+export type RunNote = Type.Static<typeof RunNote>;
+
+const noteLengthMax = 4_096;
 
 const declared = {
   name: 'flows',
@@ -13,10 +36,19 @@ const declared = {
     runCancelled: clusterEvent('info', 'an operator cancelled a run'),
     runRetried: clusterEvent('info', 'an operator let a run go on that had failed or was cancelled'),
   },
+  operations: {
+    noteRun: defineOperation({
+      kind: 'command',
+      isNotice: true,
+      input: { note: RunNote },
+      rule: ({ note }) => (JSON.stringify(note).length <= noteLengthMax ? undefined : 'note'),
+      output: Type.Object({ key: text() }),
+    }),
+  },
 };
 
 /** Durable flows. They have no slice: a journal is the state of an agent, and every change of a run is a task. */
-export const flows: Module<typeof declared> = {
+export const flows: Module<typeof declared, { kind: 'runNote'; note: RunNote }> = {
   ...declared,
   nodeCode: {
     windsDown: true,
@@ -26,5 +58,11 @@ export const flows: Module<typeof declared> = {
       'it keeps runs of flows, whose code, values and callers stay in this cluster; deploy the flows on the other side',
     whyNotAutonomous: 'agents of flows cannot be autonomous: a branch would do the steps of their runs a second time',
   },
-  start: () => ({ handle: {} }),
+  apply: {
+    runNote: ({ trail }, { note: { event, key, text, details } }) =>
+      trail.has(event, key) ? unreported : { ...accepted(event, text, details), key },
+  },
+  start: () => ({
+    handle: { noteRun: ({ note }, { propose }) => propose({ kind: 'runNote', note }, () => ({ key: note.key })) },
+  }),
 };

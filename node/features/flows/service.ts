@@ -1,5 +1,4 @@
 import { commandTaskId } from '../../agents/model/task.ts';
-import type { RunNote } from '../../core/model/flows/run-note.ts';
 import type { Operation, OperationOf, OperationType, Outcome, Results } from '../../kernel/interface/operation.ts';
 import { isId } from '../../kernel/interface/operation-check.ts';
 import { ConclaveError, type ErrorBody, errors, statusOf } from '../../kernel/model/errors.ts';
@@ -30,6 +29,7 @@ import {
 } from './model/requests.ts';
 import { bytesOf, textOf, type Value, valueOf, whyRounded } from './model/value.ts';
 import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from './model/views.ts';
+import type { RunNote } from './module.ts';
 
 /** An agent may have cut a list that has no room for the largest item, which has an inline value and some texts. */
 const isFull = (list: readonly unknown[]): boolean =>
@@ -51,21 +51,21 @@ const nameOf = ({ id, flow }: RunSummary): string => `the run ${id} of ${flow}`;
 /** An id may be used again after its run is forgotten, and a run may be cancelled again after each retry. */
 const roundOf = ({ agent, id, startedMs, retries = 0 }: RunSummary): string => `${agent} ${id} ${startedMs} ${retries}`;
 
-export const answerNote = (run: RunSummary, approval: string, approved: boolean, by: string): RunNote => ({
+const answerNote = (run: RunSummary, approval: string, approved: boolean, by: string): RunNote => ({
   event: approved ? 'approvalGiven' : 'approvalRefused',
   key: `${approval} ${run.startedMs}`,
   text: `${by} ${approved ? 'approved' : 'rejected'} ${approval} for ${nameOf(run)}`,
   details: { ...detailsOf(run, by), approval },
 });
 
-export const cancelNote = (run: RunSummary, by: string, kills: boolean): RunNote => ({
+const cancelNote = (run: RunSummary, by: string, kills: boolean): RunNote => ({
   event: 'runCancelled',
   key: kills ? `${roundOf(run)} killed` : roundOf(run),
   text: `${by} cancelled ${nameOf(run)}${kills ? ' without its clean-up' : ''}`,
   details: detailsOf(run, by),
 });
 
-export const retryNote = (run: RunSummary, by: string): RunNote => ({
+const retryNote = (run: RunSummary, by: string): RunNote => ({
   event: 'runRetried',
   key: roundOf(run),
   text: `${by} retried ${nameOf(run)}`,

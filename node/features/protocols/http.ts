@@ -15,11 +15,11 @@ const modes = ['text/plain', 'application/json'];
 const hostPattern = /^([A-Za-z0-9._-]{1,253}|\[[0-9A-Fa-f:.]{2,45}\])(:\d{1,5})?$/;
 
 /** A name that means the flow whatever else is deployed. */
-export const fullNameOf = ({ type, manifest, flow }: FoundFlow): string =>
+const fullNameOf = ({ type, manifest, flow }: FoundFlow): string =>
   manifest.flows[0]?.name === flow.name ? type : `${type}:${flow.name}`;
 
 /** The flow of this name, or the only one with a card. The error says nothing about flows without one. */
-export function findWithCard(types: readonly FlowType[], name: string | undefined): FoundFlow | ConclaveError {
+function findWithCard(types: readonly FlowType[], name: string | undefined): FoundFlow | ConclaveError {
   if (name !== undefined) {
     const found = findFlow(types, name);
     if (!(found instanceof ConclaveError) && found.flow.a2a) return found;
@@ -46,7 +46,7 @@ export function originOf({ headers, protocol, socket }: FastifyRequest): string 
 }
 
 /** The card of A2A 1.0, section 4.4.1, in its JSON form. */
-export function agentCardOf({ flow, manifest }: FoundFlow, address: { url: string; tenant?: string }) {
+function agentCardOf({ flow, manifest }: FoundFlow, address: { url: string; tenant?: string }) {
   const { name, description = `Runs the flow "${name}".` } = flow;
   const scheme = { scheme: 'Bearer', bearerFormat: 'JWT', description: 'A token from "conclave token".' };
   return {

@@ -5,7 +5,7 @@ import { restoreRoutes } from '../../features/backup/http/restore-routes.ts';
 import { backupRoutes } from '../../features/backup/http.ts';
 import { blobRoutes } from '../../features/blobs/http.ts';
 import { flowDeployRoutes } from '../../features/flows/http/deployment.ts';
-import { approvalRoutes, runEventRoutes, runRoutes } from '../../features/flows/http.ts';
+import { flowRoutes } from '../../features/flows/http.ts';
 import { gatewayRoutes } from '../../features/gateway/http.ts';
 import { hubRoutes } from '../../features/hub/http.ts';
 import { kvRoutes } from '../../features/kv/http.ts';
@@ -55,9 +55,7 @@ export const allRoutes: readonly Route[] = [
   ...inspectionRoutes,
   ...forkRoutes,
   ...taskRoutes,
-  ...runRoutes,
-  ...runEventRoutes,
-  ...approvalRoutes,
+  ...flowRoutes,
   ...typeRoutes,
   ...blobRoutes,
   ...groupRoutes,

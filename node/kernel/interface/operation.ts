@@ -26,7 +26,6 @@ import type { KeyKind, KeysView } from '../model/keys.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
-import type { FlowOperation, FlowResults } from './flow-operations.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
 export interface Page {
@@ -54,7 +53,6 @@ export type Operation =
   | { type: 'retireKeys'; kind: KeyKind; spares?: string }
   | RegistrantOperation
   | RestoreOperation
-  | FlowOperation
   | MoveOperation
   | CutOperation
   | ScheduleOperation
@@ -307,7 +305,6 @@ export interface Results
     SealedResults,
     CutResults,
     ScheduleResults,
-    FlowResults,
     RegistrantResults,
     RestoreResults {
   audit: AuditPage;

@@ -54,7 +54,6 @@ const nodeReports: ReadonlySet<string> = new Set(['eventReported', 'registrantRe
 /** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
 function changeForAudit(command: Command, news: News | undefined): Change | undefined {
   if (command.kind === 'outcome') return command.audited;
-  if (command.kind === 'runNote') return news && { ...news, key: command.note.key };
   if (nodeReports.has(command.kind)) return undefined;
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }

@@ -3,7 +3,6 @@ import type { Autonomy } from '../../agents/branches/autonomy.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { kindOf as kindOfTask } from '../../agents/model/task.ts';
 import { isPending } from '../../agents/registry/agent-silence.ts';
-import { checkNodeCodeTypes, checkQuery, nodeCodeTypes, type Queries } from '../../agents/requests/code-queries.ts';
 import type { Views } from '../../agents/requests/views.ts';
 import {
   invitationKey,
@@ -13,7 +12,6 @@ import {
   withdrawInvitation,
 } from '../../core/requests/access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from '../../core/requests/access/keys.ts';
-import { checkRunNote, noteRun } from '../../core/requests/flows/run-notes.ts';
 import { backupChecks } from '../../features/backup/backup-checks.ts';
 import { recordBackup, scheduleOf, setBackupSchedule } from '../../features/backup/backup-schedule.ts';
 import type { Backups } from '../../features/backup/cut/backups.ts';
@@ -67,7 +65,6 @@ export interface Parts {
   hosting: Hosting;
   hostAsks: HostAsks;
   backups: Backups;
-  queries: Queries;
   keys: KeyRotation;
   restores: Restores;
   features: RunningModules;
@@ -316,22 +313,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     isUrgent: true,
     handle: (operation, { backups }, _info, done) => done(backups.pins.piece(operation)),
   },
-
-  nodeCodeTypes: {
-    ...query<'nodeCodeTypes'>(checkNodeCodeTypes, 'self', ({ code }, { decisions }) => ({
-      ok: true,
-      result: nodeCodeTypes(decisions.state, code),
-    })),
-    isUrgent: true,
-  },
-  query: {
-    check: checkQuery,
-    target: hostOf,
-    does: 'readsAgent',
-    isUrgent: true,
-    handle: ifThere((operation, { queries }, { request }, done) => queries.ask(request, operation, done)),
-  },
-  noteRun: command(checkRunNote, noteRun),
 };
 
 type AnyKind = Kind<OperationType>;

@@ -620,8 +620,7 @@ export class Requests {
   }
 
   #whyUnauthorized(operation: Operation, requester: RequesterLine | undefined): ConclaveError | undefined {
-    // The note of a run records a change that has happened, which the audit trail must not miss.
-    return requester === undefined || operation.type === 'noteRun'
+    return requester === undefined || this.#context.modules.operations.get(operation.type)?.isNotice
       ? undefined
       : this.#parts.features.authorize(requester);
   }

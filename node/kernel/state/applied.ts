@@ -3,7 +3,15 @@ import type { EventCode } from '../model/event-codes.ts';
 
 /** The result of applying a command: the event to report and the agents that changed, or the error. */
 export type Applied =
-  | { ok: true; kind: string; text: string; details: Record<string, unknown>; agents: string[] }
+  | {
+      ok: true;
+      kind: string;
+      text: string;
+      details: Record<string, unknown>;
+      agents: string[];
+      /** Lets the audit trail recognise a repetition of the change. */
+      key?: string;
+    }
   | { ok: false; error: ConclaveError };
 
 export const accepted = (

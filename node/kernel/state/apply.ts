@@ -67,7 +67,7 @@ import type { ModuleCommand } from '../../kernel/declared.ts';
 import { errors } from '../model/errors.ts';
 import { limits } from '../model/settings.ts';
 import type { NodeId } from '../wire/message.ts';
-import { type Applied, accepted, refuse, unreported } from './applied.ts';
+import { type Applied, accepted, refuse } from './applied.ts';
 import { agentsMaxOf, roomForAgents, typesMaxOf } from './cluster-limits.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from './cluster-state.ts';
 import type { Command, CommandKind, CommandOf } from './command.ts';
@@ -349,9 +349,6 @@ const appliers: Appliers = {
     const often = count > 1 ? { count, firstMs, lastMs } : {};
     return accepted(event, text, { ...details, ...often, seenBy: member?.profile.name ?? '' });
   },
-
-  runNote: ({ trail }, { note: { event, key, text, details } }) =>
-    trail.has(event, key) ? unreported : accepted(event, text, details),
 
   outcome: () => refuse('it decides nothing'),
 

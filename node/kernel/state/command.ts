@@ -11,7 +11,6 @@ import type { TopicsCommand } from '../../agents/registry/topics.ts';
 import type { Change } from '../../core/model/access/audit.ts';
 import type { InvitationCommand } from '../../core/model/access/invitation.ts';
 import type { RemovalCommand } from '../../core/model/access/removal.ts';
-import type { RunNoteCommand } from '../../core/model/flows/run-note.ts';
 import type { RestoreCommand } from '../../features/backup/restore/restore.ts';
 import type { ScheduleCommand } from '../../features/backup/schedule.ts';
 import type { RegistrantCommand } from '../../features/registrants/registrant.ts';
@@ -131,7 +130,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | { kind: 'logVersionRaise'; version: number }
   | ModuleCommand
   | EventCommand
-  | RunNoteCommand
   | ScheduleCommand
   | KeyCommand
   | ExitReasonCommand

@@ -1,5 +1,6 @@
 import { windDown } from '../../../node/agents/model/node-code.ts';
 import type { StateChange } from '../../../node/agents/model/state-change.ts';
+import { nodeCodeTypes } from '../../../node/agents/operations/node-code.ts';
 import { FlowAgent } from '../../../node/features/flows/hosting/flow-agent.ts';
 import type { ExecutorEvents, FlowPorts } from '../../../node/features/flows/hosting/ports.ts';
 import type { Envelope, Receipt } from '../../../node/features/flows/journal/links.ts';
@@ -205,7 +206,10 @@ class FlowInstance implements Running {
           if (outcome && world.host(node).runner === process) later(0, () => done(outcome as Outcome<'task'>));
         });
       },
-      types: () => directory.read((world.host(node).node as Node | undefined)?.nodeCodeTypes('flows') ?? []),
+      types() {
+        const state = (world.host(node).node as Node | undefined)?.state;
+        return directory.read(state === undefined ? [] : nodeCodeTypes(state, 'flows'));
+      },
       openExecutor: (code, events) => this.#openExecutor(code, events),
       print() {},
     };

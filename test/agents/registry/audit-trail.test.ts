@@ -3,6 +3,7 @@ import { AuditTrail } from '../../../node/core/state-machine/access/audit-trail.
 import { decodeRequester, encodeRequester } from '../../../node/kernel/model/requester.ts';
 import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
+import { modules } from '../../../node/modules.ts';
 
 test('a name cannot pose as another field of the requester, and survives the way to other nodes', () => {
   const given = { requestId: 'r', address: '::1', node: 'n', tokenId: 'a\tadmin', name: `${'x'.repeat(127)}😀` };
@@ -16,7 +17,7 @@ test('the note of a run is an event once, also after a snapshot of the trail', (
   const note = { event: 'runCancelled', key: 'one', text: 'editor cancelled r', details } as const;
   const earlier = new AuditTrail();
   earlier.add({ index: 5, atMs: 1, kind: note.event, text: note.text, key: note.key }, 10);
-  const state = new ClusterState();
+  const state = new ClusterState(modules);
   state.trail.load(JSON.parse(JSON.stringify(earlier.encode())));
   const newsOf = (key: string) => applyOnce(state, { kind: 'runNote', atMs: 2, note: { ...note, key } }, 6).news?.kind;
   expect([newsOf('one'), newsOf('two')]).toEqual([undefined, 'runCancelled']);

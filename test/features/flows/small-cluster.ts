@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { NodeAgentStep } from '../../../node/agents/hosting/node-agent.ts';
+import type { NodeCodeType } from '../../../node/agents/model/node-code.ts';
 import { messageId, replyIdOf } from '../../../node/agents/model/task.ts';
 import type { Sending } from '../../../node/agents/tasks/agent-outputs.ts';
 import { readReport } from '../../../node/features/flows/host/reports.ts';
@@ -9,11 +10,9 @@ import type { ExecutorEvents, FlowPorts } from '../../../node/features/flows/hos
 import { Directory } from '../../../node/features/flows/model/directory.ts';
 import type { ToExecutor } from '../../../node/features/flows/model/executor-protocol.ts';
 import { type Manifest, sourceOf } from '../../../node/features/flows/model/manifest.ts';
-import type { Usage, Verdict } from '../../../node/features/flows/model/model-call.ts';
-import { costOf } from '../../../node/features/flows/model/model-call.ts';
+import { costOf, type Usage, type Verdict } from '../../../node/features/flows/model/model-call.ts';
 import type { RunDetail, RunEvent } from '../../../node/features/flows/model/views.ts';
 import { FlowService } from '../../../node/features/flows/service.ts';
-import type { NodeCodeType } from '../../../node/kernel/interface/flow-operations.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
 import { fromBytes, joined, noBytes, toBytes } from '../../../node/lib/text.ts';

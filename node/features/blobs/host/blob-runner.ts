@@ -81,7 +81,7 @@ export class CodeFiles {
 export type Work = () => Promise<void> | void;
 
 /** Does work at once, unless earlier work has not ended. */
-export class InOrder {
+class InOrder {
   /** The first has begun. Limited by the tasks that the core gives an agent at a time. */
   #waiting: Work[] = [];
 

@@ -12,7 +12,7 @@ const fileBytesMin = 64 * 1024;
  * The blobs that were used last, as files named by their hash. A failure of the disk counts as a miss. Nothing is synced,
  * and a file may be read while it is written: the reader checks the hash.
  */
-export class BlobCache {
+class BlobCache {
   readonly #directory: string;
   readonly #bytesMax: number;
   /** Sizes by hash, from the least recently used. Read at the first use, so a node without blobs has no directory. */

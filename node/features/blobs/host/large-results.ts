@@ -46,7 +46,7 @@ export const withoutStore = (result: Uint8Array): Uint8Array =>
   isMarked(result) ? unkept('its result is not JSON') : result;
 
 /** A reply without its result, which is a blob. */
-export interface LargeReply {
+interface LargeReply {
   blob: string;
   reply: unknown;
 }
@@ -62,7 +62,7 @@ export function largeReplyIn(task: string, payload: Uint8Array): LargeReply | un
 }
 
 /** The reply for an agent that does not get the result. The task that it asked for was done. */
-export const droppedReply = ({ reply }: LargeReply, message: string): Uint8Array =>
+const droppedReply = ({ reply }: LargeReply, message: string): Uint8Array =>
   toBytes(JSON.stringify({ reply, ok: false, error: { code: 'resultDropped', message } }));
 
 /** The payload that the agent expects. Rejects if the blob cannot be read now. */

@@ -23,7 +23,7 @@ const queues: readonly [file: RegExp, place: RegExp, bound: string][] = [
  * they do with each module-level model of LangChain, that context may be a step of another run, which would be charged for
  * the job's model calls. The executor cannot reach the classes inside a bundle, so the bundler binds each job to its caller.
  */
-export const boundQueues: Plugin = {
+const boundQueues: Plugin = {
   name: 'conclave-bound-queues',
   setup({ onLoad }): void {
     for (const [filter, place, bound] of queues)

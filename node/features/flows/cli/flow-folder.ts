@@ -15,7 +15,7 @@ export interface FlowFolder {
   python?: string;
 }
 
-export const flowModule = 'conclave/flow';
+const flowModule = 'conclave/flow';
 /** The files of ordinary agents come first, so that a flow.ts beside one of them changes nothing. */
 const entries = ['agent.json', 'agent.ts', 'agent.js', 'agent.mjs', pythonFile, 'flow.ts', 'flow.js', 'flow.mjs'];
 const pythonImport =

@@ -51,7 +51,7 @@ function statuses(text: string): string {
 }
 
 /** Ends the command with a failure after it has printed a list that is not whole, so that no script takes it for whole. */
-export function failIfIncomplete(silent: readonly string[]): void {
+function failIfIncomplete(silent: readonly string[]): void {
   if (silent.length === 0) return;
   const message = `The list is incomplete: ${silent.join(', ')} did not answer in time. Run the command again.`;
   throw new CommandRefused(message, { isAnswered: true });

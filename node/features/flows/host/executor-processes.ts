@@ -27,7 +27,7 @@ export interface ProcessEvents {
 }
 
 /** The code that an executor is started for. */
-export interface ExecutedCode {
+interface ExecutedCode {
   type: string;
   runtime: Code['runtime'];
   file: string;

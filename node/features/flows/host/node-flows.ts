@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { NodeAgent } from '../../../agents/hosting/node-agent.ts';
+import type { NodeCodeType } from '../../../agents/model/node-code.ts';
 import { ModuleFiles } from '../../../host/runner/module-files.ts';
 import type { StartedInstance } from '../../../host/runner/ports.ts';
 import type { Metric } from '../../../kernel/interface/metric.ts';
@@ -20,7 +21,7 @@ import { ExecutorProcesses, type ExecutorProcessesInit } from './executor-proces
 import { ProcessExecutor } from './process-executor.ts';
 
 /** The runs of the agents on one node. A scrape sends no message, and the sums over all nodes are the cluster's. */
-export function runMetrics(agents: readonly (Answers['counts'] & { type: string })[]): Metric[] {
+function runMetrics(agents: readonly (Answers['counts'] & { type: string })[]): Metric[] {
   const types = [...Map.groupBy(agents, ({ type }) => type)];
   const sum = (all: typeof agents, key: keyof Answers['counts']) => all.reduce((total, one) => total + one[key], 0);
   return [
@@ -46,6 +47,8 @@ export interface NodeFlowsInit extends ExecutorProcessesInit {
     node: Node | undefined;
     ask(operation: Operation, progress?: undefined, trace?: TraceContext): Promise<Outcome>;
   };
+  /** The types of flows, as far as this node has applied the log. */
+  types(): NodeCodeType[];
   blobs: Blobs;
   /** The address of the model gateway, and the agent's key for it. */
   gatewayVariables(agent: string, type: string): Promise<Record<string, string>>;
@@ -134,7 +137,7 @@ export class NodeFlows {
   }
 
   #types(): FlowType[] {
-    return this.#directory.read(this.#init.host().node?.nodeCodeTypes('flows') ?? []);
+    return this.#directory.read(this.#init.types());
   }
 
   #portsOf(agent: string, type: string, print: (line: string) => void): FlowPorts {

@@ -51,7 +51,7 @@ const toldKeptMs = 600_000;
  * with that id. The host may lag as well, but an entry node that starts a run at a newer agent asks the older ones first,
  * and tells them what it knows. Agents are compared by the log index of their creation.
  */
-export class StartFence {
+class StartFence {
   readonly #agent: string;
   readonly #type: string;
   readonly #ports: Pick<FlowPorts, 'types' | 'nowMs'>;

@@ -10,7 +10,7 @@ import type { Flushes } from './flushes.ts';
 import type { FlowPorts } from './ports.ts';
 
 /** Asks the budgets for a call. Returns the release, which also withdraws a request that is not decided. */
-export type Reserve = (done: (verdict: Verdict) => void) => () => void;
+type Reserve = (done: (verdict: Verdict) => void) => () => void;
 
 interface Call {
   reserve: Reserve;
@@ -20,7 +20,7 @@ interface Call {
 }
 
 /** Knows which model calls of an agent are at their providers, and holds new ones back while the agent winds down. */
-export class OpenCalls {
+class OpenCalls {
   readonly #ports: Pick<FlowPorts, 'later'>;
   readonly #unsent = new Set<Call>();
   readonly #sent = new Set<Call>();

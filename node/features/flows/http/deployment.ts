@@ -5,24 +5,24 @@ import { type Static, Type } from 'typebox';
 import { type AgentSpec, agentSpecOf, type GroupView } from '../../../agents/model/agent-spec.ts';
 import { interpreterCapability } from '../../../agents/model/agent-type.ts';
 import { type DeletionConsent, deletionLimits } from '../../../agents/model/branch.ts';
+import type { NodeCodeType } from '../../../agents/model/node-code.ts';
 import type { TypeView } from '../../../agents/model/rollout.ts';
 import { constraintsIn, nameIn } from '../../../http/json/constraints-json.ts';
 import { flag, list, number, text } from '../../../http/json/fields.ts';
 import { ForceQuery, GroupBody, holdersDefault, idPattern } from '../../../http/json/schemas.ts';
 import { strategyDefault, strategyText } from '../../../http/json/strategy-text.ts';
 import { type Api, consentIn, perform, type Route, refuseAbove } from '../../../http/routes/route.ts';
-import type { NodeCodeType } from '../../../kernel/interface/flow-operations.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { flowErrors } from '../model/errors.ts';
 import { type Manifest, manifestIn, sourceOf, whatIsWrongWithManifest } from '../model/manifest.ts';
 
-export const replicasDefault = 3;
+const replicasDefault = 3;
 
 type Setting = 'replicas' | 'strategy' | 'capabilities' | 'constraints' | 'holders' | 'together' | 'priority';
 type Placement = Partial<Pick<GroupBody, Setting | 'preempt'>>;
 
-export interface FlowDeployment {
+interface FlowDeployment {
   type: string;
   manifest: Manifest;
   placement: Placement;
@@ -173,7 +173,7 @@ export async function deployFlows(api: Api, deployment: FlowDeployment) {
 }
 
 /** Deletes the group of a type of flows, and the agents of the type that were deployed beside it. */
-export async function deleteFlows(api: Api, type: string, consent: DeletionConsent) {
+async function deleteFlows(api: Api, type: string, consent: DeletionConsent) {
   const [named, known] = await Promise.all([groupOf(api, type), deployedAs(api, type)]);
   const group = named?.agentType === type ? named : undefined;
   const agents = known?.agents.map(({ id }) => id) ?? [];

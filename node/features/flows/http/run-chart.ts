@@ -5,7 +5,7 @@ import type { FlowService } from '../service.ts';
 import { RunDetailAnswer, runDetailJson, StepAnswer, stepJson } from './run-json.ts';
 
 /** A run with its latest operations, each call with the run that it began, if that was read. */
-export interface RunTree {
+interface RunTree {
   run: RunDetail;
   steps: { step: OperationView; called?: RunTree }[];
 }

@@ -13,7 +13,7 @@ type ReadPage = (after: number) => Promise<EventPage>;
  * Lets the followers of a run that are at the same position share one query. A page may have 1 MiB, and a copy for each
  * follower would overflow the connection to the agent's host. Only queries under way take memory.
  */
-export class SharedPages {
+class SharedPages {
   /** By position and run. `number` counts the queries from 1 as they begin. */
   readonly #underWay = new Map<string, { number: number; page: Promise<EventPage> }>();
   #begunCount = 0;
@@ -52,7 +52,7 @@ export const runStreamLimits: RunStreamLimits = {
   retryMs: 250,
 };
 
-export interface RunSource {
+interface RunSource {
   /** Equal for all readers of one run, and for no others. */
   key: string;
   /** The position of the last event that the reader has. */

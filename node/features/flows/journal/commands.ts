@@ -11,7 +11,7 @@ import type { Run } from './run.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { kind: K }>;
 /** `isNew`: false if the command had taken effect before. */
-export type Obeyed = { run: Run; isNew: boolean } | ConclaveError;
+type Obeyed = { run: Run; isNew: boolean } | ConclaveError;
 
 /** Carries out what a user asks. */
 export function obey(journal: Journal, manifest: Manifest, command: Command): Obeyed {

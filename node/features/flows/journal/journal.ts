@@ -7,7 +7,7 @@ import type { CursorRecord, JournalRecord, RunRecord, RunStart } from './records
 import { type Link, type Operation, peerOf, Run } from './run.ts';
 
 /** The limit that the simulator lowers. */
-export interface SendWindowLimits {
+interface SendWindowLimits {
   inFlightMax: number;
 }
 

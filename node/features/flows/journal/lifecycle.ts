@@ -35,7 +35,7 @@ export function announceQuestions(journal: Journal, run: Run, operation: Operati
 }
 
 /** The operation is closed. `request`: the id that came with the answer to an approval. */
-export function settleQuestions(journal: Journal, run: Run, operation: Operation, request: string | undefined): void {
+function settleQuestions(journal: Journal, run: Run, operation: Operation, request: string | undefined): void {
   for (const { approval } of askedIn(run, operation)) {
     const event = { type: 'settled', atMs: journal.nowMs(), approval, ...(request && { request }) } as const;
     if (operation.approval === undefined) relayQuestion(journal, run, operation, event);

@@ -159,7 +159,7 @@ export interface CursorRecord {
 }
 
 /** The run with this serial number is forgotten. The line has a serial number of its own. */
-export interface ForgotRecord {
+interface ForgotRecord {
   t: 'forgot';
   serial: number;
 }

@@ -1,4 +1,4 @@
-import type { NodeCodeType } from '../../../kernel/interface/flow-operations.ts';
+import type { NodeCodeType } from '../../../agents/model/node-code.ts';
 import type { ConclaveError } from '../../../kernel/model/errors.ts';
 import { textHash } from '../../../lib/text.ts';
 import { flowErrors } from './errors.ts';

@@ -17,7 +17,7 @@ export function sumOf(a: Usage, b: Usage): Usage {
 }
 
 /** The cost of a model call as a function of its output. `unpriced` in `input` means that the dollars are unknown. */
-export interface CallCost {
+interface CallCost {
   /** The estimated cost of the request without any output. */
   input: Usage;
   /** The part of `input.tokens` that the provider may add to the request, for the message of a shortage. */

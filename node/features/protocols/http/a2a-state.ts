@@ -19,8 +19,8 @@ const contextLengthMax = 256;
 export const malformed = (what: string): A2AError => new RequestMalformedError(`${what} Nothing was changed.`);
 
 const plain = { metadata: undefined, filename: '', mediaType: '' };
-export const textPart = (value: string): Part => ({ ...plain, content: { $case: 'text', value } });
-export const dataPart = (value: unknown): Part => ({ ...plain, content: { $case: 'data', value } });
+const textPart = (value: string): Part => ({ ...plain, content: { $case: 'text', value } });
+const dataPart = (value: unknown): Part => ({ ...plain, content: { $case: 'data', value } });
 
 /** The part for a user's JSON. A2A has none for `null`. */
 export function partOf(json: string): Part | undefined {
@@ -66,7 +66,7 @@ export interface Answer {
   approval?: string;
 }
 
-export const howToAnswer = 'Answer with the text "yes" or "no", or with the data {"approved": true, "comment": "…"}.';
+const howToAnswer = 'Answer with the text "yes" or "no", or with the data {"approved": true, "comment": "…"}.';
 
 /** Only a plain word counts, since "yes, but not today" is no approval. */
 export function answerOf({ parts }: Message): Answer {

@@ -46,7 +46,7 @@ function cutOffError(taskId: string, reason: string): A2AError {
 }
 
 /** Reads a question at the agent that asks it. Undefined if that agent is of a type that the token may not read. */
-export async function wordingOf(
+async function wordingOf(
   { flows }: A2aExchange,
   { approval, run }: Question,
   withDetails: boolean,

@@ -30,7 +30,7 @@ import { listTasks, TaskReader } from './a2a-tasks.ts';
 import type { A2aExchange } from './exchange.ts';
 
 /** The error of A2A for any error. Those without a counterpart carry the node's code and HTTP status. */
-export function a2aErrorOf({ problemOf }: A2aExchange, thrown: unknown): A2AError {
+function a2aErrorOf({ problemOf }: A2aExchange, thrown: unknown): A2AError {
   if (thrown instanceof A2AError) return thrown;
   const { status, body } = problemOf(thrown);
   const { code, message } = body.error;
@@ -55,7 +55,7 @@ const nameOf = ({ type, flow }: FoundFlow): string => `${type}:${flow.name}`;
 const first = (value: Task): StreamResponse => ({ payload: { $case: 'task', value } });
 
 /** The methods of A2A, for one request. */
-export class TaskHandler implements A2ARequestHandler {
+class TaskHandler implements A2ARequestHandler {
   readonly #exchange: A2aExchange;
   readonly #hold: () => void;
   readonly getAgentCard = refuseCard;

@@ -18,7 +18,7 @@ import type { McpExchange, ToolRoute } from './exchange.ts';
 /** `reads` changes nothing; `changes` can be undone or loses nothing; `destroys` loses something for good, or may. */
 export type Effect = 'reads' | 'changes' | 'destroys';
 
-export interface ToolChoice {
+interface ToolChoice {
   /** Method and path, as the route has them. */
   route: string;
   effect: Effect;
@@ -49,7 +49,7 @@ const reads = (path: string, more?: Partial<ToolChoice>): ToolChoice => ({
  * The routes that are tools. The list is closed on purpose: what a tool returns goes into a model's context, so no route
  * for secrets, keys, tokens, invitations, backups or the values of keys is here, and none that takes code.
  */
-export const toolTable: Readonly<Record<string, ToolChoice>> = {
+const toolTable: Readonly<Record<string, ToolChoice>> = {
   cluster_status: reads(`${cluster}/status`),
   list_nodes: reads(`${cluster}/nodes`),
   list_events: reads(`${cluster}/events`, {
@@ -117,7 +117,7 @@ interface Schema {
   required?: string[];
 }
 
-export interface RouteTool {
+interface RouteTool {
   listed: Tool;
   route: ToolRoute;
   choice: ToolChoice;
@@ -160,7 +160,7 @@ function toolOf(name: string, choice: ToolChoice, route: ToolRoute): RouteTool {
   return { listed: listed as Tool, route, choice, places };
 }
 
-export const lacksRight = ({ choice: { right } }: RouteTool, { rights = [] }: Caller): boolean =>
+const lacksRight = ({ choice: { right } }: RouteTool, { rights = [] }: Caller): boolean =>
   right !== undefined && !rights.includes(right);
 
 /** Whether the guard lets the token pass for some arguments. It only shortens the list: each call meets the guard itself. */
