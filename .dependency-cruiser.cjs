@@ -74,7 +74,7 @@ const orders = {
   ],
   timeline: ['model', 'chart'],
   web: ['client', 'parts', 'time', 'agents', 'runs', 'sites', 'what-if', 'cluster', 'api-document'],
-  sim: ['engine', 'world', 'faults|invariants|harness|workloads|marks', 'consensus', 'run', 'report'],
+  sim: ['engine', 'world', 'faults', 'invariants', 'harness', 'workloads', 'marks', 'consensus', 'run', 'report'],
 };
 
 const orderRules = Object.entries(orders).flatMap(([folder, layers]) =>

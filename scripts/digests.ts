@@ -1,9 +1,9 @@
 // Prints the digest of all events and effects of the simulator's seeds 1 to N: `node scripts/digests.ts 200`.
 // A change that only moves code leaves the output as it is. Every fifth seed has flows, and every tenth has sites.
 
-import { runFlowsPlan, runSeed } from '../sim/run/run.ts';
+import { runPlan, runSeed } from '../sim/workloads/all.ts';
 import { drawFlowsPlan } from '../sim/workloads/flows/plan.ts';
-import { runSitesSeed } from '../sim/workloads/sites/workload.ts';
+import { drawSitesPlan } from '../sim/workloads/sites/plan.ts';
 import type { Verdict } from '../sim/world/verdict.ts';
 import { flowsCode } from '../test/sim/workloads/flows/flows-code.ts';
 
@@ -12,8 +12,8 @@ const wishes = { minutes: 0.1 };
 const code = await flowsCode();
 
 function run(seed: number): [kind: string, Verdict] {
-  if (seed % 10 === 3) return ['sites', runSitesSeed(String(seed), wishes)];
-  if (seed % 5 === 0) return ['flows', runFlowsPlan(drawFlowsPlan(String(seed), wishes), code)];
+  if (seed % 10 === 3) return ['sites', runPlan(drawSitesPlan(String(seed), wishes))];
+  if (seed % 5 === 0) return ['flows', runPlan(drawFlowsPlan(String(seed), wishes), { flowsCode: code })];
   return ['cluster', runSeed(String(seed), wishes)];
 }
 

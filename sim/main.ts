@@ -2,10 +2,8 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, workerData } from 'node:worker_threads';
-import { marksOfConsensus } from './consensus/marks.ts';
 import type { Plan } from './faults/plan.ts';
-import { marks } from './marks/marks.ts';
-import { marksOfSites } from './marks/sites.ts';
+import { marksOf } from './run/job.ts';
 import { Pool, workerMark } from './run/pool.ts';
 import { serve } from './run/worker.ts';
 
@@ -15,22 +13,18 @@ export { consensusFaults, drawConsensusPlan } from './consensus/plan.ts';
  * dist/sim.mjs.
  */
 export { ambientKinds, faultKinds, faultNames, faults } from './faults/catalog.ts';
-export { drawPlan, faultsMinutesDefault, kindsOf, nodesMax } from './faults/plan.ts';
-export { Simulation } from './harness/cluster.ts';
+export { faultsMinutesDefault, kindsOf, nodesMax } from './faults/plan.ts';
 export { reportPage } from './report/page.ts';
 export * as largeCluster from './run/large-cluster.ts';
 export { PoolClosed } from './run/pool.ts';
 export { ReplayRefused, readReplay, replayText } from './run/replay.ts';
-export { runPlan, runSeed } from './run/run.ts';
 export * as speeds from './run/speed.ts';
+export { drawPlan, runPlan, runSeed, Simulation } from './workloads/all.ts';
 export { drawFlowsPlan } from './workloads/flows/plan.ts';
 export { drawSitesPlan, faultsWithSites } from './workloads/sites/plan.ts';
 
 /** Returns the meaning of each coverage mark of such runs, by name. */
-export function markSentences({ alone, remoteSites }: Plan): Readonly<Record<string, string>> {
-  if (remoteSites !== undefined) return marksOfSites.sentences;
-  return (alone === undefined ? marks : marksOfConsensus).sentences;
-}
+export const markSentences = (plan: Plan): Readonly<Record<string, string>> => marksOf(plan).sentences;
 
 /** Returns the SHA-256 hash of this program's code: a run can be repeated only with the same code. */
 export function programHash(): string {

@@ -5,12 +5,12 @@ import type { Message, NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Random } from '../engine/random.ts';
 import { between, type Cut, Reach } from '../engine/reach.ts';
-import type { ChurnSettings } from '../faults/plan.ts';
 import { logWritesIn } from '../world/oracle/written.ts';
 import type { World } from '../world/world.ts';
 import type { Clients } from './clients.ts';
 import { LateMessages } from './late-messages.ts';
 import type { Members } from './members.ts';
+import type { ChurnSettings } from './plan.ts';
 
 /** The steps of a term: its candidate asks for votes, sends its first entry, and announces that entry as committed. */
 type Step = 'campaign' | 'election' | 'commit';

@@ -3,15 +3,46 @@ import type { SessionLimits } from '../../consensus/sessions.ts';
 import { Random } from '../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults, type Strike } from '../faults/catalog.ts';
 import type { FaultGroup } from '../faults/fault.ts';
-import {
-  type ChurnSettings,
-  drawPlan,
-  firstLossChance,
-  type Plan,
-  type Pressure,
-  type Wishes,
-} from '../faults/plan.ts';
+import { firstLossChance, type Plan, type Wishes } from '../faults/plan.ts';
 import { leaseDriftMax } from '../faults/settings.ts';
+import { drawPlan } from '../workloads/all.ts';
+
+/** How a run of consensus alone ends one term after the other; see `sim/consensus/churn.ts`. */
+export interface ChurnSettings {
+  /** Longest time for which a leader is left alone after its first commit. */
+  termMsMax: number;
+  /** Probability that the previous leader gets the head start in an election. */
+  returnChance: number;
+  /** Probability that a message which crosses a cut arrives late; otherwise the message is lost. */
+  lateChance: number;
+  /** Probability that a new or weak leader is asked for a change of voters. */
+  changeChance: number;
+  /** Probability that a node crashes after it has written a term, a vote, a configuration, a truncation or a snapshot. */
+  crashChance: number;
+  /** Largest number of commands in a burst at a new or weak leader. */
+  burstMax: number;
+}
+
+/** Load and limits of a run of consensus alone. */
+export interface Pressure {
+  /** Maximum number of requests that a client has under way. */
+  underWayMax: number;
+  /** Options of consensus that differ from the defaults. */
+  options: Partial<RaftOptions>;
+  /** Whether faults know which node leads. The stored plans without it run as they did. */
+  aimsAtLeader?: boolean;
+  /** Only the strikes end terms when omitted. */
+  churn?: ChurnSettings;
+}
+
+declare module '../faults/plan.ts' {
+  interface Plan {
+    /** Simulates only consensus; the whole program when omitted. */
+    alone?: 'consensus';
+    /** How runs of consensus alone press the log; a client has one request under way when omitted. */
+    pressure?: Pressure;
+  }
+}
 
 /** Log settings for runs of consensus alone. The limits are small, so that a minute contains many snapshots. */
 export interface ConsensusSettings {

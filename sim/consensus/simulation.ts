@@ -3,12 +3,12 @@ import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { NodeInit } from '../../node/node.ts';
 import type { Observer } from '../engine/checker.ts';
 import { defaultDisk } from '../engine/disk.ts';
-import { guarded } from '../engine/guard.ts';
 import { defaultNetwork } from '../engine/network.ts';
 import { Random } from '../engine/random.ts';
 import { Director } from '../faults/director.ts';
 import type { Plan, Wishes } from '../faults/plan.ts';
 import { settingsOfStart } from '../faults/settings.ts';
+import { Run } from '../harness/run.ts';
 import { DurableBeforeSaid, Startable } from '../invariants/disks.ts';
 import { SameLog, SoundLogs } from '../invariants/log.ts';
 import { expectSteady, highestTerm } from '../invariants/progress.ts';
@@ -18,7 +18,7 @@ import type { SimNode } from '../world/host.ts';
 import { Operators } from '../world/operators.ts';
 import { Ledger } from '../world/oracle/ledger.ts';
 import { Losses } from '../world/oracle/losses.ts';
-import { type Broken, brokenBy, type Verdict, verdictOf } from '../world/verdict.ts';
+import { type Broken, brokenBy, type Verdict } from '../world/verdict.ts';
 import { World } from '../world/world.ts';
 import { AcknowledgedCommands } from './acknowledged-commands.ts';
 import { Churn } from './churn.ts';
@@ -63,7 +63,7 @@ const notingLeader = (ledger: Ledger): Observer => ({
  * the voters is healed, while the other nodes have faults that never end: the leader must stay, and all clients must make
  * progress. Finally everything heals, and the answers to clients are compared with the log on every disk.
  */
-export class ConsensusSimulation {
+export class ConsensusSimulation extends Run {
   readonly plan: Plan;
   readonly world: World;
   readonly leaders = new OneLeaderPerTerm();
@@ -73,10 +73,9 @@ export class ConsensusSimulation {
   readonly members: Members;
   readonly losses: Losses;
   readonly #churn: Churn | undefined;
-  /** Called regularly with the virtual time, in ms. */
-  onProgress: ((virtualMs: number) => void) | undefined;
 
   constructor(plan: Plan, createVoter: CreateVoter = (...given) => new ConsensusNode(...given)) {
+    super();
     const voters = Array.from({ length: plan.nodes }, (_, i) => `n${i + 1}`);
     const settings = drawSettings(new Random(plan.seed).fork('consensus settings'), plan.pressure);
     this.plan = plan;
@@ -135,15 +134,18 @@ export class ConsensusSimulation {
     return this.plan.strikes.length > 0 || this.#churn !== undefined;
   }
 
-  /** Throws a `WorldFailure` when a guarantee is violated, or on an unexpected exception. */
-  run(): void {
-    guarded(() => {
-      this.begin();
-      this.world.runFor(this.plan.faultsMs, this.onProgress);
-      if (this.plan.pressure && this.#hasFaults) this.healMajority();
-      this.heal();
-      this.judge();
-    });
+  counts(): Verdict['counts'] {
+    const { world, commands, leaders } = this;
+    return {
+      acknowledged: commands.acknowledgedCount,
+      terms: leaders.terms,
+      faults: world.trace.faultCount,
+      decisions: commands.length,
+    };
+  }
+
+  explain(error: unknown): Broken {
+    return brokenBy(error, this.world);
   }
 
   /**
@@ -171,6 +173,7 @@ export class ConsensusSimulation {
 
   /** Heals a majority of the voters, and leaves every other node with a fault that never ends. */
   healMajority(): void {
+    if (!this.plan.pressure || !this.#hasFaults) return;
     const { world, clients, members } = this;
     const random = world.random.fork('for good');
     this.director.end();
@@ -275,7 +278,7 @@ export class ConsensusSimulation {
   }
 
   /** Ends all faults. Every client must then make progress, and every node must reach the current end of the log. */
-  heal(): void {
+  healAll(): void {
     const { world, clients, commands, losses, members } = this;
     this.director.end();
     this.#churn?.end();
@@ -342,25 +345,7 @@ export class ConsensusSimulation {
   }
 }
 
-/** Runs a plan with consensus alone, to its end or to the first violation. */
-export function runConsensusPlan(plan: Plan, simulation = new ConsensusSimulation(plan)): Verdict {
-  const { world, commands, leaders } = simulation;
-  let violation: Broken | undefined;
-  try {
-    simulation.run();
-  } catch (error) {
-    violation = brokenBy(error, world);
-  }
-  const counts = {
-    acknowledged: commands.acknowledgedCount,
-    terms: leaders.terms,
-    faults: world.trace.faultCount,
-    decisions: commands.length,
-  };
-  return verdictOf(plan.seed, world, counts, violation);
-}
-
 /** Runs consensus alone with the plan that a seed gives. */
 export function runConsensusSeed(seed: string, wishes: Wishes = {}): Verdict {
-  return runConsensusPlan(drawConsensusPlan(seed, wishes));
+  return new ConsensusSimulation(drawConsensusPlan(seed, wishes)).verdict();
 }

@@ -1,8 +1,10 @@
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import { varyingType } from '../workloads/placement/picky-sets.ts';
 import { type Fault, fault, type Scene } from './fault.ts';
 import { restart } from './machines.ts';
 import { repeatMessage, soon } from './moves.ts';
+
+/** The type of the agents whose hosts the variant `varyingHost` drains. */
+export const varyingType = 'picky-varying';
 
 const nodesMax = 12;
 

@@ -30,14 +30,14 @@ const standingChances: Partial<Record<FaultKind, number>> = {
   atDeletion: 1,
 };
 
-export function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {
+function drawVariant(random: Random, kind: FaultKind, atMs: number, areChosen: boolean): { variant?: Variant } {
   const rule = drawn[kind];
   if (rule === undefined || (areChosen && ofOperators.has(rule.variant))) return {};
   return random.fork(`${rule.stream} ${atMs}`).chance(rule.chance) ? { variant: rule.variant } : {};
 }
 
 /** Draws the standing faults of a run. Short outages leave time for further moments. */
-export function drawStanding(random: Random, kinds: readonly FaultKind[], atMs: number): Strike[] {
+function drawStanding(random: Random, kinds: readonly FaultKind[], atMs: number): Strike[] {
   return kinds.flatMap((kind): Strike[] => {
     const own = random.fork(`standing ${kind}`);
     if (!own.chance(standingChances[kind] ?? 0)) return [];
@@ -46,7 +46,7 @@ export function drawStanding(random: Random, kinds: readonly FaultKind[], atMs: 
 }
 
 /** Draws the variants that strike first in a run, each in a part of the runs, because other faults would spoil them. */
-export function drawOpenings(random: Random, kinds: readonly FaultKind[], areChosen: boolean): Strike[] {
+function drawOpenings(random: Random, kinds: readonly FaultKind[], areChosen: boolean): Strike[] {
   const draw = (stream: string, chance: number, kind: FaultKind, variant: Variant): Strike[] => {
     const own = random.fork(stream);
     if (!own.chance(chance)) return [];
@@ -83,3 +83,64 @@ export const drawLastStrike = (random: Random): Strike => ({
   ...random.pick(choices),
   draw: random.below(2 ** 31),
 });
+
+const strikesMax = 20_000;
+
+const plotWithinMs = 500;
+
+/** Time in which a cluster without faults is founded, ms. */
+export const foundingMs = 10_000;
+
+/** Kinds that cannot do lasting harm to a cluster that is not founded yet. */
+const foundingKinds: ReadonlySet<FaultKind> = new Set([
+  'crash',
+  'powerLoss',
+  'pause',
+  'partition',
+  'oneWay',
+  'reset',
+  'twoFounders',
+]);
+
+interface Times {
+  /** Every kind strikes as often as it ever does. */
+  often: boolean;
+  /** The faults begin with the cluster. */
+  fromStart: boolean;
+  /** The kind on which the run focuses: it takes long, so it begins at once. */
+  plot: FaultKind | undefined;
+  /** The caller has chosen the kinds. */
+  areChosen: boolean;
+}
+
+export function drawStrikes(
+  random: Random,
+  faultsMs: number,
+  kinds: readonly FaultKind[],
+  { often, fromStart, plot, areChosen }: Times,
+): Strike[] {
+  const strikes: Strike[] = [];
+  for (const kind of kinds) {
+    const { everyMsMin, everyMsMax, lastsMsMin, lastsMsMax } = faults[kind];
+    const drawn = random.fork(`strikes ${kind}`);
+    const everyMs = often ? everyMsMin : drawn.between(everyMsMin, everyMsMax);
+    // Intervals of a Poisson process: there are both clusters of faults and long calm periods.
+    const firstMs =
+      fromStart && kind === 'twoFounders' ? 0 : kind === plot ? drawn.between(0, plotWithinMs) : gap(drawn, everyMs);
+    for (let atMs = firstMs; atMs < faultsMs; atMs += gap(drawn, everyMs)) {
+      const lastsMs = Math.round(drawn.between(lastsMsMin, lastsMsMax));
+      const early = fromStart && atMs < foundingMs;
+      const variant = drawVariant(drawn, kind, atMs, areChosen);
+      strikes.push({ atMs: Math.round(atMs), kind, lastsMs, draw: drawn.below(2 ** 31), ...variant });
+      if (early && !foundingKinds.has(kind)) strikes.pop();
+      if (strikes.length >= strikesMax) break;
+    }
+  }
+  if (!fromStart && faultsMs > 0) strikes.push(...drawOpenings(random, kinds, areChosen));
+  const foundedMs = fromStart ? foundingMs : 0;
+  if (faultsMs > foundedMs) strikes.push(...drawStanding(random, kinds, foundedMs));
+  return strikes.sort((a, b) => a.atMs - b.atMs || a.draw - b.draw);
+}
+
+/** Draws the time until the next event of a Poisson process, ms. */
+export const gap = (random: Random, meanMs: number): number => -Math.log(1 - random.next()) * meanMs;

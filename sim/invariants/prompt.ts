@@ -3,8 +3,7 @@ import type { ErrorBody, ErrorCode } from '../../node/kernel/model/errors.ts';
 import { defaultSettings } from '../../node/kernel/model/settings.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
-import { isScarce, type Plan } from '../faults/plan.ts';
-import { valuesOf } from '../faults/settings.ts';
+import type { Plan } from '../faults/plan.ts';
 import { retried } from '../world/clients.ts';
 
 /** Much longer than a request takes in a healthy cluster, even while agents move, on machines that are not slow. */
@@ -29,16 +28,6 @@ export function slownessOf({ settings, processor, disk }: Plan): number {
  */
 const isLogSlow = ({ settings, processor }: Plan): boolean =>
   settings?.consensusLimits?.entriesPerMessageMax === 1 && (processor?.slowness ?? 1) > 1;
-
-/**
- * The leader answers an unfinished move after two thirds of the request timeout. Lack of room excuses that, and so does a
- * slow timeout profile: a link that the faults have left silent is then replaced long after the healing.
- */
-function moveWaitMsOf(plan: Plan): number {
-  const { settings, remoteSites } = plan;
-  const mayWait = isScarce(remoteSites) || valuesOf(plan, 'timeoutProfile').some((name) => name !== 'lan');
-  return mayWait ? (2 * (settings?.operationTimeoutMs ?? defaultSettings.operationTimeoutMs)) / 3 : 0;
-}
 
 /** The threads that a drain starts can occupy a slow processor for longer than a drawn request timeout, ms. */
 function shortTimeoutMsOf({ settings, processor }: Plan): number | undefined {
@@ -68,7 +57,6 @@ export const allowancesOf = (plan: Plan): PromptAllowances => ({
   slowness: slownessOf(plan),
   mayBeOverloaded: isLogSlow(plan),
   hasShortBacklog: (plan.settings?.consensusLimits?.backlogEntriesMax ?? Number.POSITIVE_INFINITY) <= shortBacklogMax,
-  moveWaitMs: moveWaitMsOf(plan),
   shortTimeoutMs: shortTimeoutMsOf(plan),
 });
 
@@ -86,7 +74,12 @@ export class Prompt implements Checker {
 
   constructor(nowMs: () => number, allowances: PromptAllowances = {}) {
     this.#nowMs = nowMs;
-    this.#allowances = allowances;
+    this.#allowances = { ...allowances };
+  }
+
+  /** Adds allowances that only a workload knows. */
+  allow(allowances: PromptAllowances): void {
+    Object.assign(this.#allowances, allowances);
   }
 
   /** The cluster is healthy from now on. */

@@ -1,4 +1,4 @@
-import type { Simulation } from '../harness/cluster.ts';
+import type { Simulation } from '../workloads/all.ts';
 import type { World } from '../world/world.ts';
 
 /** Number of steps between two recorded hashes. A hash for each step would take too much space. */

@@ -1,19 +1,20 @@
 import { readFileSync } from 'node:fs';
 import { marksOfConsensus } from '../consensus/marks.ts';
-import { ConsensusSimulation, runConsensusPlan } from '../consensus/simulation.ts';
+import { ConsensusSimulation } from '../consensus/simulation.ts';
 import { ScenarioMistake } from '../engine/checker.ts';
 import type { Program } from '../engine/program.ts';
 import type { Plan } from '../faults/plan.ts';
-import { Simulation } from '../harness/cluster.ts';
-import { Marks } from '../marks/marks.ts';
+import { SimCluster } from '../harness/cluster.ts';
+import type { Run } from '../harness/run.ts';
+import { Marks, marks } from '../marks/marks.ts';
 import { marksOfSites } from '../marks/sites.ts';
+import { runOf } from '../workloads/all.ts';
 import { agentModule } from '../workloads/guests/agent-module.ts';
-import { runSitesPlan, SitesSimulation } from '../workloads/sites/workload.ts';
-import { type Verdict } from '../world/verdict.ts';
+import { guestsWorkload } from '../workloads/guests/workload.ts';
+import type { Verdict } from '../world/verdict.ts';
 import { Footprints, lineAt } from './comparison.ts';
 import { Recorder, story } from './recorder.ts';
 import type { Recording } from './recording.ts';
-import { runPlan } from './run.ts';
 import { type Scenario, ScenarioSimulation, whyNotScenario } from './scenario.ts';
 import { shrink } from './shrink.ts';
 
@@ -93,15 +94,14 @@ const programsOf = (modules: Record<string, string>): Record<string, Program> =>
 
 function runOne(job: Extract<Job, { type: 'run' }>, onProgress: (progress: Progress) => void): Outcome {
   const { plan, modules, record, command, expected } = job;
-  const subject = subjectOf(plan, modules);
-  subject.simulation.onProgress = (virtualMs) => onProgress({ virtualMs });
-  const { outcome, footprints } = observe(subject, record, command);
+  const run = runFor(plan, modules);
+  run.onProgress = (virtualMs) => onProgress({ virtualMs });
+  const { outcome, footprints } = observe(run, record, command);
   if (expected === undefined || expected.hash === outcome.verdict.hash) return outcome;
   const differs = footprints.differs(Footprints.decode(expected.footprints));
   const { steps } = outcome.verdict;
   const { afterStep, untilStep } = differs ?? { afterStep: steps, untilStep: steps };
-  const again = subjectOf(plan, modules);
-  const line = lineAt(again.simulation, again.run, afterStep + 1);
+  const line = lineAt(runFor(plan, modules), (again) => again.verdict(), afterStep + 1);
   return { ...outcome, differs: { afterStep, untilStep, line } };
 }
 
@@ -109,56 +109,33 @@ function runScenario(
   { seed, modules, guests, record, command }: Extract<Job, { type: 'scenario' }>,
   scenario: Scenario,
 ): Outcome {
-  const simulation = new ScenarioSimulation(scenario, seed, [], programsOf(modules), guests);
-  return observe(wholeProgram(simulation), record, command).outcome;
+  const simulation = new ScenarioSimulation(scenario, seed, { programs: programsOf(modules) }, guests);
+  return observe(simulation, record, command).outcome;
 }
 
-/** The simulation that a job runs: the whole program, consensus alone, or home with its sites. */
-interface Subject {
-  simulation: Simulation | ConsensusSimulation | SitesSimulation;
-  marks: Marks;
-  run(): Verdict;
-  guests(): GuestReport[] | undefined;
+/** The run of a plan: consensus alone, or the whole program. */
+function runFor(plan: Plan, modules: Record<string, string>): Run {
+  if (plan.alone !== undefined) return new ConsensusSimulation(plan);
+  if (plan.flows === undefined) return runOf(plan, { programs: programsOf(modules) });
+  return runOf(plan, { flowsCode: readFileSync(new URL('./sim-flows.js', import.meta.url), 'utf8') });
 }
 
-function subjectOf(plan: Plan, modules: Record<string, string>): Subject {
-  if (plan.remoteSites !== undefined) {
-    const simulation = new SitesSimulation(plan);
-    const marks = new Marks(simulation.world, marksOfSites);
-    return { simulation, marks, run: () => runSitesPlan(plan, simulation), guests: () => undefined };
-  }
-  if (plan.flows !== undefined) {
-    const code = readFileSync(new URL('./sim-flows.js', import.meta.url), 'utf8');
-    return wholeProgram(new Simulation(plan, [], {}, undefined, code));
-  }
-  if (plan.alone === undefined) return wholeProgram(new Simulation(plan, [], programsOf(modules)));
-  const simulation = new ConsensusSimulation(plan);
-  const marks = new Marks(simulation.world, marksOfConsensus);
-  return { simulation, marks, run: () => runConsensusPlan(plan, simulation), guests: () => undefined };
+/** The coverage marks that the run of a plan can reach. */
+export function marksOf({ alone, remoteSites }: Plan): typeof marks | typeof marksOfSites | typeof marksOfConsensus {
+  if (remoteSites !== undefined) return marksOfSites;
+  return alone === undefined ? marks : marksOfConsensus;
 }
 
-function wholeProgram(simulation: Simulation): Subject {
-  return {
-    simulation,
-    marks: new Marks(simulation.world),
-    run: () => runPlan(simulation.plan, simulation),
-    guests: () => simulation.guests && guestReports(simulation),
-  };
-}
-
-function observe(
-  { simulation, marks, run, guests: guestsOf }: Subject,
-  record: boolean,
-  command: string,
-): { outcome: Outcome; footprints: Footprints } {
-  const { world, plan } = simulation;
-  world.watch(marks);
+function observe(run: Run, record: boolean, command: string): { outcome: Outcome; footprints: Footprints } {
+  const { world, plan } = run;
+  const reached = new Marks(world, marksOf(plan));
+  world.watch(reached);
   const footprints = new Footprints();
   footprints.follow(world);
   const recorder = record ? new Recorder(world) : undefined;
   if (recorder) world.watch(recorder);
-  const verdict = run();
-  const guests = guestsOf();
+  const verdict = run.verdict();
+  const guests = run instanceof SimCluster ? guestReports(run) : undefined;
   const { violation } = verdict;
   if (violation) recorder?.note({ kind: 'violation', text: violation.what, details: { checker: violation.checker } });
   const { faults, acknowledged } = verdict.counts;
@@ -173,7 +150,7 @@ function observe(
       verdict,
       plan,
       footprints: footprints.encode(),
-      marks: Object.fromEntries(marks.hit),
+      marks: Object.fromEntries(reached.hit),
       ...(recorder && {
         story: story(recorder.events),
         recording: recorder.recording({
@@ -187,18 +164,19 @@ function observe(
   };
 }
 
-function guestReports({ guests, ledger, notCompared }: Simulation): GuestReport[] {
-  return (guests?.agents ?? []).map((agent) => {
-    const tasks = [...(guests?.sentTasks.get(agent)?.values() ?? [])].flatMap(({ answered, sentMs }) =>
+function guestReports(cluster: SimCluster): GuestReport[] | undefined {
+  const { load: guests, notCompared } = cluster.of(guestsWorkload) ?? {};
+  return guests?.agents.map((agent) => {
+    const tasks = [...(guests.sentTasks.get(agent)?.values() ?? [])].flatMap(({ answered, sentMs }) =>
       answered ? [{ ok: answered.ok, tookMs: answered.atMs - sentMs }] : [],
     );
-    const why = notCompared.get(agent);
+    const why = notCompared?.get(agent);
     return {
       agent,
       tasks: tasks.length,
       refused: tasks.filter(({ ok }) => !ok).length,
       slowestMs: Math.round(Math.max(0, ...tasks.map(({ tookMs }) => tookMs))),
-      placements: [...ledger.placements.keys()].filter((key) => key.startsWith(`${agent}#`)).length,
+      placements: [...cluster.ledger.placements.keys()].filter((key) => key.startsWith(`${agent}#`)).length,
       ...(why !== undefined && { notCompared: why }),
     };
   });
@@ -210,8 +188,8 @@ function shrinkPlan(job: Extract<Job, { type: 'shrink' }>, onProgress: (progress
   let count = 0;
   const fails = (plan: Plan): boolean => {
     onProgress({ runs: ++count });
-    return subjectOf(plan, modules).run().violation?.checker === checker;
+    return runFor(plan, modules).verdict().violation?.checker === checker;
   };
   const { plan, runs } = shrink(job.plan, fails, { runsMax, mayGoOn: () => performance.now() < untilMs });
-  return { type: 'shrink', plan, runs, outcome: observe(subjectOf(plan, modules), true, '').outcome };
+  return { type: 'shrink', plan, runs, outcome: observe(runFor(plan, modules), true, '').outcome };
 }

@@ -1,23 +1,8 @@
-import { registrantProtocols } from '../../node/features/registrants/registrant.ts';
 import { faultKinds } from '../faults/catalog.ts';
-import {
-  type BlobSettings,
-  lineBreaks,
-  nodesMax,
-  type Plan,
-  type RemoteSites,
-  type SitesStrike,
-  type TakeOverSettings,
-} from '../faults/plan.ts';
+import { nodesMax, type Plan } from '../faults/plan.ts';
 import { areMixedSettings } from '../faults/settings.ts';
-import { isBurst } from '../workloads/burst/workload.ts';
-import { areExtensions } from '../workloads/extensions/extensions.ts';
-import { noteBurstsMax } from '../workloads/kv/notes.ts';
-import { areLateCommands } from '../workloads/operations/late-commands.ts';
-import { type PickySet, type PickySettings, pickyTypes } from '../workloads/placement/picky-sets.ts';
-import { areFillers } from '../workloads/quotas/workload.ts';
-import type { RegistrantSettings } from '../workloads/registrants/programs.ts';
-import { sitesFaults } from '../workloads/sites/faults.ts';
+import { areScalars, areStrikes, isCount, isFlag } from '../harness/workload.ts';
+import { workloads } from '../workloads/all.ts';
 
 const format = 1;
 
@@ -103,9 +88,6 @@ function parse(text: string): Replay | Regression {
   );
 }
 
-const isCount = (value: unknown, max: number): boolean =>
-  Number.isInteger(value) && (value as number) >= 0 && (value as number) <= max;
-
 function whatIsWrong({ plan, hash, steps, version, program, modules, footprints }: Replay): string | undefined {
   if (typeof hash !== 'string' || !isCount(steps, 1e10) || typeof footprints !== 'string') return 'hash or steps';
   if (typeof version !== 'string' || typeof program !== 'string') return 'version or program';
@@ -115,120 +97,21 @@ function whatIsWrong({ plan, hash, steps, version, program, modules, footprints 
 
 function whatIsWrongInPlan(plan: Plan): string | undefined {
   if (typeof plan !== 'object' || plan === null || typeof plan.seed !== 'string') return 'plan';
-  if (!isCount(plan.nodes, nodesMax) || plan.nodes < 1) return `plan.nodes: 1 to ${nodesMax}`;
-  if (!isCount(plan.faultsMs, 1e9)) return 'plan.faultsMs';
-  if (!areStrikes(plan.strikes, faultKinds)) return 'plan.strikes';
-  if (plan.lastStrike !== undefined && !areStrikes([plan.lastStrike], faultKinds)) return 'plan.lastStrike';
-  if (typeof (plan.firstLossChance ?? 0) !== 'number') return 'plan.firstLossChance';
-  if (plan.mixedSettings !== undefined && !areMixedSettings(plan.mixedSettings)) return 'plan.mixedSettings';
-  if (plan.disaster !== undefined && !isCount(plan.disaster?.faultsMs, 1e9)) return 'plan.disaster';
-  if (![undefined, 'best', 'any'].includes(plan.disaster?.findsLate)) return 'plan.disaster.findsLate';
-  const flags = ['rareOperations', 'hasNames', 'isTraced', 'isKeyless', 'timesOperations'] as const;
-  for (const flag of [...flags, 'breaksLink', 'restartsLinkEnd'] as const)
-    if ((plan[flag] ?? true) !== true) return `plan.${flag}`;
-  if (typeof (plan.administrator?.sharesDefaultSecret ?? false) !== 'boolean') return 'plan.administrator';
-  if (typeof (plan.gateways?.hasMixedCalls ?? false) !== 'boolean') return 'plan.gateways';
-  if (!isCount(plan.noteBursts ?? 0, noteBurstsMax)) return 'plan.noteBursts';
-  if (!areLateCommands(plan.lateCommands ?? [])) return 'plan.lateCommands';
-  if (plan.remoteSites !== undefined && !areSites(plan.remoteSites)) return 'plan.remoteSites';
-  if (plan.registrants && !areRegistrants(plan.registrants)) return 'plan.registrants';
-  if ((plan.inspector?.resends ?? true) !== true) return 'plan.inspector';
-  if (plan.burst !== undefined && !isBurst(plan.burst)) return 'plan.burst';
-  if (plan.picky !== undefined && !isPicky(plan.picky)) return 'plan.picky';
-  if (plan.extensions !== undefined && !areExtensions(plan.extensions)) return 'plan.extensions';
-  if (plan.fillers !== undefined && !areFillers(plan.fillers, plan.settings?.quotas)) return 'plan.fillers';
-  const { newNodes = 1 } = plan.flows ?? {};
-  if (!isCount(newNodes, nodesMax) || newNodes < 1) return `plan.flows.newNodes: 1 to ${nodesMax}`;
-  if (plan.flows?.blobs !== undefined && !areBlobs(plan.flows.blobs)) return 'plan.flows.blobs';
-  for (const part of [
-    'network',
-    'disk',
-    'workload',
-    ...(plan.flows === undefined ? [] : ['flows' as const]),
-  ] as const) {
-    if (!Object.entries(plan[part] ?? { missing: undefined }).every(isSetting)) return `plan.${part}`;
-  }
-  return undefined;
+  const fields = [validateCluster(plan), ...workloads.map((workload) => workload.validate?.(plan) ?? {})];
+  const [wrong] = fields.flatMap((each) => Object.entries(each)).find(([, isValid]) => !isValid) ?? [];
+  return wrong && `plan.${wrong}`;
 }
 
-const areBlobs = (blobs: BlobSettings | null): boolean =>
-  (['keptMs', 'sweepEveryMs', 'blobsOfShardMax', 'everyMsMax'] as const).every((name) => Number(blobs?.[name]) >= 1) &&
-  (blobs?.sweepTtlMs ?? 1) >= 1;
-
-function isSetting([name, value]: [string, { capabilities?: unknown } | undefined]): boolean {
-  if (name === 'remoteSpec') return Array.isArray(value?.capabilities);
-  if (name === 'limits' || name === 'blobs') return Object.values(value ?? [undefined]).every(Number.isInteger);
-  return typeof value === 'number' || typeof value === 'string';
-}
-
-function areRegistrants({
-  foundBy,
-  offers = [],
-  rival,
-  prefersById = true,
-  scoresVary = true,
-  namesTargets = true,
-}: RegistrantSettings): boolean {
-  if (prefersById !== true || scoresVary !== true || namesTargets !== true) return false;
-  if (![undefined, 'discovered', 'scanned'].includes(foundBy) || !Array.isArray(offers)) return false;
-  if (!offers.every((offer) => Array.isArray(offer?.capabilities) && offer.resources)) return false;
-  return [...offers, ...(rival ? [rival] : [])].every(({ protocol }) => registrantProtocols.includes(protocol));
-}
-
-function areStrikes(strikes: readonly SitesStrike[], kinds: readonly string[]): boolean {
-  const isStrike = (strike: SitesStrike): boolean =>
-    kinds.includes(strike?.kind) &&
-    isCount(strike.atMs, 1e9) &&
-    isCount(strike.lastsMs, 1e9) &&
-    isCount(strike.draw, 2 ** 31);
-  return Array.isArray(strikes) && strikes.every(isStrike);
-}
-
-function isPicky(picky: PickySettings | null): boolean {
-  if (!Array.isArray(picky?.nodes) || !Array.isArray(picky.sets) || !Array.isArray(picky.probes)) return false;
-  const { nodes, sets, probes, varying, rivals, endsUnmet = true, everyMs, cutOffMs = 0 } = picky;
-  if (!isCount(cutOffMs, 1e9) || endsUnmet !== true) return false;
-  const isSet = (set: PickySet): boolean =>
-    pickyTypes.includes(set?.type) && isCount(set.count, 100) && Array.isArray(set.needs?.capabilities);
-  if (varying !== undefined && !isSet(varying)) return false;
-  if (rivals !== undefined && !(Array.isArray(rivals?.gangs) && [...rivals.gangs, rivals.gate].every(isSet)))
-    return false;
-  const areNodes = nodes.every((node) => [node?.labels, node?.taints, node?.dedicated].every(Array.isArray));
-  return areNodes && sets.length > 0 && [...sets, ...probes].every(isSet) && isCount(everyMs, 1e9) && everyMs > 0;
-}
-
-function isTakeOver(takeOver: TakeOverSettings | null): boolean {
-  if (takeOver?.lost !== 'home' && takeOver?.lost !== 'site') return false;
-  if ((takeOver.losesMinority ?? true) !== true || (takeOver.isRecovered ?? true) !== true) return false;
-  return isCount(takeOver.nodes, nodesMax) && takeOver.nodes > 0 && isCount(takeOver.goesOnMs, 1e9);
-}
-
-function areSites(sites: RemoteSites | null): boolean {
-  if (!Array.isArray(sites?.nodes) || !areStrikes(sites.strikes, Object.keys(sitesFaults))) return false;
-  const { leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, brokenLine: line } = sites;
-  const flags = [leavesMinority, hasBuiltinType, movesBuiltinType, variesRuntimes, sites.hasNamesakes];
-  if (flags.some((flag) => (flag ?? true) !== true)) return false;
-  if (line !== undefined && !(isCount(line?.site, 1) && lineBreaks.includes(line.how))) return false;
-  if (sites.takeOver !== undefined && !isTakeOver(sites.takeOver)) return false;
-  const { tight, roamerNeeds, messageChance, siteNameChance, cancelChance, abandonChance, inspectChance } = sites;
-  const chances = [
-    messageChance,
-    siteNameChance,
-    sites.messagePoisonChance,
-    cancelChance,
-    abandonChance,
-    inspectChance,
-    sites.keyChance,
-  ];
-  if (chances.some((chance = 0) => typeof chance !== 'number')) return false;
-  if (tight !== undefined && !(isCount(tight?.cluster, 2) && isCount(tight.agentsMax, 100) && tight.agentsMax > 0))
-    return false;
-  if (!isCount(sites.filled ?? 0, 2)) return false;
-  if (roamerNeeds !== undefined && !Array.isArray(roamerNeeds?.capabilities)) return false;
-  const { nodes, intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs = 1 } = sites;
-  const { burstBytesPerMs = 1 } = sites;
-  const areTimes = [intentEveryMs, allowanceEveryMs, moveEveryMs, taskEveryMs, upgradeEveryMs, burstBytesPerMs].every(
-    (ms) => isCount(ms, 1e9) && ms > 0,
-  );
-  return areTimes && nodes.length === 2 && nodes.every((count) => isCount(count, nodesMax) && count > 0);
-}
+const validateCluster = (plan: Plan): Record<string, boolean> => ({
+  [`nodes: 1 to ${nodesMax}`]: isCount(plan.nodes, nodesMax) && plan.nodes >= 1,
+  faultsMs: isCount(plan.faultsMs, 1e9),
+  strikes: areStrikes(plan.strikes, faultKinds),
+  lastStrike: plan.lastStrike === undefined || areStrikes([plan.lastStrike], faultKinds),
+  firstLossChance: typeof (plan.firstLossChance ?? 0) === 'number',
+  mixedSettings: plan.mixedSettings === undefined || areMixedSettings(plan.mixedSettings),
+  hasNames: isFlag(plan.hasNames),
+  isTraced: isFlag(plan.isTraced),
+  isKeyless: isFlag(plan.isKeyless),
+  network: areScalars(plan.network),
+  disk: areScalars(plan.disk),
+});

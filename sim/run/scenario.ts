@@ -1,14 +1,15 @@
 import type { AgentView, Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
-import type { Observer } from '../engine/checker.ts';
 import { ScenarioMistake, Violation } from '../engine/checker.ts';
 import type { DiskTrouble } from '../engine/disk.ts';
-import type { Program } from '../engine/program.ts';
 import type { Cut } from '../engine/reach.ts';
 import { calmPlan, type Plan } from '../faults/plan.ts';
-import { Simulation, settleWithinMs } from '../harness/cluster.ts';
+import type { ClusterOptions } from '../harness/cluster.ts';
+import { settleWithinMs } from '../harness/run.ts';
 import { awaitSettled } from '../invariants/settled.ts';
-import type { WorkloadSettings } from '../workloads/counters/counters.ts';
+import { Simulation } from '../workloads/all.ts';
+import type { CounterSettings } from '../workloads/counters/counters.ts';
+import { countersWorkload } from '../workloads/counters/workload.ts';
 import type { GuestSettings } from '../workloads/guests/guests.ts';
 
 /**
@@ -19,7 +20,7 @@ export interface Scenario {
   title: string;
   nodes: number;
   /** Settings for the counter agents and their clients, which exist in every run. */
-  workload?: Partial<WorkloadSettings>;
+  workload?: Partial<CounterSettings>;
   /** Settings for the user's own agents, whose code is given with `--agent`; those of the command when omitted. */
   guests?: GuestSettings;
   /** Carries out the scenario, synchronously. The checkers of every other run are active as well. */
@@ -53,7 +54,7 @@ export class Stage {
 
   /** The counter agents of the workload. */
   get agents(): string[] {
-    return this.#simulation.workload.agents;
+    return this.#simulation.of(countersWorkload).load.agents;
   }
 
   /** The last known leader. */
@@ -226,14 +227,8 @@ export class Stage {
 export class ScenarioSimulation extends Simulation {
   readonly #scenario: Scenario;
 
-  constructor(
-    scenario: Scenario,
-    seed: string,
-    observers: readonly Observer[] = [],
-    programs: Readonly<Record<string, Program>> = {},
-    defaultGuests?: GuestSettings,
-  ) {
-    super(planOf(scenario, seed, scenario.guests ?? defaultGuests), observers, programs);
+  constructor(scenario: Scenario, seed: string, options: ClusterOptions = {}, defaultGuests?: GuestSettings) {
+    super(planOf(scenario, seed, scenario.guests ?? defaultGuests), options);
     this.#scenario = scenario;
   }
 

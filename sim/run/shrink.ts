@@ -1,5 +1,6 @@
-import { type Plan, withoutQuotas } from '../faults/plan.ts';
-import { extensionTypes, withoutPriorities } from '../workloads/extensions/extensions.ts';
+import type { Plan } from '../faults/plan.ts';
+import { dropping, droppingFrom, type Simplification } from '../harness/workload.ts';
+import { workloads } from '../workloads/all.ts';
 
 export interface ShrinkLimits {
   /** Maximum number of runs. */
@@ -12,8 +13,6 @@ export interface Shrunk {
   plan: Plan;
   runs: number;
 }
-
-type Candidate = (plan: Plan) => Plan | undefined;
 
 /**
  * Searches for a smaller plan that still fails: with fewer faults (delta debugging, Zeller and Hildebrandt 2002),
@@ -80,8 +79,8 @@ class Shrinker {
   }
 }
 
-/** Ways to simplify a plan in one respect. Each returns undefined if the plan cannot be simpler there. */
-const simpler: readonly Candidate[] = [
+/** In the order in which they are tried. */
+const simpler: readonly Simplification[] = [
   (plan) => (plan.nodes > 3 ? { ...plan, nodes: 3 } : undefined),
   (plan) => (plan.nodes > 3 ? { ...plan, nodes: plan.nodes - 1 } : undefined),
   (plan) => {
@@ -93,186 +92,13 @@ const simpler: readonly Candidate[] = [
     const strikes = plan.strikes.filter(({ atMs }) => atMs < faultsMs);
     return faultsMs < plan.faultsMs ? { ...plan, faultsMs, strikes } : undefined;
   },
-  ...(['lossChance', 'strayChance', 'reorderChance', 'latencyMsMax'] as const).map(
-    (setting): Candidate =>
-      (plan) => {
-        const { [setting]: value, ...network } = plan.network;
-        return value === undefined || value === 0 ? undefined : { ...plan, network };
-      },
-  ),
+  ...droppingFrom('network', 'lossChance', 'strayChance', 'reorderChance', 'latencyMsMax'),
   (plan) => (plan.clockDriftMax > 0 ? { ...plan, clockDriftMax: 0 } : undefined),
   (plan) => (Object.keys(plan.disk).length > 0 ? { ...plan, disk: {} } : undefined),
-  ({ burst, ...plan }) => burst && plan,
-  ({ timesOperations, ...plan }) => timesOperations && plan,
-  ({ breaksLink, ...plan }) => breaksLink && plan,
-  ({ restartsLinkEnd, ...plan }) => restartsLinkEnd && plan,
-  ({ disaster, ...plan }) => disaster && plan,
-  (plan) => {
-    if (plan.disaster?.findsLate === undefined) return undefined;
-    const { findsLate: _, ...disaster } = plan.disaster;
-    return { ...plan, disaster };
-  },
-  ...(
-    [
-      'takeOver',
-      'messageChance',
-      'siteNameChance',
-      'messagePoisonChance',
-      'cancelChance',
-      'abandonChance',
-      'inspectChance',
-      'keyChance',
-      'hasNamesakes',
-      'burstBytesPerMs',
-      'breaksLinks',
-      'brokenLine',
-      'leavesMinority',
-      'movesBuiltinType',
-      'hasBuiltinType',
-      'variesRuntimes',
-      'upgradeEveryMs',
-      'tight',
-      'roamerNeeds',
-    ] as const
-  ).map(
-    (flag): Candidate =>
-      (plan) => {
-        if (plan.remoteSites?.[flag] === undefined) return undefined;
-        const { [flag]: _, ...remoteSites } = plan.remoteSites;
-        return { ...plan, remoteSites };
-      },
-  ),
-  ({ lastStrike, ...plan }) => lastStrike && plan,
-  (plan) => {
-    if (plan.pressure?.churn === undefined) return undefined;
-    const { churn: _, ...pressure } = plan.pressure;
-    return { ...plan, pressure };
-  },
-  ({ firstLossChance, ...plan }) => (firstLossChance === undefined ? undefined : plan),
-  ({ mixedSettings, ...plan }) => mixedSettings && plan,
-  ({ hasNames, ...plan }) => hasNames && plan,
-  ({ isTraced, ...plan }) => isTraced && plan,
-  ({ isKeyless, ...plan }) => isKeyless && plan,
-  ({ processor, ...plan }) => processor && plan,
-  ({ registrants, ...plan }) => registrants && plan,
-  ({ workload: { remoteSpec, ...workload }, ...plan }) => remoteSpec && { ...plan, workload },
-  (plan) => {
-    // The remote counters may need what the programs offer.
-    if (plan.registrants?.offers === undefined || plan.workload.remoteSpec) return undefined;
-    const { offers: _, rival: __, ...registrants } = plan.registrants;
-    return { ...plan, registrants };
-  },
-  ...(['hub', 'foundBy', 'rival', 'prefersById', 'scoresVary', 'namesTargets'] as const).map(
-    (part): Candidate =>
-      (plan) => {
-        if (plan.registrants?.[part] === undefined) return undefined;
-        const { [part]: _, ...registrants } = plan.registrants;
-        return { ...plan, registrants };
-      },
-  ),
-  ({ admissions, ...plan }) => admissions && plan,
-  ({ inspector, ...plan }) => {
-    if (inspector?.resends === undefined) return undefined;
-    const { resends: _, ...rest } = inspector;
-    return { ...plan, inspector: rest };
-  },
-  ({ picky, ...plan }) => picky && plan,
-  ...(['varying', 'endsUnmet', 'rivals'] as const).map(
-    (part): Candidate =>
-      ({ picky, ...plan }) => {
-        if (picky?.[part] === undefined) return undefined;
-        const { [part]: _, ...rest } = picky;
-        return { ...plan, picky: rest };
-      },
-  ),
-  (plan) => (plan.picky?.probes.length ? { ...plan, picky: { ...plan.picky, probes: [] } } : undefined),
-  ...[2, 1, 0].map(
-    (at): Candidate =>
-      ({ picky, ...plan }) =>
-        picky && picky.sets.length > Math.max(1, at)
-          ? { ...plan, picky: { ...picky, sets: picky.sets.toSpliced(at, 1) } }
-          : undefined,
-  ),
-  ({ extensions, ...plan }) => extensions && plan,
-  ...Object.keys(extensionTypes).map(
-    (dropped): Candidate =>
-      ({ extensions, ...plan }) =>
-        extensions?.deployments.some(({ type }) => type === dropped)
-          ? {
-              ...plan,
-              extensions: { ...extensions, deployments: extensions.deployments.filter(({ type }) => type !== dropped) },
-            }
-          : undefined,
-  ),
-  ({ extensions, ...plan }) =>
-    extensions?.deployments.some(({ priority }) => priority !== undefined)
-      ? { ...plan, extensions: withoutPriorities(extensions) }
-      : undefined,
-  ({ extensions, ...plan }) =>
-    extensions?.allEnginesChance ? { ...plan, extensions: { ...extensions, allEnginesChance: 0 } } : undefined,
-  (plan) => plan.fillers && withoutQuotas(plan),
-  // The lowered limit stays, as the other clients may reach it, too.
-  ...(['types', 'via'] as const).map(
-    (filler): Candidate =>
-      (plan) => {
-        if (plan.fillers?.[filler] === undefined) return undefined;
-        const { [filler]: _, ...fillers } = plan.fillers;
-        return { ...plan, fillers };
-      },
-  ),
-  ({ lateCommands, ...plan }) => lateCommands && plan,
-  ({ namesakes, ...plan }) => namesakes && plan,
-  ({ noteBursts, ...plan }) => (noteBursts === undefined ? undefined : plan),
-  ({ register, ...plan }) => register && plan,
-  ({ administrator, ...plan }) => administrator && plan,
-  ({ rareOperations, ...plan }) => rareOperations && plan,
-  ({ gateways, ...plan }) => gateways && plan,
-  ({ administrator, ...plan }) =>
-    administrator?.sharesDefaultSecret
-      ? { ...plan, administrator: { ...administrator, sharesDefaultSecret: false } }
-      : undefined,
-  ({ gateways, ...plan }) =>
-    gateways?.hasMixedCalls ? { ...plan, gateways: { ...gateways, hasMixedCalls: false } } : undefined,
-  ({ backups, ...plan }) => backups && plan,
-  ({ upgrades, ...plan }) => upgrades && plan,
-  ...(
-    [
-      'blobs',
-      'newNodes',
-      'limits',
-      'inFlightMax',
-      'overlapChance',
-      'exhaustChance',
-      'abandonChance',
-      'catchChance',
-      'holdChance',
-      'chatChance',
-      'killChance',
-    ] as const
-  ).map(
-    (setting): Candidate =>
-      (plan) => {
-        if (!plan.flows?.[setting]) return undefined;
-        const flows = { ...plan.flows };
-        delete flows[setting];
-        return { ...plan, flows };
-      },
-  ),
-  (plan) => {
-    if (plan.flows?.blobs?.sweepTtlMs === undefined) return undefined;
-    const { sweepTtlMs: _, ...blobs } = plan.flows.blobs;
-    return { ...plan, flows: { ...plan.flows, blobs } };
-  },
-  (plan) => (plan.flows && plan.flows.users > 1 ? { ...plan, flows: { ...plan.flows, users: 1 } } : undefined),
+  ...droppingFrom('pressure', 'churn'),
+  ...dropping('lastStrike', 'firstLossChance', 'mixedSettings', 'hasNames', 'isTraced', 'isKeyless', 'processor'),
+  // Later workloads build on earlier ones.
+  ...workloads.toReversed().flatMap(({ simplifications = [] }) => simplifications),
   (plan) => (plan.startSpreadMs > 0 ? { ...plan, startSpreadMs: 0 } : undefined),
   (plan) => (plan.faultsFromStart ? { ...plan, faultsFromStart: false } : undefined),
-  (plan) => fewer(plan, 'agents', 1),
-  (plan) => fewer(plan, 'agents', Math.floor((plan.workload.agents ?? 1) / 2)),
-  (plan) => fewer(plan, 'clients', 1),
-  (plan) => fewer(plan, 'clients', Math.floor((plan.workload.clients ?? 1) / 2)),
 ];
-
-function fewer(plan: Plan, what: 'agents' | 'clients', count: number): Plan | undefined {
-  const present = plan.workload[what] ?? 1;
-  return count >= 1 && count < present ? { ...plan, workload: { ...plan.workload, [what]: count } } : undefined;
-}

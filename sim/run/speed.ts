@@ -1,15 +1,14 @@
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Instant, Node, NodeInit } from '../../node/node.ts';
 import { drawConsensusPlan } from '../consensus/plan.ts';
-import { runConsensusPlan } from '../consensus/simulation.ts';
+import { ConsensusSimulation } from '../consensus/simulation.ts';
 import { Timeline } from '../engine/timeline.ts';
 import { faults } from '../faults/catalog.ts';
-import { drawPlan, type Plan } from '../faults/plan.ts';
-import { Simulation } from '../harness/cluster.ts';
+import type { Plan } from '../faults/plan.ts';
+import { drawPlan, runPlan, runSeed, Simulation } from '../workloads/all.ts';
 import type { TallySettings } from '../workloads/branches/tallies.ts';
 import type { SimNode } from '../world/host.ts';
 import type { Verdict } from '../world/verdict.ts';
-import { runPlan, runSeed } from './run.ts';
 
 /** Everything that one process of a node was given. */
 interface Life {
@@ -88,7 +87,7 @@ const strikesKept = 12;
 export function consensusSpeed(seed: string): Speed {
   const workload = { clients: 4, thinkMsMin: 100, thinkMsMax: 700 };
   const { pressure: _none, ...plan } = drawConsensusPlan(seed, { nodes: 5, minutes: 5, faults: [], workload });
-  return timed(() => ran(runConsensusPlan(plan)));
+  return timed(() => ran(new ConsensusSimulation(plan).verdict()));
 }
 
 /**
@@ -151,7 +150,7 @@ export const nodesAloneSpeed = (first: number, forMs: number): SeedsSpeed =>
   sumOfSeeds(first, forMs, (seed) => {
     const simulation = new Simulation(drawPlan(seed));
     const inputs = new NodeInputs(simulation);
-    const work = ran(runPlan(simulation.plan, simulation));
+    const work = ran(simulation.verdict());
     return timed(() => {
       const effects = inputs.replay();
       if (effects > inputs.effects * replayExcessMax)

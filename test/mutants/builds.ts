@@ -13,18 +13,18 @@ const folders = ['consensus', 'strategies', 'node', 'sdk/flow', 'sim'] as const;
  */
 const driver = `
 import { writeSync } from 'node:fs';
-import { runConsensusSeed } from './sim/consensus/run.ts';
-import { drawFlowsPlan } from './sim/flows/plan.ts';
-import { runFlowsPlan, runSeed } from './sim/run/run.ts';
-import { runSitesSeed } from './sim/run/sites/run.ts';
+import { runConsensusSeed } from './sim/consensus/simulation.ts';
+import { drawFlowsPlan } from './sim/workloads/flows/plan.ts';
+import { runPlan, runSeed } from './sim/workloads/all.ts';
+import { drawSitesPlan } from './sim/workloads/sites/plan.ts';
 
 process.on('SIGINT', () => {});
 const [swarm, first, last] = process.argv.slice(2);
 const run = {
   program: (seed) => runSeed(seed, { minutes: 0.3 }),
   consensus: (seed) => runConsensusSeed(seed, { minutes: 0.75 }),
-  sites: runSitesSeed,
-  flows: (seed) => runFlowsPlan(drawFlowsPlan(seed), FLOWS_CODE),
+  sites: (seed) => runPlan(drawSitesPlan(seed)),
+  flows: (seed) => runPlan(drawFlowsPlan(seed), { flowsCode: FLOWS_CODE }),
 }[swarm];
 for (let seed = Number(first); seed <= Number(last); seed++) {
   let verdict;

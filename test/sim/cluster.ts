@@ -3,9 +3,10 @@ import type { Operation, Outcome } from '../../node/kernel/interface/operation.t
 import { Violation } from '../../sim/engine/checker.ts';
 import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';
-import { Simulation } from '../../sim/harness/cluster.ts';
 import { awaitSettled } from '../../sim/invariants/settled.ts';
-import type { Workload, WorkloadSettings } from '../../sim/workloads/counters/counters.ts';
+import { Simulation } from '../../sim/workloads/all.ts';
+import type { CounterSettings, Counters } from '../../sim/workloads/counters/counters.ts';
+import { countersWorkload } from '../../sim/workloads/counters/workload.ts';
 import type { World } from '../../sim/world/world.ts';
 
 export const settleWithinMs = 30_000;
@@ -31,18 +32,18 @@ export class Cluster {
   constructor(
     seed: string,
     parts: Partial<Plan> = {},
-    workload: Partial<WorkloadSettings> = {},
+    workload: Partial<CounterSettings> = {},
     programs: Readonly<Record<string, Program>> = {},
   ) {
-    this.simulation = new Simulation(calmPlan(seed, { workload, ...parts }), [], programs);
+    this.simulation = new Simulation(calmPlan(seed, { workload, ...parts }), { programs });
   }
 
   get world(): World {
     return this.simulation.world;
   }
 
-  get workload(): Workload {
-    return this.simulation.workload;
+  get workload(): Counters {
+    return this.simulation.of(countersWorkload).load;
   }
 
   /** Drops messages on their arrival, by type. It holds for the nodes that start from now on. */

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { runConsensusSeed } from '../../sim/consensus/simulation.ts';
-import { runFlowsPlan, runSeed } from '../../sim/run/run.ts';
+import { runPlan, runSeed } from '../../sim/workloads/all.ts';
 import { drawFlowsPlan } from '../../sim/workloads/flows/plan.ts';
-import { runSitesSeed } from '../../sim/workloads/sites/workload.ts';
+import { drawSitesPlan } from '../../sim/workloads/sites/plan.ts';
 import type { Verdict } from '../../sim/world/verdict.ts';
 import { flowsCode } from './workloads/flows/flows-code.ts';
 
@@ -16,8 +16,9 @@ const code = await flowsCode();
 const swarms: Record<string, (seed: string) => Verdict> = {
   '--minutes 0.3': (seed) => runSeed(seed, { minutes: 0.3 }),
   '--consensus --minutes 0.3': (seed) => runConsensusSeed(seed, { minutes: 0.3 }),
-  '--sites --minutes 0.1': (seed) => runSitesSeed(seed, { minutes: 0.1 }),
-  '--flows --nodes 3 --minutes 0.1': (seed) => runFlowsPlan(drawFlowsPlan(seed, { nodes: 3, minutes: 0.1 }), code),
+  '--sites --minutes 0.1': (seed) => runPlan(drawSitesPlan(seed, { minutes: 0.1 })),
+  '--flows --nodes 3 --minutes 0.1': (seed) =>
+    runPlan(drawFlowsPlan(seed, { nodes: 3, minutes: 0.1 }), { flowsCode: code }),
 };
 
 describe.each(Object.entries(swarms))('all guarantees hold in conclave sim %s', (_options, run) => {

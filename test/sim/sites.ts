@@ -2,6 +2,7 @@ import type { Allowance } from '../../node/features/sites/model/allowance.ts';
 import type { Operation, Outcome, Results } from '../../node/kernel/interface/operation.ts';
 import type { Program } from '../../sim/engine/program.ts';
 import { calmPlan, type Plan } from '../../sim/faults/plan.ts';
+import { workloads } from '../../sim/workloads/all.ts';
 import { createClusters, type NamedSimulation } from '../../sim/workloads/sites/clusters.ts';
 import type { Line } from '../../sim/workloads/sites/line.ts';
 import type { SitesWorld } from '../../sim/workloads/sites/sites-world.ts';
@@ -65,7 +66,12 @@ export class Sites {
 
   constructor(seed: string, { sites = 2, nodes = 3, homeNodes = nodes, allow, plan, programs }: SitesOptions = {}) {
     const sizes = [homeNodes, ...Array.from({ length: sites }, () => nodes)];
-    this.all = createClusters(calmPlan(seed, { workload: { agents: 1, clients: 0 }, ...plan }), sizes, programs);
+    this.all = createClusters(
+      calmPlan(seed, { workload: { agents: 1, clients: 0 }, ...plan }),
+      sizes,
+      workloads,
+      programs,
+    );
     this.home = new Place(this.all.home);
     this.#allow = allow;
   }

@@ -1,9 +1,24 @@
 import { type Checker, Violation } from '../../engine/checker.ts';
-import type { ClientInput, ClientLog, ClientOutput } from '../../workloads/counters/counters.ts';
+import type { CounterState } from '../../world/counter.ts';
 import type { Command, CommandLog, CommandResult } from '../../world/operators.ts';
 import type { AcceptedLosses, WentBack } from '../../world/oracle/accepted-losses.ts';
 import { History, type HistoryLimits, type Judgement } from './history.ts';
 import { counterModel, type NamesOutput, namesModel, progressOf } from './models.ts';
+
+/** Request of a client to an agent, and its result. */
+export type ClientInput = { type: 'task'; serial: number } | { type: 'read' };
+
+export type ClientOutput = { type: 'task'; total: number } | { type: 'failed' } | ({ type: 'read' } & CounterState);
+
+/** Is told of all requests and results of clients, for checkers that need the whole history. */
+export interface ClientLog {
+  called(agent: string, client: string, input: ClientInput, atMs: number): number;
+  returned(id: number, output: ClientOutput, atMs: number): void;
+  /** The outcome will never be known. */
+  unknown(id: number): void;
+  /** A task may take effect twice at that agent without a bug: the history of the agent is not checked. */
+  leaveOut(agent: string): void;
+}
 
 const limits: HistoryLimits = { operationsMax: 5_000, statesMax: 200_000 };
 

@@ -7,15 +7,13 @@ import { fromBytes } from '../../../node/lib/text.ts';
 import { type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { FaultKind } from '../../faults/catalog.ts';
-import type { Director } from '../../faults/director.ts';
-import type { Healing } from '../../faults/healing.ts';
-import { calmPlan, type Plan, withoutQuotas } from '../../faults/plan.ts';
+import { calmPlan, type Plan } from '../../faults/plan.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
 import { awaitSettled } from '../../invariants/settled.ts';
 import type { CounterState, Derived } from '../../world/counter.ts';
-import type { Demanding } from '../../world/demand.ts';
-import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 import { drawLateCommands } from '../operations/late-commands.ts';
+import { withoutQuotas } from '../quotas/workload.ts';
 import { Load } from '../recovery/load.ts';
 import { countsIn, type RestoreLog } from './checkers.ts';
 import { type Backup, Restorer } from './restorer.ts';
@@ -44,6 +42,18 @@ export function newClusterPlan(old: Plan, nodes: number, { random }: World): Pla
   return calmPlan(`${seed} restored`, { nodes, faultsMs, strikes, ...(settings && { settings }), ...late });
 }
 
+/** Runs `body` on an empty cluster of this size that is to get the backup. */
+export function inNewCluster(
+  cluster: SimCluster,
+  { source }: Backup,
+  nodes: number,
+  body: (fresh: SimCluster) => void,
+): void {
+  const { world, plan } = cluster;
+  world.act('phase', 'world', `the backup of index ${source.index} is restored into a new ${nodes}-node cluster`);
+  cluster.withSuccessor(newClusterPlan(plan, nodes, world), body);
+}
+
 /** Notes which further tasks each task of a client makes its counter send, by the task's serial. */
 export class Consequences implements Observer {
   readonly bySerial = new Map<number, Derived>();
@@ -58,20 +68,6 @@ export class Consequences implements Observer {
     const { serial, ...derived } = JSON.parse(fromBytes(operation.payload)) as Derived & { serial: number };
     this.bySerial.set(serial, derived);
   };
-}
-
-interface NewCluster {
-  plan: Plan;
-  world: World;
-  director: Director;
-  restored: RestoreLog;
-  ledger: Ledger;
-  healing: Healing;
-  foreignAgents: () => readonly string[];
-  leaveMinority(): NodeId[];
-  awaitMajority(majority: NodeId[]): void;
-  expectProgress(majority: readonly NodeId[], others: readonly Demanding[]): void;
-  expectFinished(majority: readonly NodeId[], plain: readonly string[]): void;
 }
 
 /** What is known of the cluster that the backup is from. */
@@ -95,8 +91,8 @@ interface OldCluster {
 }
 
 /** Restores a backup into a new cluster under faults, resumes it after a pause, and waits until every message of the backup took effect once. */
-export function restoreInto(cluster: NewCluster, old: OldCluster): void {
-  const { plan, world, director, restored, ledger, healing } = cluster;
+export function restoreInto(cluster: SimCluster, restored: RestoreLog, old: OldCluster): void {
+  const { plan, world, director, ledger, healing } = cluster;
   const { backup, counters } = old;
   const fail = (what: string): Error => world.failure(what, new Violation(name, `in the new cluster, ${what}`));
   awaitSettled(world, [], withinMs);

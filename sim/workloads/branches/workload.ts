@@ -1,7 +1,93 @@
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
+import type { Random } from '../../engine/random.ts';
+import type { Actor } from '../../harness/actor.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
+import { settleWithinMs } from '../../harness/run.ts';
+import type { Workload } from '../../harness/workload.ts';
 import type { Losses } from '../../world/oracle/losses.ts';
+import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
-import type { Tallies } from './tallies.ts';
+import { drawCancelChance } from './cancellations.ts';
+import { BranchAcknowledged, expectAutonomy } from './checkers.ts';
+import { drawFlood } from './flood.ts';
+import { drawTallyTimers } from './messages.ts';
+import { deleteForksUnread, drawForkOperator, drawTallyRollouts } from './operators.ts';
+import { Tallies, type TallySettings } from './tallies.ts';
+import { plainTally, tally } from './tally.ts';
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Agents with the autonomous partition policy; none when omitted. */
+    tallies?: TallySettings;
+  }
+}
+
+/** Autonomous agents, which go on as branches in a minority partition. */
+export const branchesWorkload: Workload<Actor & { load: Tallies | undefined }> = {
+  draw({ random, hasAllFaults, limits }, { faultsMs }) {
+    const trials = hasAllFaults && drawTrials(random, faultsMs, limits);
+    return { tallies: { ...drawTallies(random.fork('tallies')), ...trials } };
+  },
+  agentCount: ({ tallies }) => (tallies ? tallies.merging + tallies.plain : 0),
+  programs: () => ({ tally, 'plain-tally': plainTally }),
+  start(cluster) {
+    const { world, plan, losses, limits } = cluster;
+    const branches = new BranchAcknowledged((node) => world.clockMs(node), losses);
+    const load = plan.tallies && new Tallies(world, plan.tallies, branches, limits);
+    return {
+      load,
+      checkers: [branches],
+      poke: (agent, entryNode) => load?.poke(agent, entryNode),
+      unblockDrain: (agent) => (load?.agents.includes(agent) ? load.clearForks() : deleteForksUnread(world, agent)),
+      disturb: (untilMs) => load?.disturbUntil(untilMs),
+      afterRecovery: () => load && cutOff(cluster, load),
+      judge: (mailboxesMs) => load?.judge(settleWithinMs, mailboxesMs),
+    };
+  },
+};
+
+function drawTallies(random: Random): TallySettings {
+  return {
+    merging: random.pick([1, 1, 2]),
+    plain: random.pick([0, 1, 1]),
+    clients: random.pick([1, 2, 4]),
+    holders: random.pick([1, 2, 3, 3, 4, 5]),
+    thinkMsMax: random.pick([200, 1_000, 4_000]),
+    sendChance: random.pick([0, 0.2, 0.5]),
+  };
+}
+
+/** Draws what the autonomous agents meet besides plain tasks, each in a part of the runs. */
+const drawTrials = (random: Random, faultsMs: number, limits: LoweredLimits): Partial<TallySettings> => ({
+  flood: drawFlood(random.fork('flood'), faultsMs),
+  // A branch delivers no messages, so a small mailbox soon refuses every task that sends one.
+  isCutOffAtEnd: random.fork('cut off at the end').chance(0.2) && !limits.isLowered('messagesMax'),
+  // Only a small deduplication window is outgrown with few tasks.
+  isSplitAtEnd: limits.isLowered('resultsMax'),
+  timers: drawTallyTimers(random.fork('tally timers')),
+  cancelChance: drawCancelChance(random.fork('tally cancellations')),
+  forkOperator: drawForkOperator(random.fork('fork operator')),
+  rollouts: drawTallyRollouts(random.fork('tally rollouts')),
+});
+
+/** Cuts nodes off from the recovered cluster, so that branches begin in the ways that the plan asks for. */
+function cutOff(cluster: SimCluster, tallies: Tallies): void {
+  const { world, losses, plan } = cluster;
+  const { branchesKeptMax: keptMax } = plan.settings?.quotas ?? {};
+  if (plan.tallies?.isCutOffAtEnd || keptMax !== undefined) {
+    expectAutonomy(world, losses, tallies, settleWithinMs, { keptMax });
+    cluster.settleAll();
+  }
+  if (plan.tallies?.isSplitAtEnd) {
+    staggerReturn(world, losses, tallies, cluster.limits.values.resultsMax);
+    cluster.settleAll();
+  }
+  if (plan.fillers?.forks)
+    tallies.withFullList((diverging) => {
+      expectAutonomy(world, losses, tallies, settleWithinMs, { diverging });
+      cluster.settleAll();
+    });
+}
 
 /** Longest wait for one step, ms. Nothing is demanded here: the checkers judge whatever came of it. */
 const stepMsMax = 15_000;

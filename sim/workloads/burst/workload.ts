@@ -7,6 +7,7 @@ import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
 import type { Program } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';
+import { dropping, type Workload } from '../../harness/workload.ts';
 import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
@@ -193,3 +194,29 @@ export class StableUnderLoad implements BurstChecker {
     throw new Violation(this.name, `during a burst of large requests, ${what}`);
   }
 }
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Large requests on narrow lines at the end; none when omitted. */
+    burst?: BurstSettings;
+  }
+}
+
+export const burstWorkload: Workload = {
+  adapt(draw, plan) {
+    const random = draw.random.fork('burst');
+    const hasRoom = plan.agentsMax >= 100 && !plan.fillers && plan.settings?.agentQueueMax === undefined;
+    if (!draw.isOrdinary || !hasRoom || plan.disaster || !random.chance(0.6)) return plan;
+    return { ...plan, settings: withRealSizes(plan.settings), burst: drawBurst(random) };
+  },
+  validate: ({ burst }) => ({ burst: burst === undefined || isBurst(burst) }),
+  simplifications: dropping('burst'),
+  start(cluster) {
+    const {
+      world,
+      plan: { burst },
+      ledger,
+    } = cluster;
+    return burst && { epilogue: () => new Burst(world, ledger, burst, new StableUnderLoad()).run(cluster.patienceMs) };
+  },
+};

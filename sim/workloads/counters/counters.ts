@@ -4,6 +4,7 @@ import type { Results } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
+import type { ClientLog, ClientOutput } from '../../invariants/linearizability/linearizable.ts';
 import { deploymentOf, retried } from '../../world/clients.ts';
 import { type Client, type CounterState, type Derived, operationOf, type SentTask } from '../../world/counter.ts';
 import { type Attempt, type Demand, demandOf, inTurn, type Majority } from '../../world/demand.ts';
@@ -31,7 +32,7 @@ export function excusingRepeats(
   return forgotten;
 }
 
-export interface WorkloadSettings {
+export interface CounterSettings {
   agents: number;
   clients: number;
   /** Time between the answer of one task and the next task, ms. */
@@ -67,7 +68,7 @@ export interface WorkloadSettings {
   remoteSpec?: RemoteSpec;
 }
 
-export const defaultWorkload: WorkloadSettings = {
+export const defaultCounters: CounterSettings = {
   agents: 3,
   clients: 3,
   thinkMsMin: 20,
@@ -86,20 +87,6 @@ export const defaultWorkload: WorkloadSettings = {
   progressChance: 0,
 };
 
-/** Request of a client to an agent, and its result. */
-export type ClientInput = { type: 'task'; serial: number } | { type: 'read' };
-export type ClientOutput = { type: 'task'; total: number } | { type: 'failed' } | ({ type: 'read' } & CounterState);
-
-/** Is told of all requests and results of clients, for checkers that need the whole history. */
-export interface ClientLog {
-  called(agent: string, client: string, input: ClientInput, atMs: number): number;
-  returned(id: number, output: ClientOutput, atMs: number): void;
-  /** The outcome will never be known. */
-  unknown(id: number): void;
-  /** A task may take effect twice at that agent without a bug: the history of the agent is not checked. */
-  leaveOut(agent: string): void;
-}
-
 /** The type of the counters that run in registrants. */
 export const remoteCounter = 'remote';
 
@@ -108,10 +95,10 @@ const silenceMs = 1_000;
 const decoder = new TextDecoder();
 
 /** Clients that send increments with serial numbers to counter agents, and retry each until it is answered. */
-export class Workload {
+export class Counters {
   readonly #world: World;
   readonly #oracle: AcknowledgedTasks;
-  readonly #settings: WorkloadSettings;
+  readonly #settings: CounterSettings;
   readonly #random: Random;
   readonly #log: ClientLog | undefined;
   readonly #limits: LoweredLimits;
@@ -134,13 +121,13 @@ export class Workload {
   constructor(
     world: World,
     oracle: AcknowledgedTasks,
-    settings: Partial<WorkloadSettings> = {},
+    settings: Partial<CounterSettings> = {},
     log?: ClientLog,
     limits = new LoweredLimits(),
   ) {
     this.#world = world;
     this.#oracle = oracle;
-    this.#settings = { ...defaultWorkload, ...settings };
+    this.#settings = { ...defaultCounters, ...settings };
     this.#random = world.random.fork(settings.remote ? 'remote workload' : 'workload');
     this.#type = settings.remote ? remoteCounter : 'counter';
     this.#log = log;

@@ -3,7 +3,7 @@ import type { RunFilter } from '../../../node/features/flows/model/requests.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import { type FlowSettings, gap } from '../../faults/plan.ts';
+import { gap } from '../../faults/strikes.ts';
 import type { AcknowledgedByMajority } from '../../invariants/acknowledgements.ts';
 import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../../world/demand.ts';
@@ -30,6 +30,7 @@ import { Approvers, FlowRequests, RunUser, type UserParts } from './run-user.ts'
 import type { Script } from './script.ts';
 import { Scripts } from './scripts.ts';
 import { Services } from './services.ts';
+import type { FlowSettings } from './settings.ts';
 import { timeFlows } from './timed-flows.ts';
 
 const type = 'flow';

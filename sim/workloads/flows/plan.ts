@@ -2,15 +2,11 @@ import { taskLimits } from '../../../node/agents/model/task.ts';
 import { blobLimits } from '../../../node/features/blobs/protocol.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Random } from '../../engine/random.ts';
-import {
-  type BlobSettings,
-  drawPlan,
-  type FlowSettings,
-  type Plan,
-  type Wishes,
-  withoutQuotas,
-  withoutShortSenderMemory,
-} from '../../faults/plan.ts';
+import type { Plan, Wishes } from '../../faults/plan.ts';
+import { drawPlan } from '../all.ts';
+import { withoutShortSenderMemory } from '../messaging/workload.ts';
+import { withoutQuotas } from '../quotas/workload.ts';
+import type { BlobSettings, FlowSettings } from './settings.ts';
 
 /** Draws a run with flows: the cluster and the faults of the seed's ordinary run, with flows in place of most agents. */
 export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {

@@ -12,13 +12,13 @@ import { fromBytes, joined, noBytes, reasonBytes, toBytes } from '../../../node/
 import type { Node } from '../../../node/node.ts';
 import type { Answer, Program, ProgramContext, ProgramHost, Running } from '../../engine/program.ts';
 import type { Random } from '../../engine/random.ts';
-import type { FlowSettings } from '../../faults/plan.ts';
 import type { World } from '../../world/world.ts';
 import { type ExecutorRealm, SimExecutor } from './executor.ts';
 import type { Fact, Place } from './facts.ts';
 import type { Caller } from './gateway.ts';
 import { periodOf, scheduledFlow, scriptedFlows } from './script.ts';
 import type { Services } from './services.ts';
+import type { FlowSettings } from './settings.ts';
 
 export interface FlowProgramParts {
   world: World;

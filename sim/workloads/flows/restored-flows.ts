@@ -3,7 +3,6 @@ import type { Run } from '../../../node/features/flows/journal/run.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import type { FlowSettings } from '../../faults/plan.ts';
 import { PatientClient, retried } from '../../world/clients.ts';
 import { journalOf } from '../../world/oracle/written.ts';
 import type { World } from '../../world/world.ts';
@@ -21,6 +20,7 @@ import { flowProgram } from './program.ts';
 import { Approvers, FlowRequests, RunUser, type UserParts } from './run-user.ts';
 import type { Scripts } from './scripts.ts';
 import type { Services } from './services.ts';
+import type { FlowSettings } from './settings.ts';
 
 const pauseMsMax = 2_000;
 

@@ -5,7 +5,6 @@ import type { Operation, Results } from '../../../node/kernel/interface/operatio
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import type { FlowSettings } from '../../faults/plan.ts';
 import { type PatientClient, ttlMs } from '../../world/clients.ts';
 import type { World } from '../../world/world.ts';
 import { eventValueOf, type Fact } from './facts.ts';
@@ -20,6 +19,7 @@ import {
 } from './script.ts';
 import { actionsIn } from './scripts.ts';
 import type { Services } from './services.ts';
+import type { FlowSettings } from './settings.ts';
 
 /** The operations of `FlowService`, with callbacks: its promises would not go on before virtual time does. */
 export class FlowRequests {

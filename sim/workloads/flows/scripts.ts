@@ -1,5 +1,4 @@
 import type { Random } from '../../engine/random.ts';
-import type { FlowSettings } from '../../faults/plan.ts';
 import {
   type Action,
   callTokensMax,
@@ -8,6 +7,7 @@ import {
   type StepAction,
   scriptedFlows,
 } from './script.ts';
+import type { FlowSettings } from './settings.ts';
 
 /** Where an action stands. */
 export interface Listed {

@@ -6,6 +6,7 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
+import { dropping, droppingFrom, omit, type Workload } from '../../harness/workload.ts';
 import type { SimRunner } from '../../world/agents.ts';
 import { type Attempt, type Demand, demandOf, type Majority } from '../../world/demand.ts';
 import type { World } from '../../world/world.ts';
@@ -192,3 +193,21 @@ export class Gateways implements Participant {
     });
   }
 }
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Model gateways that borrow from a provider's limit and report usage; none when omitted. */
+    gateways?: GatewaySettings;
+  }
+}
+
+export const gatewayWorkload: Workload = {
+  // The gateways take the administrator's place, so that a run has no more commands than without them.
+  adapt({ random }, plan) {
+    const gateways = plan.administrator && drawGateways(random.fork('gateways'));
+    return gateways ? { ...omit(plan, 'administrator', 'rareOperations'), gateways } : plan;
+  },
+  validate: ({ gateways }) => ({ gateways: typeof (gateways?.hasMixedCalls ?? false) === 'boolean' }),
+  simplifications: [...dropping('gateways'), ...droppingFrom('gateways', 'hasMixedCalls')],
+  start: ({ world, plan }) => plan.gateways && { participants: [new Gateways(world, plan.gateways)] },
+};

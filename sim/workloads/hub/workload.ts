@@ -4,6 +4,7 @@ import {
   type InboxCommand,
   type InboxStatus,
   inboxOf,
+  inboxType,
   isInbox,
   operatorsInbox,
   taskPriorities,
@@ -15,18 +16,23 @@ import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
+import { droppingFrom, type Workload } from '../../harness/workload.ts';
+import { slownessOf } from '../../invariants/prompt.ts';
 import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, inTurn, type Majority } from '../../world/demand.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import type { RegistrantProgram } from '../registrants/program.ts';
+import { registrantsWorkload } from '../registrants/workload.ts';
 import {
   copyIdOf,
+  correspondent,
   correspondentName,
   type HubMessage,
   HubMessages,
   hubChecker,
+  inboxWith,
   readCorrespondence,
   readInbox,
 } from './messages.ts';
@@ -286,3 +292,32 @@ export class Hub implements Participant {
     this.#client.askWhile(() => this.#phase !== 'over', operation, onOutcome);
   }
 }
+
+declare module '../registrants/programs.ts' {
+  interface RegistrantSettings {
+    /** Messages for the programs' inboxes; none when omitted. */
+    hub?: HubSettings;
+  }
+}
+
+/** Messages to the inboxes of registrants, and their replies. */
+export const hubWorkload: Workload = {
+  draw({ random }, { registrants }) {
+    // Runs with remote agents have capacity to spare, which inboxes need as well.
+    if (!registrants?.remoteAgents) return undefined;
+    const hub = drawHub(random.fork('registrants').fork('hub'));
+    // Wall clocks that begin far apart would let few messages expire while they are listed.
+    const clocks = random.fork('clock offset').chance(0.7) && { clockOffsetMsMax: 0 };
+    return hub && { registrants: { ...registrants, hub }, ...clocks };
+  },
+  simplifications: droppingFrom('registrants', 'hub'),
+  programs: ({ limits }) => ({ [inboxType]: inboxWith(limits.values.messagesMax), [correspondentName]: correspondent }),
+  start(cluster) {
+    const { plan } = cluster;
+    const programs = cluster.of(registrantsWorkload)?.registrants.programs ?? [];
+    return {
+      participants: [plan.registrants?.hub && new Hub(cluster, programs, plan.registrants.hub, slownessOf(plan) > 1)],
+      configureNode: (init) => ({ ...init, settings: { inboxSource: 'simulated', ...init.settings } }),
+    };
+  },
+};

@@ -8,6 +8,9 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
+import { valuesOf } from '../../faults/settings.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
+import { dropping, isFlag, type Workload } from '../../harness/workload.ts';
 import { deploymentOf } from '../../world/clients.ts';
 import type { Ledger } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
@@ -236,4 +239,47 @@ export class Immediate {
     const payload = outputs === undefined ? nothing : toBytes(JSON.stringify({ ...noOutputs, ...outputs }));
     return { type: 'task', agent: to, task: this.#watch.newId(), payload, ttlMs: this.#watch.timing.withinMs };
   }
+}
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Whether ordinary operations are timed in the recovered cluster. */
+    timesOperations?: true;
+  }
+}
+
+export const latencyWorkload: Workload = {
+  adapt({ random, isOrdinary }, plan) {
+    const hasRoom = plan.agentsMax >= 100 && !plan.fillers?.types && !plan.fillers?.keys;
+    if (!(isOrdinary && hasRoom && random.fork('timing').chance(0.5))) return plan;
+    // A node copies a limited number of state parts per tick. With tiny parts, one background copy would use them all.
+    const hasTinyParts = (plan.settings?.statePartBytes ?? 100) < 100;
+    return {
+      ...plan,
+      ...(hasTinyParts && { settings: { ...plan.settings, statePartBytes: 100 } }),
+      timesOperations: true,
+    };
+  },
+  validate: ({ timesOperations }) => ({ timesOperations: isFlag(timesOperations) }),
+  simplifications: dropping('timesOperations'),
+  start(cluster) {
+    const { world, plan } = cluster;
+    // A run with flows times their operations instead.
+    if (!plan.timesOperations || plan.flows) return undefined;
+    return { epilogue: () => timeOperations(cluster, (timing) => new Immediate(world, timing).run()) };
+  },
+};
+
+/** Calls `time`, which may crash a node, and lets the cluster settle afterwards. */
+export function timeOperations(cluster: SimCluster, time: (timing: Timing) => void): void {
+  const { world, ledger, leaders, plan, patienceMs } = cluster;
+  // In an overlay, only a probe reveals a crash. With constraints, no other node may suit the agent.
+  const crashes = cluster.losses.isFullMesh && !plan.picky;
+  // Leases and the other profiles make an election wait.
+  const electsAtOnce = !valuesOf(plan, 'leaseReads').includes(true) && cluster.slowestFactor('election') === 1;
+  const crashesLeader = electsAtOnce && world.random.fork('crash of the leader').chance(0.5);
+  const leader = (): NodeId | undefined => leaders.leader?.node;
+  const keepsNoEntries = plan.settings?.keptEntries === 0;
+  time({ ledger, leader, crashes, crashesLeader, keepsNoEntries, withinMs: patienceMs });
+  cluster.settleAfterRestart();
 }

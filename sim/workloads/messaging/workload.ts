@@ -6,6 +6,14 @@ import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { fromBytes } from '../../../node/lib/text.ts';
 import { modules } from '../../../node/modules.ts';
 import { type Checker, Violation } from '../../engine/checker.ts';
+import type { Random } from '../../engine/random.ts';
+import type { Plan } from '../../faults/plan.ts';
+import type { Actor } from '../../harness/actor.ts';
+import { settleWithinMs } from '../../harness/run.ts';
+import type { Workload } from '../../harness/workload.ts';
+import { desk } from './desk.ts';
+import type { DeskSettings } from './desks.ts';
+import { Desks } from './desks.ts';
 
 /** The monotonic clock and the wall clock of each node, ms. */
 interface Clocks {
@@ -91,4 +99,61 @@ function messageIn(message: Message): Ask | undefined {
   const forwarded = operation?.type === 'task' ? operation : undefined;
   const ask = message.type === 'taskAsk' ? message.body : forwarded;
   return ask?.task.startsWith('~m:') && !ask.retry ? ask : undefined;
+}
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Agents that send by type, by key and by topic; none when omitted. */
+    desks?: DeskSettings;
+  }
+}
+
+/** Agents that send messages and set timers. */
+export const messagingWorkload: Workload<(Actor & { load: Desks }) | undefined> = {
+  draw({ random }) {
+    const desks = drawDesks(random.fork('desks'));
+    return desks && { desks };
+  },
+  agentCount: ({ desks }) => (desks ? desks.desks + desks.booths : 0),
+  // Hosts forget deleted senders soon, to see that they forget no others. A copy of a message may outlive the run, so
+  // this is safe only without the workloads that delete or replace an agent that has sent messages.
+  adapt({ random, isOrdinary }, plan) {
+    const deletesSenders = plan.namesakes || plan.backups || plan.disaster || plan.registrants;
+    if (!isOrdinary || deletesSenders || !random.fork('senders').chance(0.5)) return plan;
+    return { ...plan, settings: { ...plan.settings, sendersGoneMs: 2_000 } };
+  },
+  programs: () => ({ desk, booth: desk }),
+  start(cluster) {
+    const { world, plan } = cluster;
+    if (plan.desks === undefined) return undefined;
+    const load = new Desks(world, plan.desks, cluster);
+    const clockMs = (node: NodeId): number => world.clockMs(node);
+    const wallMs = (node: NodeId): number => world.host(node).clock.wallMs(world.nowMs);
+    return {
+      load,
+      checkers: plan.desks.optionsChance ? [new MessageInTime({ clockMs, wallMs })] : [],
+      judge: (mailboxesMs) => load.judge(settleWithinMs, mailboxesMs),
+    };
+  },
+};
+
+/** Restores the real `sendersGoneMs`, for a plan that gets parts which delete or move senders. */
+export function withoutShortSenderMemory(plan: Plan): Plan {
+  const { sendersGoneMs, ...settings } = plan.settings ?? {};
+  return sendersGoneMs === undefined ? plan : { ...plan, settings };
+}
+
+/** Draws the desks, which only half of the runs have, since they make a run longer. */
+function drawDesks(random: Random): DeskSettings | undefined {
+  if (random.chance(0.5)) return undefined;
+  return {
+    desks: random.pick([1, 2, 3]),
+    booths: random.pick([2, 3]),
+    clients: random.pick([1, 2]),
+    holders: random.pick([1, 2, 3, 3]),
+    thinkMsMax: random.pick([400, 1_500]),
+    optionsChance: random.fork('message options').pick([0, 0.5]),
+    areGroup: random.fork('group').chance(0.4),
+    changesGroup: true,
+  };
 }

@@ -6,11 +6,12 @@ import { fromBytes, toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
 import type { Participant } from '../../harness/actor.ts';
+import { dropping, type Workload } from '../../harness/workload.ts';
 import { deploymentOf, PatientClient, retried, ttlMs } from '../../world/clients.ts';
 import { type Attempt, type Demand, demandOf, inOrder, type Majority } from '../../world/demand.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
-import { readTally, type TallyTask } from '../branches/tally.ts';
+import { readTally, type TallyTask, tally } from '../branches/tally.ts';
 
 /** The counts in the states of tallies, by agent. */
 type Counts = Record<string, Record<string, number>>;
@@ -278,3 +279,22 @@ export class Namesakes implements Participant {
     this.#world.timeline.after(this.#random.between(0, this.#settings.thinkMsMax), then);
   }
 }
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** An operator who uses one name for agent after agent; none when omitted. */
+    namesakes?: NamesakeSettings;
+  }
+}
+
+export const namesakesWorkload: Workload = {
+  draw({ random, hasAllFaults }) {
+    const namesakes = hasAllFaults && drawNamesakes(random.fork('namesakes'));
+    return namesakes && { namesakes };
+  },
+  agentCount: ({ namesakes }) => (namesakes ? 2 : 0),
+  simplifications: dropping('namesakes'),
+  programs: () => ({ [namesake]: tally, [partner]: tally }),
+  start: ({ world, plan, limits }) =>
+    plan.namesakes && { participants: [new Namesakes(world, plan.namesakes, limits)] },
+};

@@ -1,11 +1,8 @@
 import type { Affinity } from '../../../strategies/need.ts';
 import type { Random } from '../../engine/random.ts';
-import { type Declared, type Needs, offeredBy, type Traits } from '../../world/needs.ts';
-import { deployStrategies, type Operators } from '../../world/operators.ts';
-import { Eligibility } from '../../world/oracle/eligibility.ts';
-import type { Ledger } from '../../world/oracle/ledger.ts';
-import type { World } from '../../world/world.ts';
-import { capabilitiesOf, deploymentFor, type ExtensionSettings } from '../extensions/extensions.ts';
+import { varyingType } from '../../faults/operators.ts';
+import type { Declared, Needs, Traits } from '../../world/needs.ts';
+import { deployStrategies } from '../../world/operators.ts';
 
 /** Agents with one declaration. They are named after their type: `picky-a-1`, `picky-a-2`, … */
 export interface PickySet {
@@ -51,7 +48,6 @@ export interface PickySettings {
 const setTypes = ['picky-a', 'picky-b', 'picky-c'];
 const probeTypes = { near: 'picky-near', spread: 'picky-spread' };
 const rivalTypes = { low: 'picky-low', high: 'picky-high', gate: 'picky-gate' };
-export const varyingType = 'picky-varying';
 export const pickyTypes = [...setTypes, ...Object.values(probeTypes), ...Object.values(rivalTypes), varyingType];
 
 /** Long enough for a node to give up on the majority and to start its branches, ms. */
@@ -222,28 +218,3 @@ export const declaredBy = ({ needs, priority, preempts, together, isGroup, count
   gang: together && !isGroup ? count : undefined,
   later,
 });
-
-/** The oracle for the agents of a run: only those of the operators, the sets, the extensions and the roamers have needs. */
-export function eligibilityOf(
-  { world, ledger, operators }: { world: World; ledger: Ledger; operators: Operators },
-  {
-    picky,
-    extensions,
-    remoteSites,
-  }: { picky?: PickySettings; extensions?: ExtensionSettings; remoteSites?: { roamerNeeds?: Needs } },
-): Eligibility {
-  return new Eligibility(ledger, {
-    offered: (node) => offeredBy(node, world.host(node).profile),
-    declared(agent) {
-      if (remoteSites?.roamerNeeds && agent.startsWith('roamer-')) return remoteSites.roamerNeeds;
-      const deployment = extensions && deploymentFor(extensions, agent);
-      if (extensions && deployment) {
-        const { type, priority, preempts } = deployment;
-        return { ...capabilitiesOf(extensions, type), priority, preempts };
-      }
-      const set = picky && setOf(picky, agent);
-      if (set?.type === varyingType) return { capabilities: [], varies: true };
-      return set ? declaredBy(set) : operators.needs(agent);
-    },
-  });
-}

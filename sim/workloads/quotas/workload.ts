@@ -1,172 +1,111 @@
-import { kvLimits } from '../../../node/features/kv/module.ts';
-import { limits, type Quotas } from '../../../node/kernel/model/settings.ts';
-import type { Random } from '../../engine/random.ts';
-import type { Participant } from '../../harness/actor.ts';
-import type { Ledger } from '../../world/oracle/ledger.ts';
+import { limits } from '../../../node/kernel/model/settings.ts';
+import type { Checker } from '../../engine/checker.ts';
+import type { Plan } from '../../faults/plan.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
+import { settleWithinMs } from '../../harness/run.ts';
+import { droppingFrom, type Workload } from '../../harness/workload.ts';
 import type { World } from '../../world/world.ts';
-import { MessageFiller, type MessageFillerSettings, messageLimits } from './message-filler.ts';
-import { RequestFiller } from './node-fillers.ts';
-import { KeyFiller, TypeFiller, typeFillings } from './table-fillers.ts';
-import { queueLimits, TaskFiller, type TaskFillerSettings, timerLimits } from './task-filler.ts';
+import { withoutShortSenderMemory } from '../messaging/workload.ts';
+import { registrantsWorkload } from '../registrants/workload.ts';
+import { BranchQuota, KeptBranchQuota, KvQuota, TypeQuota } from './checkers.ts';
+import { allowedQuotas, areFillers, drawQuotas, type FillerSettings } from './draws.ts';
+import { MessageFiller } from './message-filler.ts';
+import { fillMembers, RequestFiller, StateFiller } from './node-fillers.ts';
+import { KeyFiller, TypeFiller, ViaDrainer } from './table-fillers.ts';
+import { TaskFiller } from './task-filler.ts';
 
-export interface FillerSettings {
-  /** Whether a client fills the key-value space. */
-  keys?: true;
-  tasks?: TaskFillerSettings;
-  /** Whether a client fills the entry nodes with requests that are no tasks. */
-  requests?: true;
-  messages?: MessageFillerSettings;
-  /** Whether more nodes try to join in the end than the cluster admits. */
-  members?: true;
-  /** Whether a fork fills an agent's list of branches in the end, while a further branch has to begin. */
-  forks?: true;
-  /** Whether large states fill some nodes in the end. */
-  states?: true;
-  /** How a client fills the table of types: by groups alone, or by restores as well. */
-  types?: (typeof typeFillings)[number];
-  /** Whether an operator drains the nodes in the `via` of a registrant. */
-  via?: true;
-}
-
-/** The low value of each limit. The other clients leave much of it free, so they get on once the fillers have stopped. */
-const low = {
-  kvKeysMax: 128,
-  kvBytesMax: 8_192,
-  branchesMax: 1,
-  tasksPendingMax: 32,
-  tasksPendingBytesMax: 32_768,
-  agentEntryBytesMax: 16_384,
-  agentQueueBytesMax: 16_384,
-  hostQueueBytesMax: 32_768,
-  clientsMailboxBytesMax: 16_384,
-} satisfies Quotas;
-const names = Object.keys(low) as (keyof typeof low)[];
-const real = Object.fromEntries(names.map((name) => [name, { ...limits, ...kvLimits }[name]])) as Quotas;
-
-/** The limits that the rest of a plan allows to lower. */
-export interface Allowed
-  extends Record<'keys' | 'branches' | 'forks' | 'tasks' | 'timers' | 'awaited' | 'states', boolean> {
-  /** Number of tallies that have branches; 0 if branches need the real limit. */
-  tallies: number;
-  /** A limit that the plan's faults cannot exceed; undefined if none is known. */
-  membersMax: number | undefined;
-  /** How the table of types may be filled; undefined if it needs the real limit. */
-  types: FillerSettings['types'] | undefined;
-  /** Number of nodes that reach the registrants of remote agents; 0 if `via` needs the real limit. */
-  reaching: number;
-}
-
-/** Limits with their low values, and the clients that fill them. */
-interface Lowering {
-  lowered: Partial<Quotas>;
-  fillers: FillerSettings;
-}
-
-/** Draws which limits are lowered, among those that the rest of the plan allows; undefined if there is nothing to fill. */
-export function drawQuotas(random: Random, allowed: Allowed): { quotas: Quotas; fillers: FillerSettings } | undefined {
-  const queues = random.fork('quotas');
-  const kept = random.fork('kept quotas');
-  const drawn =
-    drawCombined(queues, allowed) ??
-    drawAlone(queues.fork('single quota'), allowed) ??
-    drawKept(kept, allowed) ??
-    drawTables(random.fork('table quotas'), allowed);
-  if (drawn === undefined) return undefined;
-  const forks = allowed.forks && drawn.lowered.branchesMax !== undefined && kept.fork('forks').chance(0.6);
-  return { quotas: { ...real, ...drawn.lowered }, fillers: { ...drawn.fillers, ...(forks && { forks }) } };
-}
-
-/** Draws among the limits that can be lowered together. */
-function drawCombined(random: Random, allowed: Allowed): Lowering | undefined {
-  const keys = allowed.keys && random.fork('keys').chance(0.12);
-  const branches = allowed.branches && random.fork('branches').chance(0.4);
-  // One limit on tasks at a time: the lowest one would hide the others.
-  const limit = random.pick(allowed.timers && random.chance(0.5) ? timerLimits : queueLimits);
-  const tasks = allowed.tasks && random.fork('tasks').chance(0.45);
-  if (!keys && !branches && !tasks) return undefined;
-  const chosen = [
-    keys && random.fork('space').pick(['kvKeysMax', 'kvBytesMax']),
-    branches && 'branchesMax',
-    tasks && limit,
-  ];
-  return {
-    lowered: Object.fromEntries(Object.entries(low).filter(([name]) => chosen.includes(name))),
-    fillers: { ...(keys && { keys }), ...(tasks && { tasks: { limit, holders: random.pick([1, 2, 3, 3]) } }) },
-  };
-}
-
-/** Draws one of the limits that are lowered alone, since their fillers need all the room that the others would take. */
-function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
-  const lowering = (lowered: Partial<Quotas>, fillers: FillerSettings): Lowering => ({ lowered, fillers });
-  const holders = random.fork('holders').pick([1, 2, 3, 3]);
-  const { membersMax } = allowed;
-  if (membersMax !== undefined && random.fork('members').chance(0.15))
-    return lowering({ membersMax }, { members: true });
-  if (allowed.tasks && allowed.timers && random.fork('mailbox').chance(0.35)) {
-    // Clients get half of the room, as they do under the real limits.
-    const { clientsMailboxBytesMax } = low;
-    const lowered = { clientsMailboxBytesMax, mailboxBytesMax: 2 * clientsMailboxBytesMax };
-    return lowering(lowered, { messages: { limit: 'mailboxBytesMax', holders } });
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Clients that fill the limits in `settings.quotas`, and an agent's timers; none when omitted. */
+    fillers?: FillerSettings;
   }
-  if (allowed.awaited && allowed.tasks && random.fork('awaited').chance(0.35))
-    return lowering({ awaitedMax: random.pick([1, 2]) }, { messages: { limit: 'awaitedMax', holders } });
-  // The other clients have far fewer requests under way at a node that has a leader.
-  return random.fork('requests').chance(0.05) ? lowering({ forwardsPendingMax: 128 }, { requests: true }) : undefined;
 }
 
-/** Draws a limit on the states or branches that a node keeps. These limits are lowered alone as well. */
-function drawKept(random: Random, allowed: Allowed): Lowering | undefined {
-  // The state of the filler's smaller agent must exceed a chunk, or the leader takes it to fit everywhere.
-  if (allowed.states && random.fork('states').chance(0.7))
-    return { lowered: { heldBytesMax: 1_000_000 }, fillers: { states: true } };
-  if (allowed.tallies === 0 || !random.fork('branches').chance(0.15)) return undefined;
-  return { lowered: { branchesKeptMax: random.pick([1, allowed.tallies]) }, fillers: {} };
+/**
+ * Lowers limits on queues, tables and kept states in some runs, to the same value at all nodes. It comes after the
+ * workloads that rule some of these out.
+ */
+export const quotasWorkload: Workload = {
+  adapt({ random, isOrdinary }, plan) {
+    const drawn = isOrdinary && drawQuotas(random, allowedQuotas(plan));
+    if (!drawn) return plan;
+    // Fillers delete agents that have sent messages.
+    const { settings } = withoutShortSenderMemory(plan);
+    return { ...plan, settings: { ...settings, quotas: drawn.quotas }, fillers: drawn.fillers };
+  },
+  validate: ({ fillers, settings }) => ({ fillers: fillers === undefined || areFillers(fillers, settings?.quotas) }),
+  // Without a single filler the lowered limit stays, as the other clients may reach it, too.
+  simplifications: [(plan) => plan.fillers && withoutQuotas(plan), ...droppingFrom('fillers', 'types', 'via')],
+  start: (cluster) => ({
+    checkers: quotaCheckers(cluster.world, cluster.plan),
+    windDown: () => cluster.plan.fillers?.via && drainVia(cluster),
+  }),
+};
+
+/** Clients that reach the lowered limits during the faults. */
+export const fillersWorkload: Workload = {
+  start(cluster) {
+    const {
+      world,
+      plan: { fillers },
+      ledger,
+      limits: { quotas },
+    } = cluster;
+    const programs = cluster.of(registrantsWorkload)?.registrants.programs ?? [];
+    return (
+      fillers && {
+        participants: [
+          fillers.keys && new KeyFiller(world, quotas),
+          fillers.tasks && new TaskFiller(world, ledger, fillers.tasks, quotas),
+          fillers.requests && new RequestFiller(world, ledger, quotas),
+          fillers.messages && new MessageFiller(world, fillers.messages, quotas),
+          fillers.types && new TypeFiller(world, ledger, fillers.types, quotas),
+          fillers.via && new ViaDrainer(world, programs),
+        ],
+      }
+    );
+  },
+};
+
+/** Fills the membership, or the disks of some nodes. Few experiments could follow that. */
+export const fullClusterWorkload: Workload = {
+  start: (cluster) =>
+    cluster.plan.fillers && {
+      epilogue() {
+        const {
+          world,
+          plan,
+          ledger,
+          limits: { quotas },
+        } = cluster;
+        if (plan.fillers?.members) fillMembers(world, ledger, quotas, cluster.patienceMs);
+        if (plan.fillers?.states) new StateFiller(world, ledger, quotas, cluster.patienceMs).run();
+      },
+    },
+};
+
+/** The plan with the real limits on queues and tables, and without the clients that fill them. */
+export function withoutQuotas({ fillers, ...plan }: Plan): Plan {
+  const { quotas: _, ...settings } = plan.settings ?? {};
+  return fillers ? { ...plan, settings } : plan;
 }
 
-/** Draws the limits at which an entry of a table is evicted for a new one: that on types, and that on a `via`. */
-function drawTables(random: Random, allowed: Allowed): Lowering | undefined {
-  const types = random.fork('types').chance(0.4) ? allowed.types : undefined;
-  const viaMax = random.fork('via size').pick([1, 1, 2]);
-  const via = allowed.reaching > viaMax && random.fork('via').chance(0.7);
-  if (!types && !via) return undefined;
-  return {
-    // The filler uses up to 5 types at a time, and the other clients up to 13. So none of them may be refused.
-    lowered: { ...(types && { typesMax: 20 }), ...(via && { viaMax }) },
-    fillers: { ...(types && { types }), ...(via && { via }) },
-  };
-}
-
-/** Checks the fillers and their limits in a replay file. */
-export function areFillers(fillers: FillerSettings | null, quotas: Quotas | undefined): boolean {
-  const { limit = 'timersMax', holders = 1 } = fillers?.tasks ?? {};
-  const { requests, messages, members } = fillers ?? {};
-  if ((fillers?.forks ?? true) !== true || (fillers?.via ?? true) !== true) return false;
-  if (!typeFillings.includes(fillers?.types ?? 'groups')) return false;
-  if (messages !== undefined && !messageLimits.includes(messages?.limit)) return false;
-  const filled = [
-    ...names,
-    ...(requests ? ['forwardsPendingMax' as const] : []),
-    ...(messages ? [messages.limit] : []),
-    ...(members ? ['membersMax' as const] : []),
-    ...(fillers?.states ? ['heldBytesMax' as const] : []),
-    ...(fillers?.types ? ['typesMax' as const] : []),
-    ...(fillers?.via ? ['viaMax' as const] : []),
-    ...(['branchesKeptMax', 'typesMax', 'viaMax'] as const).filter((name) => quotas?.[name] !== undefined),
+function quotaCheckers(world: World, { settings: { quotas = limits } = {}, fillers }: Plan): Checker[] {
+  const { branchesKeptMax: keptMax = limits.branchesKeptMax, typesMax = limits.typesMax } = quotas;
+  const hasFewBranches = quotas.branchesMax < limits.branchesMax;
+  return [
+    ...(fillers?.keys ? [new KvQuota(quotas)] : []),
+    ...(typesMax < limits.typesMax ? [new TypeQuota(typesMax)] : []),
+    ...(hasFewBranches ? [new BranchQuota(quotas.branchesMax)] : []),
+    ...(keptMax < limits.branchesKeptMax ? [new KeptBranchQuota(keptMax, () => world.nowMs)] : []),
   ];
-  const counts = [holders, messages ? messages.holders : 1, ...filled.map((name) => quotas?.[name] ?? 0)];
-  const areCounts = counts.every((n) => Number.isInteger(n) && n > 0);
-  return fillers !== null && areCounts && [...queueLimits, ...timerLimits].includes(limit);
 }
 
-export const fillersOf = (
-  world: World,
-  ledger: Ledger,
-  fillers: FillerSettings | undefined,
-  quotas: Quotas,
-): Participant[] => [
-  ...(fillers?.keys ? [new KeyFiller(world, quotas)] : []),
-  ...(fillers?.tasks ? [new TaskFiller(world, ledger, fillers.tasks, quotas)] : []),
-  ...(fillers?.requests ? [new RequestFiller(world, ledger, quotas)] : []),
-  ...(fillers?.messages ? [new MessageFiller(world, fillers.messages, quotas)] : []),
-  ...(fillers?.types ? [new TypeFiller(world, ledger, fillers.types, quotas)] : []),
-];
+/** Drains all nodes in the `via` of a registrant, if possible of one with agents. Other nodes have to take their places. */
+function drainVia(cluster: SimCluster): void {
+  const registrants = cluster.of(registrantsWorkload)?.registrants;
+  registrants?.awaitActive(settleWithinMs);
+  const views = registrants?.programs.flatMap(({ view }) => view ?? []) ?? [];
+  const view = views.find(({ agents }) => agents.length > 0) ?? views[0];
+  if (view !== undefined && view.via.length < cluster.world.nodes.length) cluster.drain(view.via);
+}

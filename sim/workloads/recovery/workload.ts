@@ -10,8 +10,10 @@ import type { Random } from '../../engine/random.ts';
 import { addressIndexOf } from '../../engine/reach.ts';
 import { Director } from '../../faults/director.ts';
 import { Healing } from '../../faults/healing.ts';
-import type { Plan } from '../../faults/plan.ts';
 import { valuesOf } from '../../faults/settings.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
+import { settleWithinMs } from '../../harness/run.ts';
+import { dropping, droppingFrom, isCount, type Workload } from '../../harness/workload.ts';
 import { SameLog } from '../../invariants/log.ts';
 import { expectMajorityProgress } from '../../invariants/progress.ts';
 import { slownessOf } from '../../invariants/prompt.ts';
@@ -20,15 +22,16 @@ import { SameState } from '../../invariants/replicas.ts';
 import { awaitSettled, type Settled } from '../../invariants/settled.ts';
 import { deploymentOf } from '../../world/clients.ts';
 import { sourceOf } from '../../world/counter.ts';
-import type { Operators } from '../../world/operators.ts';
-import type { Losses } from '../../world/oracle/losses.ts';
-import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
 import { countsIn } from '../backup/checkers.ts';
+import { branchesWorkload } from '../branches/workload.ts';
+import { countersWorkload } from '../counters/workload.ts';
+import { messagingWorkload } from '../messaging/workload.ts';
 import { inspect, recover } from './command.ts';
 import {
   chooseSurvivors,
   type DisasterSettings,
+  drawDisaster,
   drawDisasterStrikes,
   interruptCatchUp,
   letLag,
@@ -37,18 +40,26 @@ import {
 import { firstSerial, Load } from './load.ts';
 import { checker, LateSurvivor, LostHistory, Promises, type Remains } from './promises.ts';
 
-/** A cluster that has settled, and whose clients are done. */
-export interface Doomed {
-  plan: Plan;
-  world: World;
-  losses: Losses;
-  limits: LoweredLimits;
-  operators: Operators;
-  workload: { agents: readonly string[] };
-  tallies: { agents: readonly string[] } | undefined;
-  desks: { agents: readonly string[] } | undefined;
-  admissions: { nonVoters: ReadonlySet<NodeId> } | undefined;
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** The loss of a majority and `conclave recover`, after all other checks; none when omitted. */
+    disaster?: DisasterSettings;
+  }
 }
+
+/** The loss of a majority, and `conclave recover`. It ends the cluster's history, so it is the last epilogue. */
+export const recoveryWorkload: Workload = {
+  draw: ({ random, wishes, hasAllFaults }) => hasAllFaults && !wishes.guests && drawDisaster(random.fork('disaster')),
+  validate: ({ disaster }) => ({
+    disaster: disaster === undefined || isCount(disaster?.faultsMs, 1e9),
+    'disaster.findsLate': [undefined, 'best', 'any'].includes(disaster?.findsLate),
+  }),
+  simplifications: [...dropping('disaster'), ...droppingFrom('disaster', 'findsLate')],
+  start(cluster) {
+    const { disaster } = cluster.plan;
+    return disaster && { epilogue: () => new Disaster(cluster, disaster, settleWithinMs).run() };
+  },
+};
 
 /** A recovered cluster whose nodes have not started yet. */
 interface NewCluster {
@@ -68,7 +79,7 @@ const namesake = 'disaster-namesake';
  * one history, so they are done before; the new cluster gets checkers of its own.
  */
 export class Disaster {
-  readonly #cluster: Doomed;
+  readonly #cluster: SimCluster;
   readonly #world: World;
   readonly #settings: DisasterSettings;
   readonly #random: Random;
@@ -83,12 +94,12 @@ export class Disaster {
   /** Every agent that the lost or the new cluster may have. */
   readonly #agents = new Set<string>();
 
-  constructor(cluster: Doomed, settings: DisasterSettings, withinMs: number) {
+  constructor(cluster: SimCluster, settings: DisasterSettings, withinMs: number) {
     this.#cluster = cluster;
     this.#world = cluster.world;
     this.#settings = settings;
     this.#random = cluster.world.random.fork('disaster');
-    this.#counters = cluster.workload.agents;
+    this.#counters = cluster.of(countersWorkload).load.agents;
     this.#load = new Load(cluster.world, this.#counters);
     this.#healing = new Healing(cluster.world);
     // An operator's slower profile may have outlasted the faults.
@@ -353,16 +364,17 @@ export class Disaster {
 
   /** Agents that have to run in the end. The others may lack room, or belong to operators who have left. */
   get #wanted(): string[] {
-    const { tallies, desks } = this.#cluster;
+    const tallies = this.#cluster.of(branchesWorkload).load;
+    const desks = this.#cluster.of(messagingWorkload)?.load;
     return [...this.#counters, ...(tallies?.agents ?? []), ...(desks?.agents ?? [])].filter(
       (agent) => !this.#deleted.has(agent),
     );
   }
 
   #judge(promises: Promises, cluster: string): void {
-    const { plan, admissions, limits } = this.#cluster;
+    const { plan, nonVoters, limits } = this.#cluster;
     const votersMax = Math.min(...valuesOf(plan, 'votersMax'));
-    const whole = { wanted: this.#wanted, votersMax, nonVoters: admissions?.nonVoters };
+    const whole = { wanted: this.#wanted, votersMax, nonVoters };
     this.#settle(whole);
     if (this.#settings.losesMinority) {
       this.#goOnWithMajority(promises);

@@ -11,7 +11,6 @@ import type { Random } from '../../engine/random.ts';
 import { addressIndexOf } from '../../engine/reach.ts';
 import type { RegistrantAccess } from '../../world/host.ts';
 import type { World } from '../../world/world.ts';
-import { drawHub, type HubSettings } from '../hub/workload.ts';
 import { RegistrantProgram } from './program.ts';
 
 /** What a program registers beside its name and address. */
@@ -110,8 +109,6 @@ export interface RegistrantSettings {
   foundBy?: 'discovered' | 'scanned';
   /** Number of counters that run in the programs; none when omitted. */
   remoteAgents?: number;
-  /** Messages for the programs' inboxes; none when omitted. */
-  hub?: HubSettings;
   /** What each program registers; `plainOffer` when omitted. */
   offers?: Offer[];
   /** Only with `offers`. */
@@ -134,8 +131,6 @@ const followsWithinMs = 6;
 export function drawRegistrants(random: Random): RegistrantSettings | undefined {
   if (!random.chance(0.3)) return undefined;
   const remoteAgents = random.fork('remote agents').pick([0, 1, 2, 4]);
-  // Runs with remote agents have room to spare on their nodes, which inboxes need as well.
-  const hub = remoteAgents > 0 ? drawHub(random.fork('hub')) : undefined;
   const foundBy = random.fork('found by').pick([undefined, undefined, 'discovered', 'scanned'] as const);
   const programs = random.pick([1, 2, 3]);
   const variety = random.fork('variety');
@@ -146,7 +141,6 @@ export function drawRegistrants(random: Random): RegistrantSettings | undefined 
     areFickle: true,
     leaveTogether: random.fork('together').chance(0.5),
     remoteAgents,
-    ...(hub && { hub }),
     ...(foundBy && { foundBy }),
     ...(variety.chance(0.6) && drawOffers(variety, programs)),
     ...(remoteAgents > 0 && random.fork('preference by id').chance(0.3) && { prefersById: true }),

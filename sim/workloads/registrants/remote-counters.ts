@@ -1,9 +1,10 @@
 import type { RemoteSpec } from '../../../node/agents/model/remote-spec.ts';
 import type { Random } from '../../engine/random.ts';
+import type { ClientLog } from '../../invariants/linearizability/linearizable.ts';
 import type { AcknowledgedTasks } from '../../world/oracle/acknowledged-tasks.ts';
 import type { LoweredLimits } from '../../world/oracle/lowered-limits.ts';
 import type { World } from '../../world/world.ts';
-import { type ClientLog, Workload, type WorkloadSettings } from '../counters/counters.ts';
+import { type CounterSettings, Counters } from '../counters/counters.ts';
 import type { RegistrantProgram } from './program.ts';
 
 /** The reason of a move that names only a host, by which a checker knows such a move in the log. */
@@ -12,7 +13,7 @@ export const hostChangeReason = 'an operator wants another host';
 export const namedTargetReason = 'an operator wants the program ';
 
 /** Counters that run in registrants. Their clients and their checks are those of all counters. */
-export class RemoteCounters extends Workload {
+export class RemoteCounters extends Counters {
   readonly #world: World;
   readonly #preferredName: string | undefined;
   #preferred: RegistrantProgram | undefined;
@@ -20,7 +21,7 @@ export class RemoteCounters extends Workload {
   constructor(
     world: World,
     oracle: AcknowledgedTasks,
-    settings: Partial<WorkloadSettings>,
+    settings: Partial<CounterSettings>,
     log: ClientLog,
     limits: LoweredLimits,
   ) {

@@ -4,12 +4,13 @@ import type { Operation, Outcome } from '../../../node/kernel/interface/operatio
 import { defaultSettings, timeoutProfiles } from '../../../node/kernel/model/settings.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
-import type { LineBreak, Plan } from '../../faults/plan.ts';
+import type { Plan } from '../../faults/plan.ts';
 import { valuesOf } from '../../faults/settings.ts';
 import { highestTerm, LeaderChangeReasons } from '../../invariants/progress.ts';
 import { partlyReached } from '../../invariants/settled.ts';
 import type { Mend } from './line.ts';
 import { envoyAt } from './operators.ts';
+import type { LineBreak } from './settings.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
 
 const name = 'eventually-autonomous-site';

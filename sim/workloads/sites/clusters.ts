@@ -2,10 +2,10 @@ import type { Program } from '../../engine/program.ts';
 import { Timeline } from '../../engine/timeline.ts';
 import { Trace } from '../../engine/trace.ts';
 import type { Plan } from '../../faults/plan.ts';
-import { Simulation } from '../../harness/cluster.ts';
+import { type ClusterOptions, type ClusterWorkload, SimCluster } from '../../harness/cluster.ts';
 import { counter, counterUntil } from '../../world/counter.ts';
-import type { SharedTime } from '../../world/world.ts';
 import { newClusterPlan } from '../backup/new-cluster.ts';
+import { countersWorkload } from '../counters/workload.ts';
 import { withIdPrefix } from '../placement/picky-sets.ts';
 import { builtinCodeOf, builtinType, filler, sharedCodeOf } from './checkers/sites-checker.ts';
 import { crews } from './crews.ts';
@@ -18,12 +18,12 @@ const counters = Object.fromEntries(
   ['envoy', 'roamer', filler, ...Object.keys(crews), builtinType].map((type) => [type, counter]),
 );
 
-/** A cluster among others: an ordinary simulation, with all its checkers. */
-export class NamedSimulation extends Simulation {
+/** A cluster among others: an ordinary one, with all its checkers. */
+export class NamedSimulation extends SimCluster {
   readonly name: string;
 
-  constructor(name: string, plan: Plan, programs: Readonly<Record<string, Program>>, shared: SharedTime) {
-    super({ ...plan, seed: `${plan.seed}/${name}` }, [], programs, shared);
+  constructor(name: string, plan: Plan, workloads: readonly ClusterWorkload[], options: ClusterOptions) {
+    super({ ...plan, seed: `${plan.seed}/${name}` }, workloads, options);
     this.name = name;
     const { hasBuiltinType, movesBuiltinType } = plan.remoteSites ?? {};
     const codeOf = movesBuiltinType ? sharedCodeOf : builtinCodeOf;
@@ -51,6 +51,7 @@ function planOfSite(ofHome: Plan, nodes: number): Plan {
 export function createClusters(
   plan: Plan,
   sizes: readonly number[],
+  workloads: readonly ClusterWorkload[],
   programs: Readonly<Record<string, Program>> = {},
 ): SitesWorld<NamedSimulation> {
   const timeline = new Timeline();
@@ -64,14 +65,13 @@ export function createClusters(
       const { fillers, ...own } = at === 0 ? { ...ofHome, nodes } : planOfSite(plan, nodes);
       const { tight, filled = 0 } = plan.remoteSites ?? {};
       const agentsMax = tight?.cluster === at ? tight.agentsMax : plan.agentsMax;
-      return new NamedSimulation(name, { ...own, agentsMax, ...(fillers && filled === at && { fillers }) }, known, {
-        timeline,
-        trace,
-        idPrefix,
+      return new NamedSimulation(name, { ...own, agentsMax, ...(fillers && filled === at && { fillers }) }, workloads, {
+        programs: known,
+        shared: { timeline, trace, idPrefix },
       });
     });
   for (const cluster of clusters) {
-    const own = new Set(cluster.workload.agents);
+    const own = new Set(cluster.of(countersWorkload).load.agents);
     cluster.foreignAgents = () => [...cluster.ledger.agents.keys()].filter((agent) => !own.has(agent));
   }
   shareEvidence(clusters);
@@ -91,7 +91,10 @@ export function createReplacement(
   const plan = { ...newClusterPlan(lost.plan, nodes, lost.world), ...(remoteSites && { remoteSites }) };
   // Faults may have rolled out a counter that fails on purpose. It stopped failing when they ended, and must work here, too.
   const programs = { ...counters, counter: counterUntil(() => true) };
-  const replacement = new NamedSimulation(lost.name, plan, programs, { timeline, trace, idPrefix: 'r' });
+  const replacement = new NamedSimulation(lost.name, plan, lost.workloads, {
+    programs,
+    shared: { timeline, trace, idPrefix: 'r' },
+  });
   shareEvidence([...all.clusters, replacement]);
   return replacement;
 }

@@ -2,15 +2,17 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Report } from '../../../node/kernel/interface/effect.ts';
 import { recoveryQuorumOf } from '../../../node/kernel/model/quorum.ts';
 import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
-import { isScarce } from '../../faults/plan.ts';
 import { partlyReached } from '../../invariants/settled.ts';
 import { livingOutside } from '../../world/demand.ts';
+import { backupWorkload } from '../backup/workload.ts';
+import { branchesWorkload } from '../branches/workload.ts';
 import { deploymentFor } from '../extensions/extensions.ts';
 import { setOf } from '../placement/picky-sets.ts';
 import type { Parted } from './checkers/links.ts';
 import type { NamedSimulation } from './clusters.ts';
 import { envoyAt } from './operators.ts';
 import type { Parting } from './parting.ts';
+import { isScarce } from './settings.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /** What home's log says of a move. */
@@ -77,11 +79,14 @@ export class Excuses {
   /** Whether an agent never leaves its cluster, whose own checkers decide if it has to run. */
   isJudgedInPlace(agent: string): boolean {
     const { home, clusters } = this.#init.all;
-    const { plan, tallies, restoredCopies } = home;
+    const { plan } = home;
     if (plan.extensions && deploymentFor(plan.extensions, agent)) return true;
     if (clusters.some((cluster) => cluster.plan.fillers && cluster.participantsAgents.includes(agent))) return true;
     if (plan.picky && setOf(plan.picky, agent)) return true;
-    return restoredCopies.includes(agent) || tallies?.agents.includes(agent) === true;
+    return (
+      home.of(backupWorkload).copies().includes(agent) ||
+      home.of(branchesWorkload).load?.agents.includes(agent) === true
+    );
   }
 
   /** Whether the last move that home has committed took a roamer to the site whose line is broken. */

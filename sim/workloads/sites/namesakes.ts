@@ -3,16 +3,17 @@ import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
 import { deploymentOf, ttlMs } from '../../world/clients.ts';
 import { backupOf } from '../backup/backup-operator.ts';
-import type { RestoreLog } from '../backup/checkers.ts';
 import { Restorer, takeBackup } from '../backup/restorer.ts';
+import { backupWorkload } from '../backup/workload.ts';
 import type { IntentOnce } from './checkers/links.ts';
 import { namesake, namesakeGroup } from './checkers/sites-checker.ts';
 import type { SitesOperators } from './operators.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
-type Site = Cluster & { restored: RestoreLog };
+type Site = Cluster & SimCluster;
 
 /**
  * Home creates and deletes two agents of one name, again and again: its own, and one at the first site, which the owner
@@ -96,7 +97,7 @@ export class Namesakes {
   }
 
   #restore(done: () => void): void {
-    const { world, restored } = this.#site;
+    const { world } = this.#site;
     const entryNodes = () => this.#all.nodesOf(this.#site);
     takeBackup(world, this.#random.pick(entryNodes()), (taken) => {
       if (!taken.ok || this.#isStopped) return done();
@@ -105,7 +106,7 @@ export class Namesakes {
       if (record === undefined || checkpoint === undefined) return done();
       const above = backup.source.index;
       const declaration = { ...declarationOf(backup, record, namesake), above, replaces: record.created };
-      restored.restoring(declaration.id, namesake, checkpoint, above);
+      this.#site.of(backupWorkload).restored.restoring(declaration.id, namesake, checkpoint, above);
       new Restorer(world, this.#random, entryNodes).running(
         declaration,
         () => Checkpoint.encode(checkpoint),

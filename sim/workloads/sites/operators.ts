@@ -1,16 +1,16 @@
-import type { Allowance } from '../../../node/features/sites/model/allowance.ts';
-import { allowanceDefault, runtimes } from '../../../node/features/sites/model/allowance.ts';
+import { type Allowance, allowanceDefault, runtimes } from '../../../node/features/sites/model/allowance.ts';
 import type { Order } from '../../../node/features/sites/model/intent.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import type { Plan, RemoteSites } from '../../faults/plan.ts';
+import type { Plan } from '../../faults/plan.ts';
 import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
 import { sourceOf } from '../../world/counter.ts';
 import { constraintsOf } from '../../world/needs.ts';
 import { builtinType, ownAgent } from './checkers/sites-checker.ts';
 import { crews } from './crews.ts';
 import { Parting } from './parting.ts';
+import type { RemoteSites } from './settings.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
 /** What the owners allow at the beginning and at the end of a run. */

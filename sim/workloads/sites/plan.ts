@@ -3,23 +3,16 @@ import { defaultSettings, type Settings, timeoutProfiles } from '../../../node/k
 import { Random } from '../../engine/random.ts';
 import { type AmbientKind, ambientKinds, type FaultKind, faultKinds, faults } from '../../faults/catalog.ts';
 import type { FaultGroup } from '../../faults/fault.ts';
-import {
-  calmPlan,
-  drawPlan,
-  gap,
-  isScarce,
-  lineBreaks,
-  type Plan,
-  type RemoteSites,
-  type SitesStrike,
-  type Wishes,
-  withoutQuotas,
-  withoutShortSenderMemory,
-} from '../../faults/plan.ts';
+import { calmPlan, type Plan, type Wishes } from '../../faults/plan.ts';
 import { valuesOf } from '../../faults/settings.ts';
+import { gap } from '../../faults/strikes.ts';
+import { drawPlan } from '../all.ts';
 import type { TallySettings } from '../branches/tallies.ts';
+import { withoutShortSenderMemory } from '../messaging/workload.ts';
+import { withoutQuotas } from '../quotas/workload.ts';
 import { burstBandwidths, type SitesFault, sitesFaults } from './faults.ts';
 import { drawScarcity } from './room.ts';
+import { isScarce, lineBreaks, type RemoteSites, type SitesStrike } from './settings.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
 /** Further faults that can interrupt a move between clusters. Other operator faults would delete or upgrade the agents. */

@@ -2,9 +2,10 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import type { Operation } from '../../../node/kernel/interface/operation.ts';
 import type { Affinity } from '../../../strategies/need.ts';
 import type { Random } from '../../engine/random.ts';
-import type { Plan, RemoteSites } from '../../faults/plan.ts';
+import type { Plan } from '../../faults/plan.ts';
 import type { Needs } from '../../world/needs.ts';
 import { filler } from './checkers/sites-checker.ts';
+import type { RemoteSites } from './settings.ts';
 
 /** Probability that one cluster has little room, and also that the roamers have constraints. */
 const scarceChance = 0.12;

@@ -4,15 +4,14 @@ import type { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import { toBytes } from '../../../node/lib/text.ts';
 import { type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
-import type { TakeOverSettings } from '../../faults/plan.ts';
 import { awaitSettled } from '../../invariants/settled.ts';
 import { ttlMs } from '../../world/clients.ts';
 import type { World } from '../../world/world.ts';
 import { backupOf } from '../backup/backup-operator.ts';
 import { countsIn } from '../backup/checkers.ts';
 import { restoreInto } from '../backup/new-cluster.ts';
-import type { Backup } from '../backup/restorer.ts';
-import { type Taken, takeBackup } from '../backup/restorer.ts';
+import { type Backup, type Taken, takeBackup } from '../backup/restorer.ts';
+import { backupWorkload } from '../backup/workload.ts';
 import { awaitAgreed, type Picture } from './checkers/moves.ts';
 import { onEntry, ownAgent } from './checkers/sites-checker.ts';
 import { type Fate, TakenOver } from './checkers/taken-over.ts';
@@ -20,6 +19,7 @@ import { createReplacement, type NamedSimulation } from './clusters.ts';
 import { LoggedMoves, type MoveEvent } from './excuses.ts';
 import { LostMajority, PendingMessages } from './lost-majority.ts';
 import { envoyAt, generous, roamers, type SitesOperators } from './operators.ts';
+import type { TakeOverSettings } from './settings.ts';
 import type { SitesWorld } from './sites-world.ts';
 
 /** Tries of a move whose name is still taken at its target, and the pause between them, ms. */
@@ -292,7 +292,7 @@ export class TakeOver {
     const staying = [...this.#agents.keys()].filter(
       (agent) => replacement === this.#all.home || !roamers.includes(agent),
     );
-    restoreInto(replacement, {
+    restoreInto(replacement, replacement.of(backupWorkload).restored, {
       backup,
       counters: [ownAgent, ...staying].filter(runs),
       index: ledger.raftIndexOf(ledger.index) + skipped,

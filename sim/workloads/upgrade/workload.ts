@@ -4,6 +4,10 @@ import { logVersion } from '../../../node/kernel/model/settings.ts';
 import type { Message, NodeId } from '../../../node/kernel/wire/message.ts';
 import { type Checker, type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
+import type { Actor } from '../../harness/actor.ts';
+import type { SimCluster } from '../../harness/cluster.ts';
+import { settleWithinMs } from '../../harness/run.ts';
+import { dropping, type Workload } from '../../harness/workload.ts';
 import type { LedgerMember } from '../../world/oracle/ledger.ts';
 import type { World } from '../../world/world.ts';
 
@@ -209,4 +213,40 @@ export class RollingUpgrades implements Observer {
     const request = this.#world.request(node, operation);
     if (operation.type === 'drain') this.#drains.push({ node, request });
   }
+}
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** An operator who upgrades the nodes and takes them back; all run the present program when omitted. */
+    upgrades?: UpgradeSettings;
+  }
+}
+
+export const upgradeWorkload: Workload<(Actor & { upgrades: RollingUpgrades }) | undefined> = {
+  draw({ random, hasAllFaults }) {
+    const upgrades = hasAllFaults && drawUpgrades(random.fork('upgrades'));
+    return upgrades && { upgrades };
+  },
+  simplifications: dropping('upgrades'),
+  start({ world, plan, ledger }) {
+    if (plan.upgrades === undefined) return undefined;
+    const upgrades = new RollingUpgrades(world, plan.upgrades);
+    return {
+      upgrades,
+      checkers: [new KnownVersion(ledger.members)],
+      configureNode: (init) => ({ ...init, settings: { ...init.settings, logVersionMax: upgrades.start(init.id) } }),
+      disturb: (untilMs) => upgrades.begin(untilMs),
+      heal: () => upgrades.finish(),
+    };
+  },
+};
+
+/** Undoes the drains that the end of the faults has left of a rolling upgrade, and lets the majority settle again. */
+export function abandonUpgrade(cluster: SimCluster, majority: NodeId[]): void {
+  const upgrades = cluster.of(upgradeWorkload)?.upgrades;
+  if (upgrades === undefined) return;
+  const isAnswered = (): boolean => !upgrades.waitsFor(majority);
+  cluster.world.runUntil(isAnswered, settleWithinMs, 'an answer to every drain', 'eventually-answered');
+  cluster.undoDrains(majority);
+  cluster.awaitMajority(majority);
 }

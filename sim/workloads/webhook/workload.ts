@@ -5,6 +5,8 @@ import type { NodeId } from '../../../node/kernel/wire/message.ts';
 import { modules } from '../../../node/modules.ts';
 import { type Checker, type Observer, Violation } from '../../engine/checker.ts';
 import type { Random } from '../../engine/random.ts';
+import { settleWithinMs } from '../../harness/run.ts';
+import type { Workload } from '../../harness/workload.ts';
 import type { World } from '../../world/world.ts';
 
 /** Pause of a sender after a refusal or a failed delivery, ms. */
@@ -144,3 +146,16 @@ export class Notified implements Checker {
     return !neverSent.has(kind) && modules.isAtLeast(kind, this.#level);
   }
 }
+
+export const webhookWorkload: Workload = {
+  start({ world, plan }) {
+    if (plan.settings?.webhookLevel === undefined) return undefined;
+    const notified = new Notified(plan.settings.webhookLevel);
+    return {
+      checkers: [notified],
+      observers: [new WebhookSenders(world, (event) => notified.received(event))],
+      judge: () =>
+        world.runUntil(() => notified.isUpToDate, settleWithinMs, 'that the webhook has all events', notified.name),
+    };
+  },
+};

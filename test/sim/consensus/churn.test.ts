@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { marksOfConsensus } from '../../../sim/consensus/marks.ts';
 import { drawConsensusPlan } from '../../../sim/consensus/plan.ts';
-import { ConsensusSimulation, runConsensusPlan } from '../../../sim/consensus/simulation.ts';
+import { ConsensusSimulation } from '../../../sim/consensus/simulation.ts';
 import { calmPlan, type Plan, type Wishes } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
 
@@ -28,7 +28,7 @@ describe('churn', () => {
     const simulation = new ConsensusSimulation(plan);
     const marks = new Marks(simulation.world, marksOfConsensus);
     simulation.world.watch(marks);
-    const { ok, violation, counts } = runConsensusPlan(plan, simulation);
+    const { ok, violation, counts } = simulation.verdict();
     expect(ok, violation?.what).toBe(true);
     expect(counts['terms']).toBeGreaterThan(15);
     for (const mark of ['leader-returned', 'reply-reached-a-later-term', 'log-tail-cut']) {

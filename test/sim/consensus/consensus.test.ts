@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ConsensusNode } from '../../../sim/consensus/node.ts';
 import { drawConsensusPlan } from '../../../sim/consensus/plan.ts';
-import { ConsensusSimulation, runConsensusPlan, runConsensusSeed } from '../../../sim/consensus/simulation.ts';
+import { ConsensusSimulation, runConsensusSeed } from '../../../sim/consensus/simulation.ts';
 import type { SimNode } from '../../../sim/world/host.ts';
 
 describe('consensus alone', () => {
@@ -33,7 +33,7 @@ describe('consensus alone', () => {
         node.handle(event, at).map((effect) => (effect.type === 'send' ? { ...effect, urgent: true } : effect)),
     });
     const simulation = new ConsensusSimulation(plan, (...given) => hasty(new ConsensusNode(...given)));
-    const { ok, violation } = runConsensusPlan(plan, simulation);
+    const { ok, violation } = simulation.verdict();
     expect(ok).toBe(false);
     expect(violation).toMatchObject({ checker: 'anytime-durable-before-said', crash: false });
   });

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { ambientKinds, type FaultKind, faultKinds, faultNames, faults } from '../../../sim/faults/catalog.ts';
-import { calmPlan, drawPlan, type Plan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/harness/cluster.ts';
+import { calmPlan, type Plan } from '../../../sim/faults/plan.ts';
 import { Marks } from '../../../sim/marks/marks.ts';
+import { drawPlan, Simulation } from '../../../sim/workloads/all.ts';
 import { Stage } from './stage.ts';
 
 /** How a fault of each kind shows while it lasts; a mapped type, so that none is forgotten. */

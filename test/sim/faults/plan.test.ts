@@ -3,7 +3,6 @@ import { type TaskLimits, taskLimits } from '../../../node/agents/model/task.ts'
 import { eventLevels } from '../../../node/kernel/model/event-codes.ts';
 import { defaultSettings, type Settings, timeoutProfileNames } from '../../../node/kernel/model/settings.ts';
 import type { WorldAct } from '../../../sim/engine/checker.ts';
-import type { Strike } from '../../../sim/faults/catalog.ts';
 import {
   type AmbientKind,
   ambientKinds,
@@ -11,9 +10,10 @@ import {
   faultKinds,
   faultNames,
   faults,
+  type Strike,
 } from '../../../sim/faults/catalog.ts';
-import { calmPlan, drawPlan, kindsOf, type Plan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/harness/cluster.ts';
+import { calmPlan, kindsOf, type Plan } from '../../../sim/faults/plan.ts';
+import { drawPlan, Simulation } from '../../../sim/workloads/all.ts';
 import { LoweredLimits } from '../../../sim/world/oracle/lowered-limits.ts';
 
 const allKinds = [...faultKinds, ...(Object.keys(ambientKinds) as AmbientKind[])];
@@ -155,7 +155,7 @@ describe('one fault of a plan', () => {
       const strike = Math.floor((simulation.world.nowMs - beganMs - 499) / 2_000);
       if (kind !== 'phase' && strike >= 0) said.set(strike, [...(said.get(strike) ?? []), `${kind} ${node} ${text}`]);
     };
-    const simulation = new Simulation(of, [{ acted }]);
+    const simulation = new Simulation(of, { observers: [{ acted }] });
     simulation.begin();
     beganMs = simulation.world.nowMs;
     simulation.world.runFor(of.faultsMs);

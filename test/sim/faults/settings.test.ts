@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
-import { calmPlan, drawPlan, type Plan, worldOf } from '../../../sim/faults/plan.ts';
+import { calmPlan, type Plan, worldOf } from '../../../sim/faults/plan.ts';
 import { leaseDriftMax, settingsOfStart } from '../../../sim/faults/settings.ts';
 import { readReplay, replayText } from '../../../sim/run/replay.ts';
+import { drawPlan } from '../../../sim/workloads/all.ts';
 
 test('a mixed setting differs between nodes, and between the starts of one node', () => {
   const plan = calmPlan('mixed', { mixedSettings: { leaseReads: [false, true] } });

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { FaultKind } from '../../../sim/faults/catalog.ts';
-import { drawPlan } from '../../../sim/faults/plan.ts';
+import { drawPlan } from '../../../sim/workloads/all.ts';
 import { Stage } from './stage.ts';
 
 const strikesOf = ({ acts }: Stage) => acts.filter(({ text }) => text.startsWith('struck at'));

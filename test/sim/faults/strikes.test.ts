@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { calmPlan, drawPlan, type Plan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/harness/cluster.ts';
+import { calmPlan, type Plan } from '../../../sim/faults/plan.ts';
 import { readReplay, replayText } from '../../../sim/run/replay.ts';
+import { drawPlan, Simulation } from '../../../sim/workloads/all.ts';
 
 test('the last strike hits the healed cluster, which recovers although first messages are lost', () => {
   const lastStrike = { atMs: 0, kind: 'pause', lastsMs: 700, draw: 1 } as const;
   const plan = calmPlan('last', { nodes: 3, workload: { agents: 1, clients: 1 }, lastStrike, firstLossChance: 0.5 });
   const acts: string[] = [];
-  const simulation = new Simulation(plan, [{ acted: ({ text }) => acts.push(text) }]);
+  const simulation = new Simulation(plan, { observers: [{ acted: ({ text }) => acts.push(text) }] });
   const lostTypes = new Set<string>();
   simulation.world.network.onFrame = (_from, _to, type, isLost) => {
     if (isLost && acts.at(-1) === 'goes on') lostTypes.add(type);

@@ -4,9 +4,10 @@ import { keys, writeJson } from '../../../node/kernel/log/records.ts';
 import type { Program } from '../../../sim/engine/program.ts';
 import { Random } from '../../../sim/engine/random.ts';
 import { calmPlan, type Plan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/harness/cluster.ts';
 import { expectSteady, LeaderChangeReasons, openRollout, undrainedAgent } from '../../../sim/invariants/progress.ts';
+import { Simulation } from '../../../sim/workloads/all.ts';
 import { tally } from '../../../sim/workloads/branches/tally.ts';
+import { countersWorkload } from '../../../sim/workloads/counters/workload.ts';
 import { drawExtensions } from '../../../sim/workloads/extensions/extensions.ts';
 import { drawFlowsPlan } from '../../../sim/workloads/flows/plan.ts';
 import { desk } from '../../../sim/workloads/messaging/desk.ts';
@@ -122,7 +123,7 @@ describe('eventually-progress', async () => {
   /** Runs three nodes until one has failed for good, and returns the call that demands progress of the others. */
   function withBareMajority(parts: Partial<Plan>, programs: Record<string, Program> = {}) {
     const plan = calmPlan('majority', { nodes: 3, faultsMs: 2_000, workload: { agents: 1, clients: 0 }, ...parts });
-    const simulation = new Simulation(plan, [], programs, undefined, code);
+    const simulation = new Simulation(plan, { programs, flowsCode: code });
     simulation.begin();
     simulation.world.runFor(plan.faultsMs);
     const majority = simulation.leaveMinority();
@@ -280,7 +281,7 @@ describe('eventually-finished', () => {
     simulation.expectFinished(healed);
     const open = healed.filter((node) => ledger.members.get(node)?.draining === false);
     expect(open).toHaveLength(1);
-    for (const agent of simulation.workload.agents)
+    for (const agent of simulation.of(countersWorkload).load.agents)
       expect(ledger.agents.get(agent)?.placement).toMatchObject({ host: open[0], version: 2 });
     expect([...ledger.agents.keys(), ...ledger.deletions.keys()]).toContain('copy-late');
   });

@@ -3,11 +3,9 @@ import { keys } from '../../../node/kernel/log/records.ts';
 import { StateParts } from '../../../node/kernel/wire/messages.ts';
 import { Disk, defaultDisk } from '../../../sim/engine/disk.ts';
 import { Random } from '../../../sim/engine/random.ts';
-import { drawPlan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/harness/cluster.ts';
 import { Marks, marks } from '../../../sim/marks/marks.ts';
-import type { Scene } from '../../../sim/marks/table.ts';
-import { MarkTable } from '../../../sim/marks/table.ts';
+import { MarkTable, type Scene } from '../../../sim/marks/table.ts';
+import { drawPlan, Simulation } from '../../../sim/workloads/all.ts';
 import { World } from '../../../sim/world/world.ts';
 
 /** A run with or without marks. */

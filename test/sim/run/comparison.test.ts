@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { drawPlan } from '../../../sim/faults/plan.ts';
-import { Simulation } from '../../../sim/harness/cluster.ts';
 import { Footprints, firstDifference } from '../../../sim/run/comparison.ts';
+import { drawPlan, Simulation } from '../../../sim/workloads/all.ts';
 
 const plan = drawPlan('compared', { nodes: 3, minutes: 0.1 });
 const run = (simulation: Simulation): void => {

@@ -10,8 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { guarded } from '../../../sim/engine/guard.ts';
-import { drawPlan } from '../../../sim/faults/plan.ts';
-import { runPlan, runSeed } from '../../../sim/run/run.ts';
+import { drawPlan, runPlan, runSeed } from '../../../sim/workloads/all.ts';
 import { scriptedWorld } from '../scripted-node.ts';
 
 const wishes = { minutes: 0.3 };
@@ -38,7 +37,7 @@ describe('determinism across processes', () => {
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'conclave-determinism-'));
     const driver = [
-      `import { runSeed } from '../../../sim/run/run.ts';`,
+      `import { runSeed } from '../../../sim/workloads/all.ts';`,
       `const verdicts = ${JSON.stringify([seed, other])}.map((seed) => runSeed(seed, ${JSON.stringify(wishes)}));`,
       `process.stdout.write(JSON.stringify(verdicts));`,
     ].join('\n');

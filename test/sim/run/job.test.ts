@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { drawConsensusPlan } from '../../../sim/consensus/plan.ts';
-import { ConsensusSimulation, runConsensusPlan } from '../../../sim/consensus/simulation.ts';
+import { ConsensusSimulation } from '../../../sim/consensus/simulation.ts';
 import { Footprints, lineAt } from '../../../sim/run/comparison.ts';
 import { perform } from '../../../sim/run/job.ts';
 
@@ -9,11 +9,11 @@ test('a replay that differs shows the event of its own kind of simulation', asyn
   const simulation = new ConsensusSimulation(plan);
   const own = new Footprints();
   own.follow(simulation.world);
-  runConsensusPlan(plan, simulation);
+  simulation.verdict();
   const words = Int32Array.from(Footprints.decode(own.encode())).with(4, 0);
   const expected = { hash: 'another', footprints: Buffer.from(words.buffer).toString('base64') };
   const done = await perform({ type: 'run', plan, modules: {}, record: false, command: '', expected }, () => {});
-  const line = lineAt(new ConsensusSimulation(plan), (again) => runConsensusPlan(plan, again), 257);
+  const line = lineAt(new ConsensusSimulation(plan), (again) => again.verdict(), 257);
   expect(line).toBeDefined();
   expect(done.type === 'run' && done.outcome.differs).toEqual({ afterStep: 256, untilStep: 320, line });
 });

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { drawPlan, type Plan } from '../../../sim/faults/plan.ts';
+import type { Plan } from '../../../sim/faults/plan.ts';
 import { shrink } from '../../../sim/run/shrink.ts';
+import { drawPlan } from '../../../sim/workloads/all.ts';
 
 const limits = { runsMax: 1_000, mayGoOn: () => true };
 const large = (): Plan => drawPlan('large', { nodes: 7, minutes: 3, everything: true });

@@ -5,8 +5,8 @@ import { ShardState } from '../../../../node/features/blobs/shard.ts';
 import type { Answers } from '../../../../node/features/flows/model/requests.ts';
 import { fromBytes, joined, noBytes, reasonBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Answer, Program, ProgramHost, Running } from '../../../engine/program.ts';
-import type { BlobSettings } from '../../../faults/plan.ts';
 import type { World } from '../../../world/world.ts';
+import type { BlobSettings } from '../settings.ts';
 import type { BlobRealm } from './blob-realm.ts';
 
 export const referrerType = 'referrer';

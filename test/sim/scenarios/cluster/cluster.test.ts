@@ -4,7 +4,7 @@ import { Random } from '../../../../sim/engine/random.ts';
 import type { FaultKind, Strike } from '../../../../sim/faults/catalog.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
-import { runPlan } from '../../../../sim/run/run.ts';
+import { runPlan } from '../../../../sim/workloads/all.ts';
 import { Cluster, settleWithinMs } from '../../cluster.ts';
 
 const seeds = (count: number, what: string): string[] => Array.from({ length: count }, (_, i) => `${what} ${i + 1}`);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { RebalanceView, RebalanceWish } from '../../../../node/agents/model/migration.ts';
 import type { Plan } from '../../../../sim/faults/plan.ts';
-import type { WorkloadSettings } from '../../../../sim/workloads/counters/counters.ts';
+import type { CounterSettings } from '../../../../sim/workloads/counters/counters.ts';
 import { Cluster } from '../../cluster.ts';
 
 const settings = { rebalanceEveryMs: 10_000, rebalanceCalmMs: 2_000, rebalanceCoolDownMs: 60_000 };
@@ -12,7 +12,7 @@ class Watched extends Cluster {
   readonly moved: string[] = [];
   #index = 0;
 
-  constructor(seed: string, parts: Partial<Plan>, workload: Partial<WorkloadSettings>) {
+  constructor(seed: string, parts: Partial<Plan>, workload: Partial<CounterSettings>) {
     super(seed, { settings, ...parts }, { strategy: 'least_loaded', clients: 2, ...workload });
     const begun = new Set<number>();
     this.world.watch({

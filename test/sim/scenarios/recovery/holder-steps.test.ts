@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import type { AgentView, Operation, Results } from '../../../../node/kernel/interface/operation.ts';
-import type { Plan } from '../../../../sim/faults/plan.ts';
-import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { jsonProgram } from '../../json-program.ts';
 
 const agent = 'large';
@@ -27,7 +26,7 @@ const slow = { settings: { stateFetchBytesMax: 1 }, network: { latencyMsMin: 40,
 
 /** A small world with the agent, and a way to send it tasks. */
 function stage(seed: string, holders: number, parts: Partial<Plan> = {}) {
-  const simulation = new Simulation(calmPlan(seed, { ...slow, ...parts }), [], { large });
+  const simulation = new Simulation(calmPlan(seed, { ...slow, ...parts }), { programs: { large } });
   simulation.begin();
   const { world } = simulation;
   const ask = <T>(node: string, operation: Operation): T => {

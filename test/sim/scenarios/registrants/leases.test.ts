@@ -3,6 +3,7 @@ import { type RegistrantView, registrantLimits } from '../../../../node/features
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { RegistrantProgram } from '../../../../sim/workloads/registrants/program.ts';
 import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/workloads/registrants/programs.ts';
+import { registrantsWorkload } from '../../../../sim/workloads/registrants/workload.ts';
 import { Cluster } from '../../cluster.ts';
 
 const leaseMs = 3_000;
@@ -12,7 +13,7 @@ function registered(seed: string, nodes: number, reach: RegistrantSettings['reac
   const registrants = { programs: 1, leaseMs, reach, areFickle: false };
   const cluster = new Cluster(seed, { nodes, registrants, faultsMs: 0 }).begin();
   cluster.workload.stop();
-  const programs = cluster.simulation.registrants as RegistrantPrograms;
+  const programs = cluster.simulation.of(registrantsWorkload)?.registrants as RegistrantPrograms;
   programs.awaitActive(10_000);
   const kinds: string[] = [];
   cluster.world.watch({ reported: (_node, { kind }) => kinds.push(kind) });

@@ -5,8 +5,12 @@ import type { AgentView, Operation, OperationOf, Outcome } from '../../../../nod
 import type { Message } from '../../../../node/kernel/wire/message.ts';
 import type { Plan as RunPlan } from '../../../../sim/faults/plan.ts';
 import type { RegistrantProgram } from '../../../../sim/workloads/registrants/program.ts';
-import type { RegistrantPrograms, RegistrantSettings } from '../../../../sim/workloads/registrants/programs.ts';
-import { plainOffer } from '../../../../sim/workloads/registrants/programs.ts';
+import {
+  plainOffer,
+  type RegistrantPrograms,
+  type RegistrantSettings,
+} from '../../../../sim/workloads/registrants/programs.ts';
+import { registrantsWorkload, remoteAgentsWorkload } from '../../../../sim/workloads/registrants/workload.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
 const leaseMs = 2_000;
@@ -27,7 +31,7 @@ class Stage {
   }
 
   get #all(): RegistrantPrograms {
-    return this.cluster.simulation.registrants as RegistrantPrograms;
+    return this.cluster.simulation.of(registrantsWorkload)?.registrants as RegistrantPrograms;
   }
 
   ask(operation: Operation) {
@@ -49,7 +53,8 @@ class Stage {
 
   /** Waits until every remote agent has acknowledged more tasks. */
   getOn(): void {
-    for (const agent of this.cluster.simulation.remoteCounters?.agents ?? []) this.cluster.progress(2, 30_000, agent);
+    for (const agent of this.cluster.simulation.of(remoteAgentsWorkload)?.load?.agents ?? [])
+      this.cluster.progress(2, 30_000, agent);
   }
 
   until(what: string, condition: () => boolean): void {

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { logVersion } from '../../../../node/kernel/model/settings.ts';
 import type { Strike } from '../../../../sim/faults/catalog.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
-import type { UpgradeSettings } from '../../../../sim/workloads/upgrade/workload.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
+import { type UpgradeSettings, upgradeWorkload } from '../../../../sim/workloads/upgrade/workload.ts';
 
 /** Runs with all checkers, those of acknowledged tasks included. Returns what the log said about programs. */
 function roll(upgrades: UpgradeSettings, strikes: Strike[] = []) {
@@ -14,7 +14,7 @@ function roll(upgrades: UpgradeSettings, strikes: Strike[] = []) {
     reported: (_node, { kind, details }) => void (kind === 'logVersionRaised' && versions.add(details['version'])),
   });
   simulation.run();
-  return { ...simulation.upgrades?.counts, versions: [...versions] };
+  return { ...simulation.of(upgradeWorkload)?.upgrades?.counts, versions: [...versions] };
 }
 
 test('nodes go to a newer program and back while the cluster has its former version', () => {

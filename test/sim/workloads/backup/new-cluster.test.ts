@@ -1,7 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
-import { runPlan } from '../../../../sim/run/run.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { Restorer } from '../../../../sim/workloads/backup/restorer.ts';
 
 test('a violation in a restored cluster has the time, the nodes and the steps of that cluster', () => {
@@ -14,7 +13,7 @@ test('a violation in a restored cluster has the time, the nodes and the steps of
   const restore = vi.spyOn(Restorer.prototype, 'cluster');
   onTestFinished(() => restore.mockRestore());
   restore.mockImplementation((_backup, done) => done({ code: 'internal', message: 'planted' } as never));
-  const { violation, steps } = runPlan(plan, simulation);
+  const { violation, steps } = simulation.verdict();
   expect(violation?.what).toContain('the restore was refused: planted');
   expect.soft(violation?.cluster).toBe('restored');
   expect.soft(Object.keys(violation?.lastEvents ?? {})).toEqual(['world', 'n1', 'n2', 'n3']);

@@ -5,13 +5,14 @@ import { keys } from '../../../../node/kernel/log/records.ts';
 import type { MessageOf } from '../../../../node/kernel/wire/message.ts';
 import { BranchRecord } from '../../../../node/kernel/wire/messages.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import {
   type AutonomousClients,
   BranchAcknowledged,
   expectAutonomy,
 } from '../../../../sim/workloads/branches/checkers.ts';
 import type { Tallies } from '../../../../sim/workloads/branches/tallies.ts';
+import { branchesWorkload } from '../../../../sim/workloads/branches/workload.ts';
 import type { Losses } from '../../../../sim/world/oracle/losses.ts';
 import { bytes, message, putHolder, putResult, received } from '../../invariants/planted.ts';
 
@@ -141,7 +142,12 @@ describe('eventually-autonomous', () => {
       calmPlan('alone', { nodes: 3, tallies, workload, settings: { autonomyAfterMs } }),
     );
     simulation.begin();
-    expectAutonomy(simulation.world, simulation.losses, clientsOf(simulation.tallies as Tallies), 8_000);
+    expectAutonomy(
+      simulation.world,
+      simulation.losses,
+      clientsOf(simulation.of(branchesWorkload).load as Tallies),
+      8_000,
+    );
   }
 
   test('a node that is cut off and begins no branch in time is a violation', () => {

@@ -5,8 +5,8 @@ import { keys } from '../../../../node/kernel/log/records.ts';
 import { HolderRecord } from '../../../../node/kernel/wire/messages.ts';
 import type { Observer } from '../../../../sim/engine/checker.ts';
 import { Random } from '../../../../sim/engine/random.ts';
-import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
+import { drawPlan, Simulation } from '../../../../sim/workloads/all.ts';
 import { Flood } from '../../../../sim/workloads/branches/flood.ts';
 import type { PatientClient } from '../../../../sim/world/clients.ts';
 import { LoweredLimits } from '../../../../sim/world/oracle/lowered-limits.ts';
@@ -22,7 +22,9 @@ test('a flood fills the queue of its agent, and makes every holder forget the re
   const observer: Observer = {
     answered: (_node, _request, _operation, outcome) => void (outcome.ok || errors.add(outcome.error.code)),
   };
-  const simulation = new Simulation(calmPlan('flood', { nodes: 3, faultsMs: 3_000, tallies, workload }), [observer]);
+  const simulation = new Simulation(calmPlan('flood', { nodes: 3, faultsMs: 3_000, tallies, workload }), {
+    observers: [observer],
+  });
   simulation.run();
   expect(errors).toContain('backlogFull');
   const { world } = simulation;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
 import { Marks } from '../../../../sim/marks/marks.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 
 test('a staggered return reaches both reasons for which a late part of a branch becomes a fork', () => {
   const tallies = { merging: 1, plain: 0, clients: 0, holders: 3, thinkMsMax: 1_000, isSplitAtEnd: true };

@@ -3,12 +3,8 @@ import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import type { Event } from '../../../../node/kernel/interface/event.ts';
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
 import type { Running } from '../../../../sim/engine/program.ts';
-import {
-  type ClientInput,
-  type ClientLog,
-  type ClientOutput,
-  Workload,
-} from '../../../../sim/workloads/counters/counters.ts';
+import type { ClientInput, ClientLog, ClientOutput } from '../../../../sim/invariants/linearizability/linearizable.ts';
+import { Counters } from '../../../../sim/workloads/counters/counters.ts';
 import { counter } from '../../../../sim/world/counter.ts';
 import { AcknowledgedTasks } from '../../../../sim/world/oracle/acknowledged-tasks.ts';
 import { scriptedWorld } from '../../scripted-node.ts';
@@ -52,7 +48,7 @@ function service(flaw: 'none' | 'forgets answers' | 'loses effects') {
 function runWith(flaw: Parameters<typeof service>[0], log?: ClientLog) {
   const oracle = new AcknowledgedTasks();
   const { world } = scriptedWorld(service(flaw), { nodes: 1 });
-  const workload = new Workload(world, oracle, { agents: 1, ttlMs: 500 }, log);
+  const workload = new Counters(world, oracle, { agents: 1, ttlMs: 500 }, log);
   workload.deploy(1_000);
   world.runFor(10_000);
   workload.stop();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { ReplayRefused, readReplay, replayText } from '../../../../sim/run/replay.ts';
-import { runPlan } from '../../../../sim/run/run.ts';
+import { drawPlan, runPlan } from '../../../../sim/workloads/all.ts';
 import type { ExtensionSettings } from '../../../../sim/workloads/extensions/extensions.ts';
 
 const boxed: ExtensionSettings = {

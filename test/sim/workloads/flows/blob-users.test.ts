@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
 import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
 import { readReplay, replayText } from '../../../../sim/run/replay.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { drawFlowsPlan } from '../../../../sim/workloads/flows/plan.ts';
+import { blobsWorkload } from '../../../../sim/workloads/flows/workload.ts';
 import { flowsCode } from './flows-code.ts';
 
 const code = await flowsCode();
@@ -12,11 +13,11 @@ const plan = calmPlan('blobs', { nodes: 1, workload: { agents: 1, clients: 0 }, 
 
 /** Lets the users of blobs work for two seconds in a healthy cluster, and ends their run. */
 function runWith(bundle: string) {
-  const simulation = new Simulation(plan, [], {}, undefined, bundle);
+  const simulation = new Simulation(plan, { flowsCode: bundle });
   simulation.begin();
   simulation.world.runFor(2_000);
-  simulation.blobs?.finish(2_000, () => false);
-  simulation.blobs?.judge(2_000);
+  simulation.of(blobsWorkload)?.users?.finish(2_000, () => false);
+  simulation.of(blobsWorkload)?.users?.judge(2_000);
   return simulation;
 }
 
@@ -26,7 +27,9 @@ function planted(from: string, to: string): string {
 }
 
 test('blobs are written to several shards, read and collected', () => {
-  const { blobs: users, ledger } = runWith(code);
+  const simulation = runWith(code);
+  const { ledger } = simulation;
+  const users = simulation.of(blobsWorkload);
   for (const [what, count] of Object.entries(users?.counts ?? { none: 0 })) expect(count, what).toBeGreaterThan(0);
   expect(ledger.agents.has('conclave.blobs:1')).toBe(true);
 });

@@ -1,8 +1,9 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Journal } from '../../../../node/features/flows/journal/journal.ts';
 import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { drawFlowsPlan } from '../../../../sim/workloads/flows/plan.ts';
+import { flowsWorkload } from '../../../../sim/workloads/flows/workload.ts';
 import { flowsCode } from './flows-code.ts';
 
 const code = await flowsCode();
@@ -26,10 +27,10 @@ test('eventually-cancelled reports a called run that outlives its caller', () =>
     if (record.t !== 'noted' || record.note.kind !== 'cancel') write.call(this, run, record);
   });
   onTestFinished(() => spy.mockRestore());
-  const simulation = new Simulation(plan, [], {}, undefined, code);
+  const simulation = new Simulation(plan, { flowsCode: code });
   simulation.begin();
   simulation.world.runFor(2_000);
-  simulation.flows?.stop();
+  simulation.of(flowsWorkload)?.load?.stop();
   const cause = expect.objectContaining({ checker: 'eventually-cancelled' });
-  expect(() => simulation.flows?.judge(5_000)).toThrow(expect.objectContaining({ cause }));
+  expect(() => simulation.of(flowsWorkload)?.load?.judge(5_000)).toThrow(expect.objectContaining({ cause }));
 });

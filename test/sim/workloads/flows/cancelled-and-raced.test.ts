@@ -1,9 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Journal } from '../../../../node/features/flows/journal/journal.ts';
 import type { RunRecord } from '../../../../node/features/flows/journal/records.ts';
-import { calmPlan, type FlowSettings, type Plan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { drawFlowsPlan } from '../../../../sim/workloads/flows/plan.ts';
+import type { FlowSettings } from '../../../../sim/workloads/flows/settings.ts';
 import { flowsCode } from './flows-code.ts';
 
 const code = await flowsCode();
@@ -27,7 +28,7 @@ function runWith(settings: Partial<FlowSettings>, change: (record: RunRecord) =>
     ...settings,
   };
   const plan = calmPlan('planted', { nodes: 1, workload: { agents: 1, clients: 0 }, flows } as Partial<Plan>);
-  const simulation = new Simulation(plan, [], {}, undefined, code);
+  const simulation = new Simulation(plan, { flowsCode: code });
   simulation.begin();
   return () => simulation.world.runFor(10_000);
 }

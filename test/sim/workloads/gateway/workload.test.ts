@@ -2,7 +2,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { Allowance, LoanBook, noShare } from '../../../../node/features/gateway/loans.ts';
 import { UsageLedger } from '../../../../node/features/gateway/usage.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { runPlan } from '../../../../sim/run/run.ts';
+import { runPlan } from '../../../../sim/workloads/all.ts';
 
 const plan = calmPlan('gateways', {
   nodes: 3,

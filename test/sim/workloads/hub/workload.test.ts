@@ -5,8 +5,7 @@ import { hubLimits, inboxOf, inboxType } from '../../../../node/features/hub/pro
 import { fromBytes, toBytes } from '../../../../node/lib/text.ts';
 import type { Program } from '../../../../sim/engine/program.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
-import { runPlan } from '../../../../sim/run/run.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import {
   correspondentName,
   type HubMessage,
@@ -34,7 +33,8 @@ const changed = (change: (task: string) => string): Program => ({
   },
 });
 
-const violationWith = (program: Program) => runPlan(plan, new Simulation(plan, [], { [inboxType]: program })).violation;
+const violationWith = (program: Program) =>
+  new Simulation(plan, { programs: { [inboxType]: program } }).verdict().violation;
 
 test('the production inbox passes', () => {
   expect(violationWith(inbox)).toBeUndefined();
@@ -68,9 +68,9 @@ test('a message that can neither be answered nor expires is a violation', () => 
   const deaf = changed((task) => task.replace(/"receipt":\d+/, '"receipt":0'));
   expect(violationWith(deaf)?.what).toContain('correspondent gets a reply');
   // The check at the end must find it, too.
-  const simulation = new Simulation(plan, [], { [inboxType]: deaf });
+  const simulation = new Simulation(plan, { programs: { [inboxType]: deaf } });
   simulation.expectProgress = () => {};
-  expect(runPlan(plan, simulation).violation?.what).toContain('stays in');
+  expect(simulation.verdict().violation?.what).toContain('stays in');
 });
 
 /** Accepted messages from the agent to the container `anna`, with the longest TTL, one after the other. */

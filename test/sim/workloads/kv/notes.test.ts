@@ -3,8 +3,8 @@ import type { Effect } from '../../../../node/kernel/interface/effect.ts';
 import type { Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../../node/kernel/model/errors.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
 import { Marks } from '../../../../sim/marks/marks.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { Notes } from '../../../../sim/workloads/kv/notes.ts';
 import { scriptedWorld } from '../../scripted-node.ts';
 

@@ -2,8 +2,7 @@ import { expect, test } from 'vitest';
 import { toBytes } from '../../../../node/lib/text.ts';
 import type { Answer, Program } from '../../../../sim/engine/program.ts';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
-import { runPlan } from '../../../../sim/run/run.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { tally } from '../../../../sim/workloads/branches/tally.ts';
 import { namesake } from '../../../../sim/workloads/namesakes/workload.ts';
 
@@ -14,7 +13,8 @@ const plan = calmPlan('namesakes', {
   namesakes: { holders: 3, isAutonomous: false, thinkMsMax: 5, hasteChance: 0 },
 });
 
-const violationWith = (program: Program) => runPlan(plan, new Simulation(plan, [], { [namesake]: program })).violation;
+const violationWith = (program: Program) =>
+  new Simulation(plan, { programs: { [namesake]: program } }).verdict().violation;
 
 /** A tally whose answers pass through `change`. */
 const changed = (change: (answer: Answer) => Answer): Program => ({
@@ -28,10 +28,10 @@ const changed = (change: (answer: Answer) => Answer): Program => ({
 
 test('agents of one name follow each other, and each runs its own tasks', () => {
   const deletions = new Set<number>();
-  const simulation = new Simulation(plan, [
-    { reported: (_node, { kind, index }) => void (kind === 'agentDeleted' && deletions.add(index)) },
-  ]);
-  expect(runPlan(plan, simulation).violation).toBeUndefined();
+  const simulation = new Simulation(plan, {
+    observers: [{ reported: (_node, { kind, index }) => void (kind === 'agentDeleted' && deletions.add(index)) }],
+  });
+  expect(simulation.verdict().violation).toBeUndefined();
   expect(deletions.size).toBeGreaterThan(2);
 });
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { calmPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { Simulation } from '../../../../sim/workloads/all.ts';
 import { Inspector } from '../../../../sim/workloads/operations/inspector.ts';
 
 const inspector = { everyMs: 20, applyChance: 1 };
@@ -9,12 +9,14 @@ test('the inspector reads views, and its plans move agents', () => {
   const answered = new Set<string>();
   const events = new Set<string>();
   const plan = calmPlan('inspected', { nodes: 3, faultsMs: 5_000, inspector, workload: { agents: 3, clients: 1 } });
-  new Simulation(plan, [
-    {
-      answered: (_node, _request, { type }, { ok }) => void (ok && answered.add(type)),
-      reported: (_node, { kind }) => void events.add(kind),
-    },
-  ]).run();
+  new Simulation(plan, {
+    observers: [
+      {
+        answered: (_node, _request, { type }, { ok }) => void (ok && answered.add(type)),
+        reported: (_node, { kind }) => void events.add(kind),
+      },
+    ],
+  }).run();
   expect([...answered]).toEqual(expect.arrayContaining(['explain', 'history', 'mailbox', 'plan', 'applyPlan']));
   expect([...events]).toEqual(expect.arrayContaining(['drainBegun', 'migrationBegun']));
 });

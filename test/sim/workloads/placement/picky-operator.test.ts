@@ -1,8 +1,8 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
-import { calmPlan, drawPlan } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { ReplayRefused, readReplay, replayText } from '../../../../sim/run/replay.ts';
+import { drawPlan, Simulation } from '../../../../sim/workloads/all.ts';
 import type { PickySettings } from '../../../../sim/workloads/placement/picky-sets.ts';
 
 const group = { type: 'picky-a', count: 2, strategy: 'least_loaded', holders: 1, priority: 5, isGroup: true };

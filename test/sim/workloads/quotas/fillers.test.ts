@@ -2,13 +2,14 @@ import { expect, test } from 'vitest';
 import { kvLimits } from '../../../../node/features/kv/module.ts';
 import { limits, type Quotas } from '../../../../node/kernel/model/settings.ts';
 import { Node } from '../../../../node/node.ts';
-import { calmPlan, drawPlan, withoutQuotas } from '../../../../sim/faults/plan.ts';
-import { Simulation } from '../../../../sim/harness/cluster.ts';
+import { calmPlan } from '../../../../sim/faults/plan.ts';
 import { Marks } from '../../../../sim/marks/marks.ts';
 import { quotaMarks } from '../../../../sim/marks/tasks.ts';
+import { drawPlan, Simulation } from '../../../../sim/workloads/all.ts';
+import { areFillers, type FillerSettings } from '../../../../sim/workloads/quotas/draws.ts';
 import { type MessageFillerSettings, messageLimits } from '../../../../sim/workloads/quotas/message-filler.ts';
 import { queueLimits, type TaskFillerSettings, timerLimits } from '../../../../sim/workloads/quotas/task-filler.ts';
-import { areFillers, type FillerSettings } from '../../../../sim/workloads/quotas/workload.ts';
+import { withoutQuotas } from '../../../../sim/workloads/quotas/workload.ts';
 
 /** Runs the fillers without faults, and returns the marks. The nodes have `actual` in place of the plan's limit. */
 function run(fillers: FillerSettings, limit: string, planned: number, actual = planned, seed = 'fillers'): string[] {

@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
-import { calmPlan, drawPlan, lineBreaks, type Plan } from '../../../../sim/faults/plan.ts';
+import { calmPlan, type Plan } from '../../../../sim/faults/plan.ts';
 import { readReplay, replayText } from '../../../../sim/run/replay.ts';
 import { shrink } from '../../../../sim/run/shrink.ts';
+import { drawPlan, workloads } from '../../../../sim/workloads/all.ts';
 import { BrokenLine, watchLeaders } from '../../../../sim/workloads/sites/broken-line.ts';
 import { drawSitesPlan, leftOutWithSites } from '../../../../sim/workloads/sites/plan.ts';
-import { runSitesPlan, SitesSimulation } from '../../../../sim/workloads/sites/workload.ts';
+import { lineBreaks } from '../../../../sim/workloads/sites/settings.ts';
+import { SitesSimulation } from '../../../../sim/workloads/sites/simulation.ts';
 import { Sites } from '../../sites.ts';
 
 const seeds = Array.from({ length: 300 }, (_, at) => String(at));
@@ -30,14 +32,14 @@ test('plans with sites have every part of ordinary plans that is not left out, a
 });
 
 test('agents of a built-in type move over one line while the other stays broken, and its intents wait', () => {
-  const simulation = new SitesSimulation(plan);
+  const simulation = new SitesSimulation(plan, workloads);
   let refusals = 0;
   simulation.world.watch({
     answered(_node, _request, operation) {
       if (operation.type === 'task' && operation.task === 'refused') refusals += 1;
     },
   });
-  expect(runSitesPlan(plan, simulation).violation).toBeUndefined();
+  expect(simulation.verdict().violation).toBeUndefined();
   expect(refusals).toBe(2);
   expect(simulation.events.get('siteAutonomous')).toBe(1);
   expect(simulation.events.get('siteMoveCommitted')).toBe(4);

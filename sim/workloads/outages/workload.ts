@@ -1,0 +1,64 @@
+import type { SimCluster } from '../../harness/cluster.ts';
+import { dropping, isFlag, type Workload } from '../../harness/workload.ts';
+import { slownessOf } from '../../invariants/prompt.ts';
+import { countersWorkload } from '../counters/workload.ts';
+import { expectBypassed } from './broken-link.ts';
+import { expectStopped } from './shutdown.ts';
+
+declare module '../../faults/plan.ts' {
+  interface Plan {
+    /** Whether a link between two followers of the recovered cluster is broken. */
+    breaksLink?: true;
+    /** Whether one end of that link then restarts, so that it never has a connection to the other. */
+    restartsLinkEnd?: true;
+    /** Whether a node of the recovered cluster is asked to stop. */
+    stopsAtEnd?: true;
+  }
+}
+
+/** Outages that a healthy cluster has to ride out quickly: a broken link, and the shutdown of a node. */
+export const outagesWorkload: Workload = {
+  draw: ({ random, hasAllFaults }) =>
+    hasAllFaults && random.fork('stop at the end').chance(0.3) && { stopsAtEnd: true },
+  adapt(draw, plan) {
+    const random = draw.random.fork('broken link');
+    // Such a cluster notices no broken link, as docs/operations.md says.
+    const isOverloaded = (plan.perMachine ?? 1) > 8 * (plan.settings?.machineCores ?? Number.POSITIVE_INFINITY);
+    if (!draw.isOrdinary || isOverloaded || plan.fillers?.states || !random.chance(0.3)) return plan;
+    return { ...plan, breaksLink: true, ...(random.chance(0.4) && { restartsLinkEnd: true }) };
+  },
+  validate: (plan) => ({ breaksLink: isFlag(plan.breaksLink), restartsLinkEnd: isFlag(plan.restartsLinkEnd) }),
+  simplifications: dropping('breaksLink', 'restartsLinkEnd'),
+  start: (cluster) => ({
+    epilogue() {
+      if (cluster.plan.breaksLink) breakOneLink(cluster);
+      if (cluster.plan.stopsAtEnd) stopOne(cluster);
+    },
+  }),
+};
+
+function breakOneLink(cluster: SimCluster): void {
+  const { world, ledger, leaders, patienceMs } = cluster;
+  expectBypassed(world, {
+    ledger,
+    leader: () => leaders.leader?.node,
+    agents: cluster.of(countersWorkload).load.agents.filter((agent) => !cluster.isLost(agent) && !ledger.waits(agent)),
+    isEligible: (agent, nodes) => cluster.isEligible(agent, nodes),
+    restartsEnd: cluster.plan.restartsLinkEnd === true,
+    isFullMesh: cluster.losses.isFullMesh,
+    // With a single watcher, the suspicion of the leader is enough.
+    resetsThird: cluster.losses.isFullMesh && cluster.plan.settings?.watchersMax !== 1,
+    withinMs: patienceMs,
+  });
+  cluster.undoDrains();
+  cluster.settleAfterRestart();
+}
+
+/** Stops a node of the healthy cluster, which is then restarted as every healthy node is. */
+function stopOne(cluster: SimCluster): void {
+  const { world, ledger, plan, patienceMs } = cluster;
+  const node = world.random.fork('stopped at the end').pick(world.running);
+  const slowness = slownessOf(plan) * cluster.slowestFactor('election');
+  expectStopped(world, { ledger, node, slowness, withinMs: patienceMs });
+  cluster.settleAfterRestart();
+}
