@@ -5,6 +5,7 @@ import { flows } from './features/flows/module.ts';
 import { gateway } from './features/gateway/module.ts';
 import { hub } from './features/hub/module.ts';
 import { kv } from './features/kv/module.ts';
+import { observability } from './features/observability/module.ts';
 import { protocols } from './features/protocols/module.ts';
 import { sites } from './features/sites/module.ts';
 import { tokens } from './features/tokens/module.ts';
@@ -16,7 +17,21 @@ import { Registry } from './kernel/registry.ts';
  * The pure part of each feature. Hooks are called, and records are restored, in this order. Add new modules at the end,
  * since an interrupted restore skips the batches of records by their numbers.
  */
-const list = [nodes, agents, kv, tokens, accounts, sites, gateway, webhook, hub, blobs, flows, protocols] as const;
+const list = [
+  nodes,
+  agents,
+  kv,
+  tokens,
+  accounts,
+  sites,
+  gateway,
+  webhook,
+  hub,
+  blobs,
+  flows,
+  protocols,
+  observability,
+] as const;
 
 export const modules = new Registry(list);
 

@@ -50,7 +50,6 @@ import { withValidTrace } from './kernel/model/trace-context.ts';
 import { type AgentServices, RunningModules } from './kernel/module.ts';
 import type { Registry } from './kernel/registry.ts';
 import { Operator } from './kernel/rpc/operator.ts';
-import { ReportedEvents } from './kernel/rpc/reported-events.ts';
 import { Requests, type TaskEvents } from './kernel/rpc/requests.ts';
 import type { Applied } from './kernel/state/applied.ts';
 import { changesMembers } from './kernel/state/apply.ts';
@@ -193,7 +192,6 @@ export class Node {
   readonly #hold = new MessageHold();
   readonly #membership: Membership;
   readonly #removed: RemovedNodes;
-  readonly #reportedEvents: ReportedEvents;
   readonly #exits: ExitReasons;
   readonly #timeouts: TimeoutsController;
   readonly #probes: RegistrantProbes;
@@ -210,10 +208,9 @@ export class Node {
   constructor(init: NodeInit) {
     this.#wakeAtMs = init.at.nowMs;
     const restored = restore(init.records);
-    const out = new Outbox(init.at.nowMs, (report) => this.#reportedEvents.add(report));
+    const out = new Outbox(init.at.nowMs, (report) => this.#features.onReport(report));
     const context = contextOf(init, restored.boot + 1, out);
     this.#context = context;
-    this.#reportedEvents = new ReportedEvents(context, this.#ask, init.modules);
     this.#watchdog = new DiskWatchdog(context);
     out.cluster = restored.cluster;
     out.persist([writeJson(keys.boot, context.boot)]);
@@ -501,7 +498,6 @@ export class Node {
     this.#timeouts.reconcile();
     this.#probes.tick();
     this.#features.tick();
-    this.#reportedEvents.tick(this.#membership.isMember() && this.#decisions.leader !== '');
     this.#operator.tick();
   }
 
@@ -618,7 +614,7 @@ export class Node {
     registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
     keysKept: ({ ring }) => this.#keys.onKept(ring),
     stop: () => this.#membership.leave(),
-    seen: ({ report }) => this.#reportedEvents.add(report),
+    seen: ({ report }) => this.#features.onReport(report),
     ...runnerEvents(() => this.#hosting),
   };
 

@@ -9,11 +9,10 @@ import { registerFlowCommands } from '../features/flows/cli.ts';
 import { registerGateway } from '../features/gateway/cli.ts';
 import { registerHub } from '../features/hub/cli.ts';
 import { registerKvCommands } from '../features/kv/cli.ts';
-import { registerAudit } from '../features/observability/cli.ts';
+import { registerObservability } from '../features/observability/cli.ts';
 import { registerContainers } from '../features/registrants/cli.ts';
 import { registerSites } from '../features/sites/cli.ts';
 import { registerToken } from '../features/tokens/cli.ts';
-import type { EventLevel } from '../kernel/model/event-codes.ts';
 import type { Client } from './client/client.ts';
 import { type Globals, Session } from './client/session.ts';
 import { registerAgentCommands } from './commands/agents/agent-commands.ts';
@@ -21,7 +20,6 @@ import { registerApiCommand } from './commands/api.ts';
 import { registerApply } from './commands/apply.ts';
 import { registerDev } from './commands/dev/dev.ts';
 import { type DownOptions, down } from './commands/down.ts';
-import { eventLine, followEvents, type ReportJson } from './commands/events.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
 import { registerImage } from './commands/image.ts';
@@ -54,12 +52,9 @@ import {
 } from './options/fleet-options.ts';
 import { addTrustOptions } from './options/trust-options.ts';
 import { whole } from './options/values.ts';
-import { onInterrupt } from './output/interrupt.ts';
 import { type Console, exitCodes, print, standardConsole } from './output/output.ts';
 import { programLines } from './output/program-text.ts';
 import { completeUsageError } from './output/wrong-usage.ts';
-
-const eventLevels: EventLevel[] = ['info', 'warn', 'error'];
 
 const examples = `
 Examples:
@@ -128,7 +123,7 @@ const commands: readonly ((program: Command, session: Session) => void)[] = [
   registerSites,
   registerRestore,
   registerViewCommands,
-  registerAudit,
+  registerObservability,
   registerTop,
   registerVerify,
   registerAgentCommands,
@@ -320,46 +315,4 @@ function registerViewCommands(program: Command, session: Session): void {
         print(console, json, answer, () => agentsTable(answer.agents));
       }),
     );
-  program
-    .command('events')
-    .description('list the latest events')
-    .option('--follow', 'keep printing new events')
-    .option('--since <index>', 'only events after this log index', whole(0, 999_999_999_999_999), 0)
-    .addOption(
-      new Option('--level <level>', 'lowest level to show; error: act now, warn: take a look')
-        .choices(eventLevels)
-        .default('info'),
-    )
-    .addHelpText(
-      'after',
-      '\n"conclave api Event" explains all events, "conclave api agentStuck" one.\n\nExamples:\n  conclave events --level warn\n  conclave events --follow --json | jq .text',
-    )
-    .action(({ follow, since, level }: { follow?: boolean; since: number; level: EventLevel }) =>
-      session.withClient(async (client, { json }) => {
-        if (follow)
-          return untilInterrupted(session, (signal) => followEvents(client, console, { since, level, json, signal }));
-        const events = await client.get<ReportJson[]>(`/events?follow=false&since=${since}&level=${level}`);
-        const none = since === 0 && level === 'info' ? 'Nothing has happened yet.' : 'There are no such events.';
-        print(console, json, { events }, () => events.map(eventLine).join('\n') || none);
-        const { mode, self, nodes } = await client.get<StatusJson>('/status');
-        if (mode !== 'quorum')
-          console.err.write(`${missingText(nodes.find(({ id }) => id === self)?.name ?? self.slice(-8))}\n`);
-      }),
-    );
-}
-
-const missingText = (node: string): string =>
-  `The node that answered, ${node}, has no connection to a majority: recent events of other nodes are missing here.`;
-
-/** Ctrl-C ends the work, and so does a closed pipe, which is no failure. */
-async function untilInterrupted(session: Session, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
-  const abort = new AbortController();
-  using listening = onInterrupt(() => {
-    session.exitCode = exitCodes.interrupted;
-    abort.abort();
-  });
-  const end = (): void => abort.abort();
-  session.console.out.on('error', end);
-  listening.defer(() => void session.console.out.off('error', end));
-  await work(abort.signal);
 }

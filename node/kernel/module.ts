@@ -22,7 +22,8 @@ import type { LoadBoard } from './membership/load-board.ts';
 import type { Peers } from './membership/peers.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from './model/errors.ts';
 import type { EventLevel } from './model/event-codes.ts';
-import type { Attributed, RequesterLine } from './model/requester.ts';
+import type { Attributed, AuditedChange, RequesterLine } from './model/requester.ts';
+import type { Settings } from './model/settings.ts';
 import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
 import { refuseInLog } from './rpc/conclusion.ts';
 import type { EntryNodes } from './rpc/entry-nodes.ts';
@@ -66,7 +67,7 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     apply?: {
       [C in Command as C['kind']]: (
         state: StateOf<D>,
-        command: C & { atMs: number },
+        command: C & { atMs: number; by?: Attributed },
         index: number,
         cluster: ClusterState,
       ) => Applied;
@@ -75,6 +76,8 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     afterApply?(cluster: ClusterState, command: AnyCommand, event: Extract<Applied, { ok: true }>): void;
     /** Gets each event of the log, also elections, but none of a module that `isHighVolume`. May change the slice. */
     onLogEvent?(state: StateOf<D>, event: Report, level: EventLevel): void;
+    /** Gets each change that a user asked for, when its entry is applied. May change the slice. */
+    onAudited?(state: StateOf<D>, change: AuditedChange, settings: Settings): void;
     /** The commands on which no decision of a controller depends, so that applying one wakes none. */
     bookkeeping?: readonly Command['kind'][];
     gate?: Gate<ClusterState, AgentRecord>;
@@ -198,6 +201,8 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   deadlineMs?(): number;
   /** The leader, its term, its readiness or the voters have changed. */
   onLeadershipChanged?(): void;
+  /** Gets each event that only this node saw. */
+  onReport?(report: Report): void;
   /** An instance on this node has answered a task. */
   onStep?(agent: string): void;
   /** May create an unknown agent that a request names. The error, returned if it does, has the request sent again. */
@@ -302,6 +307,10 @@ export class RunningModules {
   onLeadershipChanged(): void {
     if (!this.#log.mayLead()) for (const hooks of this.#hooks) hooks.lead?.end();
     for (const hooks of this.#hooks) hooks.onLeadershipChanged?.();
+  }
+
+  onReport(report: Report): void {
+    for (const hooks of this.#hooks) hooks.onReport?.(report);
   }
 
   onStep(agent: string): void {

@@ -5,12 +5,7 @@ import { limits, type TimeoutsView, timeoutProfileNames } from './model/settings
 import { type Handlers, type Kernel, type Module, outcomeOf } from './module.ts';
 import { defineOperation, leaderOnly, pageFields } from './operation.ts';
 import { conclude } from './rpc/conclusion.ts';
-import { between, Id, mapOf, optional, text, textUpTo, typed, where, whole } from './schema.ts';
-
-/** The details of a reported event name the other nodes that it concerns. */
-const detailsLengthMax = 16_384;
-/** Maximum number of reports that one `reportEvent` combines. */
-const reportsMax = 200;
+import { between, Id, optional, text, typed } from './schema.ts';
 
 const Drained = typed<{ node: NodeView }>();
 
@@ -46,25 +41,6 @@ const operations = {
     input: { profile: Type.Enum(timeoutProfileNames) },
     output: typed<TimeoutsView>(),
   }),
-  /** Writes an `EventCommand` for what one node saw, so that all nodes report it. */
-  reportEvent: defineOperation({
-    kind: 'command',
-    input: {
-      event: textUpTo(64),
-      text: textUpTo(2 * limits.reasonLengthMax),
-      details: where(
-        mapOf(Type.Unknown()),
-        (details) => JSON.stringify(details).length <= detailsLengthMax,
-        `at most ${detailsLengthMax} characters`,
-      ),
-      firstMs: whole(),
-      lastMs: whole(),
-      count: whole(),
-      start: textUpTo(64),
-      numbers: Type.Immutable(Type.Array(whole(), { maxItems: reportsMax })),
-    },
-    output: Type.Object({ event: text() }),
-  }),
 };
 
 function handlersOf({ context, log, fitness, agents: { views } }: Kernel): Handlers<typeof operations> {
@@ -93,10 +69,6 @@ function handlersOf({ context, log, fitness, agents: { views } }: Kernel): Handl
       if (!isDefault || log.isProposed('timeouts', '')) return propose({ kind: 'timeoutsSet', profile }, timeouts);
       conclude(log, undefined, by, (result) => done(result.ok ? { ok: true, result: timeouts() } : result));
     },
-    reportEvent: ({ event, text, details, firstMs, lastMs, count, start, numbers }, { propose }) =>
-      propose({ kind: 'eventReported', event, text, details, firstMs, lastMs, count, start, numbers }, () => ({
-        event,
-      })),
   };
 }
 

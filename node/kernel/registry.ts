@@ -3,7 +3,8 @@ import type { SystemType } from '../agents/model/system-types.ts';
 import type { Fields } from '../lib/json.ts';
 import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
 import { type EventCode, type EventLevel, type EventRow, eventCodes, eventLevels } from './model/event-codes.ts';
-import type { Quotas } from './model/settings.ts';
+import type { AuditedChange } from './model/requester.ts';
+import type { Quotas, Settings } from './model/settings.ts';
 import type { Applied } from './state/applied.ts';
 
 /** A module's part of the replicated state. A snapshot replaces its content, never the object. */
@@ -118,6 +119,7 @@ export interface AnyModule extends Partial<SliceOwner> {
   nodeCode?: NodeCode;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
   onLogEvent?(state: never, event: never, level: EventLevel): void;
+  onAudited?(state: never, change: AuditedChange, settings: Settings): void;
   afterApply?(cluster: never, command: never, event: Extract<Applied, { ok: true }>): void;
   backup?: BackupPart<Slice, { kind: string }>;
   codec?: Codec<{ kind: string; atMs: number }>;

@@ -70,7 +70,7 @@ export function clusterStateIndexOf(data: Uint8Array): number {
 }
 
 /** Nodes fill these parts with the events that they report, outside of the state machine. */
-const notReplayed: ReadonlySet<string> = new Set(['audit', 'trail', 'webhook']);
+const notReplayed: ReadonlySet<string> = new Set(['history', 'observability', 'webhook']);
 
 const partsOf = ({ slices, ...own }: ClusterState): object => ({ ...own, ...slices });
 

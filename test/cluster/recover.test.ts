@@ -1,9 +1,9 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import type { ReportJson } from '../../node/cli/commands/events.ts';
 import type { StatusJson } from '../../node/cli/commands/status.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
+import type { ReportJson } from '../../node/features/observability/cli.ts';
 import { Printed } from '../cli/run.ts';
 import { Testbed } from './harness/testbed.ts';
 

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { brotliDecompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { entryKinds } from '../../consensus/entry.ts';
+import { trailOf } from '../../node/features/observability/audit-trail.ts';
 import { firstLogVersion } from '../../node/kernel/model/settings.ts';
 import { applyOnce } from '../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../node/kernel/state/cluster-state.ts';
@@ -99,7 +100,7 @@ test('a snapshot of the first release has no audit trail, which has a gap up to 
   const length = Buffer.alloc(4);
   length.writeUint32BE(head.byteLength);
   const state = loaded(Buffer.concat([length, head, old.subarray(headEnd)]));
-  expect([state.logVersion, loaded(encodeState(state)).trail.page({}, 1).gapThrough]).toEqual([1, state.index]);
+  expect([state.logVersion, trailOf(loaded(encodeState(state))).page({}, 1).gapThrough]).toEqual([1, state.index]);
 });
 
 test('a snapshot of the present format is left as it is, and one of a later format is refused', () => {

@@ -1,6 +1,6 @@
 import type { DeletionConsent } from '../../agents/model/branch.ts';
 import { groupOperations } from '../../agents/operations/groups.ts';
-import { auditLimits } from '../../core/model/access/audit.ts';
+import { auditTextLengthMax } from '../../features/observability/audit-trail.ts';
 import type { ModuleRecord } from '../../kernel/declared.ts';
 import {
   type Check,
@@ -83,7 +83,7 @@ const recordChecks: Record<Exclude<RestoredRecord, ModuleRecord>['kind'], Check>
   change({ change }) {
     if (!isObject(change) || !isIndex(change.index) || typeof change.atMs !== 'number') return 'change';
     const { kind, text, requester } = change;
-    return isId(kind) && isText(text, auditLimits.textLengthMax) && isText(requester, 1_024) ? undefined : 'change';
+    return isId(kind) && isText(text, auditTextLengthMax) && isText(requester, 1_024) ? undefined : 'change';
   },
   rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
   timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),

@@ -4,6 +4,7 @@ import type { Module } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { optional, text } from '../../kernel/schema.ts';
 import { accepted, unreported } from '../../kernel/state/applied.ts';
+import { trailOf } from '../observability/audit-trail.ts';
 import { flowErrors } from './model/errors.ts';
 
 /** Tells the log what a user has done to a run, for the audit trail and the events. The journal has the change already. */
@@ -59,8 +60,8 @@ export const flows: Module<typeof declared, { kind: 'runNote'; note: RunNote }> 
     whyNotAutonomous: 'agents of flows cannot be autonomous: a branch would do the steps of their runs a second time',
   },
   apply: {
-    runNote: ({ trail }, { note: { event, key, text, details } }) =>
-      trail.has(event, key) ? unreported : { ...accepted(event, text, details), key },
+    runNote: (state, { note: { event, key, text, details } }) =>
+      trailOf(state).has(event, key) ? unreported : { ...accepted(event, text, details), key },
   },
   start: () => ({
     handle: { noteRun: ({ note }, { propose }) => propose({ kind: 'runNote', note }, () => ({ key: note.key })) },

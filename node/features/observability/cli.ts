@@ -1,9 +1,15 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
+import type { Client } from '../../cli/client/client.ts';
+import { queryText } from '../../cli/client/declared-routes.ts';
 import type { Session } from '../../cli/client/session.ts';
+import type { StatusJson } from '../../cli/commands/status.ts';
 import { duration, whole } from '../../cli/options/values.ts';
-import { print, tableOf } from '../../cli/output/output.ts';
+import { onInterrupt } from '../../cli/output/interrupt.ts';
+import { type Console, colors, exitCodes, print, tableOf } from '../../cli/output/output.ts';
 import { printable } from '../../cli/output/terminal-text.ts';
-import type { AuditAnswer, AuditQuery } from '../../http/routes/access/audit-routes.ts';
+import type { reportJson } from '../../http/json/report-json.ts';
+import type { EventLevel } from '../../kernel/model/event-codes.ts';
+import type { AuditAnswer } from './http.ts';
 
 interface AuditOptions {
   by?: string;
@@ -21,7 +27,12 @@ Examples:
   conclave audit --by deploy-bot --since 2d
   conclave audit --kind agentDeleted --json | jq '.entries[].requester'`;
 
-export function registerAudit(program: Command, session: Session): void {
+export function registerObservability(program: Command, session: Session): void {
+  registerEvents(program, session);
+  registerAudit(program, session);
+}
+
+function registerAudit(program: Command, session: Session): void {
   program
     .command('audit')
     .argument('[text]', 'only changes that mention this, such as an agent')
@@ -36,15 +47,15 @@ export function registerAudit(program: Command, session: Session): void {
     .addHelpText('after', help)
     .action((text: string | undefined, options: AuditOptions) =>
       session.withClient(async (client, { json }) => {
-        const answer = await client.getFromLeader<AuditAnswer>(`/audit?${queryOf(text, options)}`);
+        const answer = await client.getFromLeader<AuditAnswer>(`/audit${queryOf(text, options)}`);
         print(session.console, json, answer, () => auditText(answer));
       }),
     );
 }
 
-function queryOf(text: string | undefined, options: AuditOptions): URLSearchParams {
+function queryOf(text: string | undefined, options: AuditOptions): string {
   const { by, address, request, kind, since, before, limit } = options;
-  const query: { [Name in keyof AuditQuery]: string | number | undefined } = {
+  return queryText({
     token: by,
     address,
     request_id: request,
@@ -53,9 +64,7 @@ function queryOf(text: string | undefined, options: AuditOptions): URLSearchPara
     since_ms: since === undefined ? undefined : Math.max(0, Date.now() - since),
     before,
     limit,
-  };
-  const given = Object.entries(query).filter(([, value]) => value !== undefined);
-  return new URLSearchParams(given.map(([name, value]): [string, string] => [name, String(value)]));
+  });
 }
 
 function auditText({ entries, next, gap_through: gap }: AuditAnswer): string {
@@ -78,4 +87,86 @@ function auditText({ entries, next, gap_through: gap }: AuditAnswer): string {
     ...(next === null ? [] : [`There are older changes: add --before ${next}.`]),
     ...(gap === null ? [] : [`Changes up to index ${gap} may be missing: an older version made this node's snapshot.`]),
   ].join('\n');
+}
+
+export type ReportJson = ReturnType<typeof reportJson>;
+
+const timeLength = '2026-01-31 23:59:59.999'.length;
+const levelColors = { info: colors.gray, warn: colors.yellow, error: colors.red };
+
+/**
+ * Formats an event as one line: time (UTC), level, log index, kind, text. An event that only one node saw has no index.
+ */
+export function eventLine({ at_ms: atMs, level, index, kind, text }: ReportJson): string {
+  const time = atMs ? new Date(atMs).toISOString().slice(0, timeLength).replace('T', ' ') : 'time unknown';
+  const place = String(index || '').padStart(6);
+  const head = `${colors.gray(time.padEnd(timeLength))} ${levelColors[level](level.padEnd(5))} ${colors.gray(place)}`;
+  return `${head} ${colors.cyan(kind.padEnd(16))} ${printable(text)}`;
+}
+
+/**
+ * Prints events as they come, from any node that answers, until `signal` is aborted. When that node is lost, another
+ * one continues after the last event. Throws `ClusterUnreachable` when no node answers for long, and `CallRefused`.
+ */
+export async function followEvents(
+  client: Client,
+  console: Console,
+  options: { since: number; level?: EventLevel; json: boolean | undefined; signal: AbortSignal },
+): Promise<void> {
+  let last = options.since;
+  const print = (json: string): void => {
+    const report = JSON.parse(json) as ReportJson;
+    last = Math.max(last, report.index);
+    console.out.write(`${options.json ? json : eventLine(report)}\n`);
+  };
+  const query = options.level === undefined ? '' : `?level=${options.level}`;
+  await client.followEvents(query, () => last, print, options.signal);
+}
+
+const eventLevels: EventLevel[] = ['info', 'warn', 'error'];
+
+function registerEvents(program: Command, session: Session): void {
+  const { console } = session;
+  program
+    .command('events')
+    .description('list the latest events')
+    .option('--follow', 'keep printing new events')
+    .option('--since <index>', 'only events after this log index', whole(0, 999_999_999_999_999), 0)
+    .addOption(
+      new Option('--level <level>', 'lowest level to show; error: act now, warn: take a look')
+        .choices(eventLevels)
+        .default('info'),
+    )
+    .addHelpText(
+      'after',
+      '\n"conclave api Event" explains all events, "conclave api agentStuck" one.\n\nExamples:\n  conclave events --level warn\n  conclave events --follow --json | jq .text',
+    )
+    .action(({ follow, since, level }: { follow?: boolean; since: number; level: EventLevel }) =>
+      session.withClient(async (client, { json }) => {
+        if (follow)
+          return untilInterrupted(session, (signal) => followEvents(client, console, { since, level, json, signal }));
+        const events = await client.get<ReportJson[]>(`/events?follow=false&since=${since}&level=${level}`);
+        const none = since === 0 && level === 'info' ? 'Nothing has happened yet.' : 'There are no such events.';
+        print(console, json, { events }, () => events.map(eventLine).join('\n') || none);
+        const { mode, self, nodes } = await client.get<StatusJson>('/status');
+        if (mode !== 'quorum')
+          console.err.write(`${missingText(nodes.find(({ id }) => id === self)?.name ?? self.slice(-8))}\n`);
+      }),
+    );
+}
+
+const missingText = (node: string): string =>
+  `The node that answered, ${node}, has no connection to a majority: recent events of other nodes are missing here.`;
+
+/** Ctrl-C ends the work, and so does a closed pipe, which is no failure. */
+async function untilInterrupted(session: Session, work: (signal: AbortSignal) => Promise<void>): Promise<void> {
+  const abort = new AbortController();
+  using listening = onInterrupt(() => {
+    session.exitCode = exitCodes.interrupted;
+    abort.abort();
+  });
+  const end = (): void => abort.abort();
+  session.console.out.on('error', end);
+  listening.defer(() => void session.console.out.off('error', end));
+  await work(abort.signal);
 }

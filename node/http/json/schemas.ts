@@ -3,7 +3,6 @@ import { isolations, partitions } from '../../agents/model/agent-spec.ts';
 import { interpreterPattern } from '../../agents/model/agent-type.ts';
 import { consistencies } from '../../kernel/interface/operation.ts';
 import { taskPattern } from '../../kernel/interface/operation-check.ts';
-import { eventLevels } from '../../kernel/model/event-codes.ts';
 import { publicKeyPattern } from '../../kernel/model/keys.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
 import { patternWords } from '../../kernel/schema.ts';
@@ -278,21 +277,6 @@ export const RebalanceBody = Type.Object({
   suspended: Type.Boolean({ description: '`true`: no agent is moved to rebalance, until `false`' }),
 });
 export type RebalanceBody = Static<typeof RebalanceBody>;
-
-export const EventsQuery = Type.Object({
-  since: Type.Optional(
-    Type.String({
-      pattern: numberPattern,
-      description: 'only events after this log index; `Last-Event-ID` takes precedence',
-    }),
-  ),
-  level: Type.Optional(Type.Enum([...eventLevels], { description: 'leaves out less urgent events' })),
-  follow: Type.Optional(
-    Type.Enum(['true', 'false'], { description: '`false`: the stored events as a JSON list, and no stream' }),
-  ),
-  named: Type.Optional(Type.Enum(['true', 'false'], { description: '`false`: no field `event` in the stream' })),
-});
-export type EventsQuery = Static<typeof EventsQuery>;
 
 export const numberText = (description: string) => Type.String({ pattern: numberPattern, description });
 const Consistency = Type.Enum([...consistencies], { description: 'how fresh the answer must be' });

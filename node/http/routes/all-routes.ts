@@ -9,13 +9,12 @@ import { flowRoutes } from '../../features/flows/http.ts';
 import { gatewayRoutes } from '../../features/gateway/http.ts';
 import { hubRoutes } from '../../features/hub/http.ts';
 import { kvRoutes } from '../../features/kv/http.ts';
-import { eventRoutes } from '../../features/observability/http.ts';
+import { auditRoute, eventRoutes, metricsRoute } from '../../features/observability/http.ts';
 import { protocolRoutes } from '../../features/protocols/http.ts';
 import { discoveryRoutes } from '../../features/registrants/http/discovery-routes.ts';
 import { registrantRoutes } from '../../features/registrants/http.ts';
 import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
-import { auditRoutes } from './access/audit-routes.ts';
 import { keyRoutes } from './access/key-routes.ts';
 import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
@@ -24,7 +23,6 @@ import { forkRoutes } from './fork-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
 import { inspectionRoutes } from './inspection-routes.ts';
-import { metricsRoutes } from './metrics-routes.ts';
 import { nodeRoutes } from './node-routes.ts';
 import { openapi } from './openapi.ts';
 import { demandRoutes } from './orchestration/demand-routes.ts';
@@ -41,7 +39,7 @@ import { typeRoutes } from './type-routes.ts';
 export const allRoutes: readonly Route[] = [
   ...healthRoutes,
   ...settledRoutes,
-  ...metricsRoutes,
+  metricsRoute,
   ...demandRoutes,
   ...nodeRoutes,
   ...removalRoutes,
@@ -67,7 +65,7 @@ export const allRoutes: readonly Route[] = [
   ...hubRoutes,
   ...eventRoutes,
   ...accountRoutes,
-  ...auditRoutes,
+  auditRoute,
   ...tokenRoutes,
   ...keyRoutes,
   ...restoreRoutes,

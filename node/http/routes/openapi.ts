@@ -27,7 +27,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Remote sites'],
   ['Containers', /\/cluster\/(registrants|discovery)/],
   ['Hub'],
-  ['Events', /\/cluster\/(events|audit)/],
+  ['Events'],
   ['Backups', /\/cluster\/(backups|restore)/],
   ['Keys and values'],
   ['A2A and MCP', /^\/(a2a|mcp|\.well-known)/],

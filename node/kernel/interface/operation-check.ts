@@ -1,5 +1,4 @@
 import { deletionLimits } from '../../agents/model/branch.ts';
-import { auditLimits } from '../../core/model/access/audit.ts';
 import { invitationLimits } from '../../core/model/access/invitation.ts';
 import { type Fields, isListOf, isObject, isWhole } from '../../lib/json.ts';
 import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../../lib/name-text.ts';
@@ -29,14 +28,6 @@ const isConsistency = (value: unknown): boolean => consistencies.includes(value 
 
 export function checkConsistency(f: Fields): string | undefined {
   return f.consistency === undefined || isConsistency(f.consistency) ? undefined : 'consistency';
-}
-
-export function checkAudit(f: Fields): string | undefined {
-  if (!isObject(f.filter)) return 'filter';
-  const { sinceMs = 0, before = 0, ...words } = f.filter;
-  const areWords = Object.values(words).every((word) => word === undefined || isText(word, 256));
-  if (!areWords || !isIndex(sinceMs) || !isIndex(before)) return 'filter';
-  return isCount(f.limit, auditLimits.pageMax) ? checkConsistency(f) : `limit: 1 to ${auditLimits.pageMax}`;
 }
 
 export function checkRead(f: Fields): string | undefined {

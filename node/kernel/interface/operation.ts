@@ -6,7 +6,6 @@ import type { CrashLoop, Partition } from '../../agents/model/agent-spec.ts';
 import type { BranchEntry } from '../../agents/model/branch.ts';
 import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents/model/inspection.ts';
 import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
-import type { AuditFilter, AuditPage } from '../../core/model/access/audit.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';
 import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
 import type { CutOperation, CutResults } from '../../features/backup/cut/cut.ts';
@@ -24,7 +23,6 @@ import type { ExitReason } from '../model/exit-reason.ts';
 import type { HealthView } from '../model/health-score.ts';
 import type { KeyKind, KeysView } from '../model/keys.ts';
 import type { NodeId } from '../wire/message.ts';
-import type { Consistency } from './consistency.ts';
 import type { LogCounts } from './counts.ts';
 
 /** A part of a list: at most `limit` items, beginning after the one with the key `after`. */
@@ -43,7 +41,6 @@ export interface AgentsAsked extends Page {
  * creates them directly. Every node accepts every operation and forwards those that another node must handle.
  */
 export type Operation =
-  | { type: 'audit'; filter: AuditFilter; limit: number; consistency?: Consistency }
   | InvitationOperation
   | RemovalOperation
   | { type: 'keys'; consistency: 'leader' }
@@ -307,7 +304,6 @@ export interface Results
     ScheduleResults,
     RegistrantResults,
     RestoreResults {
-  audit: AuditPage;
   invite: InvitationView;
   invitations: InvitationView[];
   invitationKey: InvitationKey;

@@ -2,7 +2,6 @@ import type { Configuration } from '../../../consensus/configuration.ts';
 import { type Entry, entryKinds, type RaftMessage } from '../../../consensus/message.ts';
 import { defaultOptions } from '../../../consensus/options.ts';
 import { type Persist, type ProposalRefusal, Raft, type Snapshot } from '../../../consensus/raft.ts';
-import type { Change } from '../../core/model/access/audit.ts';
 import { noModules } from '../../kernel/registry.ts';
 import { fromBytes } from '../../lib/text.ts';
 import { applyStored } from '../../migrations/log.ts';
@@ -11,8 +10,7 @@ import type { Context } from '../interface/context.ts';
 import type { Report } from '../interface/effect.ts';
 import { errorCodeOf, type SpanNumber } from '../interface/span.ts';
 import { type ConclaveError, errors, refusal } from '../model/errors.ts';
-import type { EventCommand } from '../model/event-codes.ts';
-import type { RequesterLine } from '../model/requester.ts';
+import type { Change, RequesterLine } from '../model/requester.ts';
 import type { Applied, Result } from '../state/applied.ts';
 import { ClusterState } from '../state/cluster-state.ts';
 import { type Command, type Draft, decodeCommand, encodeCommand } from '../state/command.ts';
@@ -49,12 +47,12 @@ const awaited: ReadonlySet<string> = new Set(['deletionBegun', 'deletionCalledOf
 const burstAgentsMin = 64;
 
 /** Commands by which a node tells what it has seen. They have a serial number, but no user asked for them. */
-const nodeReports: ReadonlySet<string> = new Set(['eventReported', 'registrantReach', 'registrantNetworks']);
+const nodeReports: ReadonlySet<string> = new Set(['registrantReach', 'registrantNetworks']);
 
 /** What a command changed at the request of a user; undefined for the decisions that the cluster makes by itself. */
 function changeForAudit(command: Command, news: News | undefined): Change | undefined {
   if (command.kind === 'outcome') return command.audited;
-  if (nodeReports.has(command.kind)) return undefined;
+  if (news?.seen !== undefined || nodeReports.has(command.kind)) return undefined;
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }
 
@@ -112,7 +110,7 @@ export class Decisions {
     this.#startedMs = context.wallMs;
     if (stored.snapshot !== undefined) {
       loadState(this.state, migrateSnapshot(stored.snapshot.data));
-      this.#reportAudit(0);
+      this.#reportHistory(0);
     }
     this.raft = this.#createRaft(stored);
   }
@@ -355,7 +353,7 @@ export class Decisions {
     const { index: before, agents } = this.state;
     adoptState(this.state, decoded);
     this.timeouts.adopt(this.state.timeouts, this.raft);
-    this.#reportAudit(before);
+    this.#reportHistory(before);
     this.decidedIndex = index;
     this.#compaction.onInstalled();
     this.#loseProposals(index);
@@ -413,13 +411,13 @@ export class Decisions {
     const { result, news } = applyStored(this.state, command, index, entry.reason);
     if (command.kind === 'timeoutsSet' || command.kind === 'restoreRecords')
       this.timeouts.adopt(this.state.timeouts, this.raft);
-    this.#addToTrail(index, entry.reason, command.atMs, changeForAudit(command, news));
+    this.#passToAudit(index, entry.reason, command.atMs, changeForAudit(command, news));
     if (command.kind === 'siteLink' && result.ok) {
       this.raft.hurryCommitIndex();
       this.#events.siteLinked(command.siteId);
     }
     if (news !== undefined) {
-      if (command.kind === 'eventReported') this.#reportSeen(index, command, news);
+      if (news.seen !== undefined) this.#reportSeen(index, news.seen, news);
       else this.#report(index, command.atMs, news.kind, news.text, news.details);
       if (command.kind === 'agentPlace' && !this.#isHistory({ index, atMs: command.atMs }))
         this.counter.onPlaced(command, from);
@@ -431,15 +429,18 @@ export class Decisions {
     return result;
   }
 
-  #addToTrail(index: number, requester: RequesterLine | undefined, atMs: number, change: Change | undefined): void {
+  #passToAudit(index: number, requester: RequesterLine | undefined, atMs: number, change: Change | undefined): void {
     if (change === undefined) return;
     const { kind, text, key } = change;
-    this.state.trail.add({ index, atMs, kind, text, key, requester }, this.#context.settings.auditEntriesMax);
+    const audited = { index, atMs, kind, text, key, requester };
+    const { modules, slices } = this.state;
+    for (const module of modules.list)
+      module.onAudited?.((slices[module.name] ?? this.state) as never, audited, this.#context.settings);
   }
 
   #report(index: number, atMs: number | undefined, kind: string, text: string, details: Report['details']): void {
     const report = { index, atMs: atMs ?? 0, kind, text, details };
-    this.state.audit.add(report);
+    this.state.history.add(report);
     this.#passToModules(report);
     this.#emit(report);
   }
@@ -448,18 +449,18 @@ export class Decisions {
    * Emits an event that a single node saw, with the time at which it saw it. That node has reported it already: there
    * the event from the log replaces the local one.
    */
-  #reportSeen(index: number, { lastMs, start, numbers }: EventCommand, { kind, text, details }: News): void {
+  #reportSeen(index: number, { atMs, start, numbers }: NonNullable<News['seen']>, { kind, text, details }: News): void {
     const isOwn = start === this.#context.start;
-    const report = { index, atMs: lastMs, kind, text, details };
+    const report = { index, atMs, kind, text, details };
     this.#passToModules(report);
     this.#emit({ ...report, ...(isOwn && { replaces: numbers }) });
   }
 
   /**
-   * Emits the reports after a log index whose entries this node does not read any more, as far as the audit keeps them.
+   * Emits the reports after a log index whose entries this node does not read any more, as far as `history` keeps them.
    */
-  #reportAudit(index: number): void {
-    for (const report of this.state.audit.reports) if (report.index > index) this.#emit(report);
+  #reportHistory(index: number): void {
+    for (const report of this.state.history.reports) if (report.index > index) this.#emit(report);
   }
 
   #passToModules(report: Report): void {

@@ -47,21 +47,25 @@ export const eventCodes = {
   clusterRecovered: cluster(
     'warn',
     'an operator made a new cluster from the survivors of one without a majority; the text names the losses',
+    { outlivesLog: true },
   ),
   leaderElected: cluster(
     'info',
     'another node leads, with the reason. Many within minutes: look for an overloaded or badly connected node',
   ),
-  timeoutsChanged: cluster('info', 'the cluster has another timeout profile'),
+  timeoutsChanged: cluster('info', 'the cluster has another timeout profile', { outlivesLog: true }),
   timeoutsOverridden: node('info', "the node uses the cluster's timeout profile, not that of its own setting"),
   voterChosen: cluster('info', 'a node is to vote, or no longer to vote, with the reason'),
-  votersChanged: cluster('info', 'the cluster has other voters'),
-  memberJoined: cluster('info', 'a node became a member, or came back'),
-  memberLeft: cluster('info', 'a node was asked to stop, and left'),
-  memberRemoved: cluster('info', 'an operator removed a node for good; its agents are recovered elsewhere'),
+  votersChanged: cluster('info', 'the cluster has other voters', { outlivesLog: true }),
+  memberJoined: cluster('info', 'a node became a member, or came back', { outlivesLog: true }),
+  memberLeft: cluster('info', 'a node was asked to stop, and left', { outlivesLog: true }),
+  memberRemoved: cluster('info', 'an operator removed a node for good; its agents are recovered elsewhere', {
+    outlivesLog: true,
+  }),
   memberDead: cluster(
     'warn',
     'a node does not answer; its agents are recovered elsewhere. Start it again, or replace it',
+    { outlivesLog: true },
   ),
   nodeEnded: cluster(
     'error',
@@ -71,10 +75,10 @@ export const eventCodes = {
     'info',
     'a node was asked to stop, and ended before its drain was complete; its agents are recovered elsewhere',
   ),
-  membersForgotten: cluster('info', 'the log removed nodes that were gone for long'),
-  invitationCreated: cluster('info', 'an operator made an invitation'),
-  invitationRedeemed: cluster('info', 'a node used an invitation; the text says who invited it'),
-  invitationWithdrawn: cluster('info', 'an operator withdrew an invitation'),
+  membersForgotten: cluster('info', 'the log removed nodes that were gone for long', { outlivesLog: true }),
+  invitationCreated: cluster('info', 'an operator made an invitation', { outlivesLog: true }),
+  invitationRedeemed: cluster('info', 'a node used an invitation; the text says who invited it', { outlivesLog: true }),
+  invitationWithdrawn: cluster('info', 'an operator withdrew an invitation', { outlivesLog: true }),
   joinRefused: reported(
     'error',
     'a node is not admitted: it lacks the join key, its disk is an older copy, or the cluster is full. The text says what to do',
@@ -111,10 +115,10 @@ export const eventCodes = {
     "the cluster's state is too large for a snapshot, so the log grows: delete agents or keys",
   ),
   // Drains and stops.
-  drainBegun: cluster('info', 'everything is moved away from a node'),
-  drainDone: cluster('info', 'the node may be switched off'),
+  drainBegun: cluster('info', 'everything is moved away from a node', { outlivesLog: true }),
+  drainDone: cluster('info', 'the node may be switched off', { outlivesLog: true }),
   drainOverdue: cluster('warn', "the drain's deadline has passed; the text says what is left and why"),
-  drainUndone: cluster('info', 'the node takes agents again'),
+  drainUndone: cluster('info', 'the node takes agents again', { outlivesLog: true }),
   stopWaits: node('info', 'the node was asked to stop, and waits for what the text names'),
   stopUndone: node('info', 'an operator cancelled the stop of the node'),
   // Agents.
@@ -137,7 +141,7 @@ export const eventCodes = {
     'error',
     "most replicas of an agent's state are lost: start the nodes that the text names, or see `conclave recover-agent`",
   ),
-  agentRecovered: cluster('warn', 'an operator let an agent continue from an older state'),
+  agentRecovered: cluster('warn', 'an operator let an agent continue from an older state', { outlivesLog: true }),
   agentWaits: node(
     'info',
     'an agent that continues from an older state waits until its former host has surely stopped',
@@ -175,11 +179,13 @@ export const eventCodes = {
   planApplied: cluster('info', 'a plan is being carried out'),
   rebalanceAsked: cluster('info', 'an operator started a rebalance'),
   rebalanceSuspended: cluster('info', 'rebalancing is suspended'),
-  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more'),
+  logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more', {
+    outlivesLog: true,
+  }),
   networkKeyOrdered: cluster('info', 'an operator asked for a new network key'),
-  keyRotated: cluster('info', 'the network, signing or join key has a new generation'),
+  keyRotated: cluster('info', 'the network, signing or join key has a new generation', { outlivesLog: true }),
   keysConfirmed: cluster('info', 'more members have the newest keys on their disks'),
-  keysRetired: cluster('info', 'the older generations of a key are no longer accepted'),
+  keysRetired: cluster('info', 'the older generations of a key are no longer accepted', { outlivesLog: true }),
   networkKeyMissing: cluster(
     'warn',
     'a node was removed from a cluster without a network key, and can join again with a new identity. Use a network key',
@@ -189,19 +195,24 @@ export const eventCodes = {
   rebalanceEnded: reported('info', 'the moves of a rebalance are complete'),
   rebalanceStopped: reported('info', 'the moves of a rebalance were cancelled, with the reason'),
   // Restores.
-  indexRaised: cluster('info', 'log indexes and epochs continue above those of another cluster'),
+  indexRaised: cluster('info', 'log indexes and epochs continue above those of another cluster', { outlivesLog: true }),
   restoreBegun: cluster(
     'warn',
     'a backup is being restored, and its agents wait. If it does not end, run `conclave restore` again',
+    { outlivesLog: true },
   ),
   recordsRestored: cluster('info', 'types, groups, keys or other records of a backup were restored'),
   agentsRestoring: cluster('info', 'agents were created that wait for their checkpoints, perhaps in place of others'),
   agentRestored: cluster('info', "a majority of an agent's holders has its restored checkpoint"),
-  clusterRestored: cluster('info', 'the restore of a backup is complete; the cluster is paused until it is resumed'),
-  accessRestored: cluster('info', "an operator has let the old cluster's tokens and accounts count"),
-  restoreResumed: cluster('info', 'a restored cluster or agent runs'),
+  clusterRestored: cluster('info', 'the restore of a backup is complete; the cluster is paused until it is resumed', {
+    outlivesLog: true,
+  }),
+  accessRestored: cluster('info', "an operator has let the old cluster's tokens and accounts count", {
+    outlivesLog: true,
+  }),
+  restoreResumed: cluster('info', 'a restored cluster or agent runs', { outlivesLog: true }),
   restoreCleared: cluster('info', 'the rest of an abandoned restore is deleted, and the cluster is no longer paused'),
-  restoreAbandoned: cluster('info', 'a paused restore is given up, and its agents are deleted'),
+  restoreAbandoned: cluster('info', 'a paused restore is given up, and its agents are deleted', { outlivesLog: true }),
   // Groups and versions.
   groupSet: cluster('info', 'a group was declared or changed'),
   groupDeleted: cluster('info', 'a group was deleted with its agents'),
@@ -244,21 +255,3 @@ export const eventCodes = {
 } as const satisfies Record<string, EventRow>;
 
 export type EventCode = keyof typeof eventCodes | ModuleEventCode;
-
-/** Log command that only tells all nodes of an event that one node saw, `count` times since its last report. */
-export interface EventCommand {
-  kind: 'eventReported';
-  event: string;
-  text: string;
-  details: Record<string, unknown>;
-  /** First and last occurrence by the wall clock of the node that saw the event, ms since 1970. */
-  firstMs: number;
-  lastMs: number;
-  count: number;
-  /**
-   * Start of that node, and the numbers of its reports that this command combines: the node has shown them to its own
-   * users already.
-   */
-  start: string;
-  numbers: readonly number[];
-}

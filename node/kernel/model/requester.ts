@@ -87,3 +87,18 @@ export const nameOfOwner = (owner: Owner): string => owner.split('\t', 1)[0] ?? 
 
 /** What is stored under a name alone belongs to every token of that name, since nothing tells which of them made it. */
 export const belongsTo = (stored: Owner, asker: Owner): boolean => stored === asker || stored === nameOfOwner(asker);
+
+/** A change that a user asked for. `kind` is the code of its event, if it has one. */
+export interface Change {
+  kind: string;
+  text: string;
+  /** Identifies a change that may reach the log more than once. */
+  key?: string | undefined;
+}
+
+/** A change with its log index, the leader's wall clock, and its requester if the log entry names one. */
+export interface AuditedChange extends Change {
+  index: number;
+  atMs: number;
+  requester?: RequesterLine | undefined;
+}

@@ -1,6 +1,5 @@
 import type { RaftOptions } from '../../../consensus/options.ts';
 import { type TaskLimits, taskLimits } from '../../agents/model/task.ts';
-import { auditLimits } from '../../core/model/access/audit.ts';
 import type { ModuleQuota } from '../../kernel/declared.ts';
 
 /**
@@ -333,7 +332,7 @@ export const defaultSettings: Settings = {
   timeoutProfile: 'lan',
   compactEntries: 8_192,
   compactBytes: 32 * 1024 * 1024,
-  auditEntriesMax: auditLimits.entriesOfKindMax,
+  auditEntriesMax: 500,
   keptEntries: 1_024,
   snapshotStepAgents: 1_000,
   snapshotPartBytes: 1024 * 1024,
@@ -437,9 +436,9 @@ export const limits = {
   /** Maximum number of agents that are preempted at once for one agent. */
   preemptedMax: 16,
   drainDeadlineMsMax: 7 * 24 * 3_600_000,
-  /** Number of audit events kept in the cluster state: members that joined or left, changes of voters, recoveries. */
-  auditMax: 500,
-  auditDetailsMax: 2_000,
+  /** Number of events in `EventHistory`: members that joined or left, changes of voters, recoveries. */
+  historyMax: 500,
+  eventDetailsMax: 2_000,
   typesMax: 256,
   groupsMax: 1_000,
   /** Number of versions of a type's code that agents run or may be rolled back to. */

@@ -215,10 +215,6 @@ export function taskTarget({ agent: id }: TaskOperation, at: Parts): NodeId | un
 
 /** The operations that belong to no module: who carries them out, and how. */
 const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {
-  audit: query(check.checkAudit, 'self', ({ filter, limit }, { decisions }) => ({
-    ok: true,
-    result: decisions.state.trail.page(filter, limit),
-  })),
   invite: command(check.checkInvite, invite),
   invitations: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: invitationViews(at) })),
   invitationKey: query(check.checkInvitationKey, 'leader', ({ id }, at) => ({

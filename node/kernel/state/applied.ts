@@ -1,25 +1,28 @@
 import { type ConclaveError, type ErrorBody, errors } from '../model/errors.ts';
 import type { EventCode } from '../model/event-codes.ts';
 
-/** The result of applying a command: the event to report and the agents that changed, or the error. */
-export type Applied =
-  | {
-      ok: true;
-      kind: string;
-      text: string;
-      details: Record<string, unknown>;
-      agents: string[];
-      /** Lets the audit trail recognise a repetition of the change. */
-      key?: string;
-    }
-  | { ok: false; error: ConclaveError };
+/** The event of an applied command, and the agents that changed. */
+export interface Accepted {
+  ok: true;
+  kind: string;
+  text: string;
+  details: Record<string, unknown>;
+  agents: string[];
+  /** Lets the audit trail recognise a repetition of the change. */
+  key?: string;
+  /** For an event that a single node saw: its time, that node's start, and the local reports that it replaces there. */
+  seen?: { atMs: number; start: string; numbers: readonly number[] };
+}
+
+/** The result of applying a command. */
+export type Applied = Accepted | { ok: false; error: ConclaveError };
 
 export const accepted = (
   kind: EventCode,
   text: string,
   details: Record<string, unknown>,
   agents: string[] = [],
-): Applied => ({
+): Accepted => ({
   ok: true,
   kind,
   text,

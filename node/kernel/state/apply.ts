@@ -342,14 +342,6 @@ const appliers: Appliers = {
     return accepted('clusterRecovered', text, details);
   },
 
-  eventReported(state, command) {
-    const { event, text, details, firstMs, lastMs, count, by } = command;
-    if (!state.modules.isReported(event)) return refuse(`"${event}" is no event that a node reports`);
-    const member = state.members.bySession().get(by?.session ?? '');
-    const often = count > 1 ? { count, firstMs, lastMs } : {};
-    return accepted(event, text, { ...details, ...often, seenBy: member?.profile.name ?? '' });
-  },
-
   outcome: () => refuse('it decides nothing'),
 
   agentGone(state, { agent: id, index }) {

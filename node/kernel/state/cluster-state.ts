@@ -8,7 +8,6 @@ import type { Rollout, RolloutEnd, RunnableCode, TypeVersion } from '../../agent
 import type { AgentRecord, Placement } from '../../agents/registry/agent-table.ts';
 import { AgentTable, NumberedNames } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import { AuditTrail } from '../../core/state-machine/access/audit-trail.ts';
 import type { ClusterRestore } from '../../features/backup/restore/restore.ts';
 import type { ScheduledBackups } from '../../features/backup/schedule.ts';
 import { RegistrantTable } from '../../features/registrants/table.ts';
@@ -22,7 +21,7 @@ import { type ClusterTimeouts, firstLogVersion, limits, type Quotas } from '../m
 import type { NodeId } from '../wire/message.ts';
 import { Admissions } from './admissions.ts';
 import type { Result } from './applied.ts';
-import { Audit } from './audit.ts';
+import { EventHistory } from './event-history.ts';
 import { type Member, MemberTable } from './member-table.ts';
 import { RetriedCommands } from './retried-commands.ts';
 
@@ -123,8 +122,7 @@ export class ClusterState {
   readonly retried = new RetriedCommands();
   /** Undefined without a schedule. */
   backups: ScheduledBackups | undefined;
-  readonly audit: Audit;
-  readonly trail = new AuditTrail();
+  readonly history: EventHistory;
   readonly registrants = new RegistrantTable();
   /** The remote sites of this cluster, and the home of which it is a site. */
   readonly sites = new SiteTable();
@@ -144,7 +142,7 @@ export class ClusterState {
   constructor(modules = noModules, quotas: Quotas = limits) {
     this.modules = modules;
     this.quotas = quotas;
-    this.audit = new Audit(modules);
+    this.history = new EventHistory(modules);
     for (const [name, module] of modules.slices) this.slices[name] = module.state(quotas);
   }
 

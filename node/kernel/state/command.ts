@@ -8,7 +8,6 @@ import type { MigrationCommand, RebalanceCommand } from '../../agents/model/migr
 import type { PlanCommand } from '../../agents/model/plan.ts';
 import type { RolloutCommand } from '../../agents/model/rollout.ts';
 import type { TopicsCommand } from '../../agents/registry/topics.ts';
-import type { Change } from '../../core/model/access/audit.ts';
 import type { InvitationCommand } from '../../core/model/access/invitation.ts';
 import type { RemovalCommand } from '../../core/model/access/removal.ts';
 import type { RestoreCommand } from '../../features/backup/restore/restore.ts';
@@ -19,10 +18,9 @@ import { noModules, type Registry } from '../../kernel/registry.ts';
 import { fromBytes, fromJson, toBytes, toJson } from '../../lib/text.ts';
 import type { DrainCommand } from '../model/drain.ts';
 import { type ErrorBody, errors } from '../model/errors.ts';
-import type { EventCommand } from '../model/event-codes.ts';
 import type { ExitReasonCommand } from '../model/exit-reason.ts';
 import type { KeyCommand } from '../model/keys.ts';
-import type { Attributed } from '../model/requester.ts';
+import type { Attributed, Change } from '../model/requester.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
 import type { MembersForgetCommand } from './gone-members-apply.ts';
@@ -129,7 +127,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | ModuleCommand
-  | EventCommand
   | ScheduleCommand
   | KeyCommand
   | ExitReasonCommand

@@ -4,7 +4,6 @@ import type { PlannedMove } from '../../agents/model/plan.ts';
 import type { Upgrade } from '../../agents/model/rollout.ts';
 import { AgentTable } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import type { StoredTrail } from '../../core/state-machine/access/audit-trail.ts';
 import type { ScheduledBackups } from '../../features/backup/schedule.ts';
 import type { StoredRegistrants } from '../../features/registrants/table.ts';
 import type { SiteMove } from '../../features/sites/model/move.ts';
@@ -51,7 +50,6 @@ interface Head {
   rebalance?: ClusterState['rebalance'];
   timeouts?: ClusterState['timeouts'];
   audit: readonly Report[];
-  trail: StoredTrail;
   backups?: ScheduledBackups | undefined;
   logVersion: number;
   registrants?: StoredRegistrants | undefined;
@@ -169,15 +167,14 @@ type AfterRequests = Omit<Head, keyof BeforeRequests | 'requests'>;
 export type HeadEdit = (head: AfterRequests) => AfterRequests;
 
 function headAfterRequests(state: ClusterState): AfterRequests {
-  const { voters, voterNote, rebalance, audit } = state;
+  const { voters, voterNote, rebalance, history } = state;
   return {
     admissions: state.admissions.encode(),
     voters: [...voters],
     voterNote,
     rebalance,
     timeouts: state.timeouts,
-    audit: audit.reports,
-    trail: state.trail.encode(),
+    audit: history.reports,
     backups: state.backups,
     logVersion: state.logVersion,
     registrants: state.registrants.encode(),
@@ -366,8 +363,7 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   state.rebalance = head.rebalance;
   state.backups = head.backups;
   state.timeouts = head.timeouts;
-  state.audit.load(head.audit);
-  state.trail.load(head.trail);
+  state.history.load(head.audit);
   state.logVersion = head.logVersion;
   state.registrants.load(head.registrants);
   state.sites.load(head.sites);

@@ -3,9 +3,9 @@ import { brief } from '../../../node/agents/placement/placement.ts';
 import { kv } from '../../../node/features/kv/module.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
-import { Audit } from '../../../node/kernel/state/audit.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
+import { EventHistory } from '../../../node/kernel/state/event-history.ts';
 import { encodeState, loadState } from '../../../node/kernel/state/state-snapshot.ts';
 import { modules } from '../../../node/modules.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
@@ -60,9 +60,9 @@ function copyOf(state: ClusterState): ClusterState {
 describe('a snapshot of the cluster state', () => {
   test('the state is restored from its snapshot', () => {
     const state = stateAfter(deployed);
-    state.audit.add({ index: 1, atMs: 7, kind: 'memberJoined', text: 'n1 joined', details: { node: 'n1' } });
+    state.history.add({ index: 1, atMs: 7, kind: 'memberJoined', text: 'n1 joined', details: { node: 'n1' } });
     const copy = copyOf(state);
-    expect(copy.audit.reports).toEqual(state.audit.reports);
+    expect(copy.history.reports).toEqual(state.history.reports);
     expect([...copy.agents.keys()]).toEqual(['a-1', 'a-2', 'a-3']);
     expect(copy.of(kv).byKey.get('k')).toEqual(state.of(kv).byKey.get('k'));
     expect(encodeState(copy)).toEqual(encodeState(state));
@@ -115,14 +115,14 @@ describe('limits of the cluster state', () => {
   });
 
   test('old reports make room for newer ones, except those of recoveries', () => {
-    const audit = new Audit(modules);
+    const audit = new EventHistory(modules);
     const add = (index: number, kind: string, details = {}) => audit.add({ index, atMs: 0, kind, text: '', details });
     add(1, 'clusterRecovered');
     add(2, 'kvChanged');
-    for (let index = 3; index < limits.auditMax + 13; index++) add(index, 'memberJoined');
-    expect(audit.reports).toHaveLength(limits.auditMax);
+    for (let index = 3; index < limits.historyMax + 13; index++) add(index, 'memberJoined');
+    expect(audit.reports).toHaveLength(limits.historyMax);
     expect(audit.reports.slice(0, 2).map(({ index }) => index)).toEqual([1, 14]);
-    add(9_999, 'votersChanged', { learners: ['x'.repeat(limits.auditDetailsMax)] });
+    add(9_999, 'votersChanged', { learners: ['x'.repeat(limits.eventDetailsMax)] });
     expect(audit.reports.at(-1)).toMatchObject({ index: 9_999, details: {} });
   });
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { AuditAnswer } from '../../../node/http/routes/access/audit-routes.ts';
+import type { AuditAnswer } from '../../../node/features/observability/http.ts';
 import { freePorts } from '../../ports.ts';
 import { findPython } from '../../python.ts';
 import { Testbed } from '../harness/testbed.ts';

@@ -1,9 +1,9 @@
-import { auditLimits } from '../../../core/model/access/audit.ts';
 import { withFileKeys } from '../../../core/state-machine/access/key-apply.ts';
+import { trailOf } from '../../../features/observability/audit-trail.ts';
 import type { ModuleRecord } from '../../../kernel/declared.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { retiredKeysMax, signingKeysMax } from '../../../kernel/model/keys.ts';
-import { limits } from '../../../kernel/model/settings.ts';
+import { defaultSettings, limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
@@ -58,7 +58,7 @@ const restorers: { [K in Exclude<RestoredRecord, ModuleRecord>['kind']]: Restore
     return groups.size < limits.groupsMax ? void groups.set(group.group, group) : full('groups');
   },
   request: (state, { request, contentHash, agents }) => state.rememberRequest({ request, contentHash }, agents),
-  change: ({ trail }, { change }) => trail.add(change, auditLimits.entriesOfKindMax),
+  change: (state, { change }) => trailOf(state).add(change, defaultSettings.auditEntriesMax),
   rebalance(state, { suspended }) {
     state.rebalance ??= { suspended, askedAt: 0 };
   },

@@ -1,6 +1,7 @@
 import type { StepName } from '../../../agents/model/branch.ts';
 import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
 import { capabilitiesAt, codeOf, isLater, versionOf } from '../../../agents/registry/type-version.ts';
+import { trailOf } from '../../../features/observability/audit-trail.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Checkpoint } from '../../../kernel/wire/message.ts';
 import { joined, toJson } from '../../../lib/text.ts';
@@ -74,10 +75,7 @@ function* recordsOf(backup: BackupIndex): Generator<RestoredRecord> {
   }
   yield* moduleRecords(state, true);
   for (const [request, remembered] of state.requests) yield { kind: 'request', request, ...remembered };
-  for (const [kind, rows] of state.trail.encode().kinds) {
-    for (const [index, atMs, text, requester] of rows)
-      yield { kind: 'change', change: { index, atMs, kind, text, requester } };
-  }
+  for (const change of trailOf(state).changes()) yield { kind: 'change', change };
   if (state.rebalance !== undefined) yield { kind: 'rebalance', suspended: state.rebalance.suspended };
   if (state.timeouts !== undefined) yield { kind: 'timeouts', profile: state.timeouts.profile };
   yield* moduleRecords(state, false);

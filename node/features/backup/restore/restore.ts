@@ -1,9 +1,8 @@
 import type { GroupRecord } from '../../../agents/model/agent-spec.ts';
 import type { StepName } from '../../../agents/model/branch.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
-import type { AuditEntry } from '../../../core/model/access/audit.ts';
 import type { ModuleRecord } from '../../../kernel/declared.ts';
-import type { RequesterLine } from '../../../kernel/model/requester.ts';
+import type { AuditedChange, RequesterLine } from '../../../kernel/model/requester.ts';
 import { replicatedBytesMax, type TimeoutProfile } from '../../../kernel/model/settings.ts';
 
 export type { RestoredAgent, RestoredCode };
@@ -99,7 +98,7 @@ export type RestoredRecord =
   | { kind: 'group'; group: GroupRecord }
   | ModuleRecord
   | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
-  | { kind: 'change'; change: Omit<AuditEntry, 'requester'> & { requester: RequesterLine } }
+  | { kind: 'change'; change: AuditedChange & { requester: RequesterLine } }
   | { kind: 'rebalance'; suspended: boolean }
   | { kind: 'timeouts'; profile: TimeoutProfile };
 

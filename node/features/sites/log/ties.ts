@@ -68,10 +68,10 @@ function whyRefused({ sites, home, agents }: ClusterState, ties: readonly Restor
  * restore. An earlier take-over would have released them, and home must not reach what is the owner's.
  */
 export function withoutOwners(state: ClusterState, tie: RestoredTie): RestoredTie {
-  const { restore, audit, agents } = state;
+  const { restore, history, agents } = state;
   if (tie.kind !== 'home' || restore === undefined) return tie;
   // A restored group keeps its index from the backup. A restored type is defined by an entry of the restore.
-  const endIndex = audit.reports.findLast(({ kind }) => kind === 'clusterRestored')?.index ?? state.index;
+  const endIndex = history.reports.findLast(({ kind }) => kind === 'clusterRestored')?.index ?? state.index;
   const isUpTo = (last: number, index: number | undefined): boolean => index !== undefined && index <= last;
   const groups = tie.groups.filter((name) => isUpTo(restore.index, state.groups.get(name)?.since));
   const types = tie.types.filter((name) => isUpTo(endIndex, state.types.get(name)?.defined));

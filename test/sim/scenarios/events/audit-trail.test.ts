@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { type AuditFilter, type AuditPage, auditLimits } from '../../../../node/core/model/access/audit.ts';
+import type { AuditFilter, AuditPage } from '../../../../node/features/observability/audit-trail.ts';
 import type { Operation, Outcome } from '../../../../node/kernel/interface/operation.ts';
 import { encodeRequester } from '../../../../node/kernel/model/requester.ts';
+import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import { Cluster, deployment } from '../../cluster.ts';
 
@@ -65,7 +66,7 @@ describe('the audit trail', () => {
     const { world, leader } = cluster;
     const [entry = ''] = followersOf(cluster);
     askAs(cluster, entry, deployment('desk'), 'ann');
-    const count = auditLimits.entriesOfKindMax + 100;
+    const count = defaultSettings.auditEntriesMax + 100;
     const writes = Array.from({ length: count }, (_, n) => {
       world.runFor(2);
       if (n === 200) world.crash(leader);

@@ -95,7 +95,7 @@ export async function salvage(directories: readonly string[]): Promise<Salvage> 
       const { logVersion } = state;
       const contents = contentsOf(state);
       // A log that was just compacted has no entry with a time.
-      const takenMs = lastMs ?? state.audit.reports.at(-1)?.atMs ?? 0;
+      const takenMs = lastMs ?? state.history.reports.at(-1)?.atMs ?? 0;
       yield { kind: 'header', header: { cluster, index, logVersion, takenMs, release, contents } };
       // Key files are not part of a data directory. The state has the signing keys only after their first rotation.
       const tokenPublicKeysPem = publicKeysFile(state.keys.signing.map(({ key }) => key));

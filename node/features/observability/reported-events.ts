@@ -1,9 +1,9 @@
-import { noModules, type Registry } from '../../kernel/registry.ts';
+import type { Context } from '../../kernel/interface/context.ts';
+import type { Report } from '../../kernel/interface/effect.ts';
+import type { Operation, Outcome } from '../../kernel/interface/operation.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import type { Registry } from '../../kernel/registry.ts';
 import { delayAfter } from '../../lib/backoff.ts';
-import type { Context } from '../interface/context.ts';
-import type { Report } from '../interface/effect.ts';
-import type { Operation, Outcome } from '../interface/operation.ts';
-import { limits } from '../model/settings.ts';
 
 export type ReportEvent = Extract<Operation, { type: 'reportEvent' }>;
 
@@ -21,12 +21,12 @@ interface Repeated {
   reports: number;
 }
 
-const waits = { msMin: 60_000, msMax: 3_600_000 };
+const backoff = { msMin: 60_000, msMax: 3_600_000 };
 /** Pause between two reports of this node, of whatever kind, in ms. */
 const pauseMs = 1_000;
 const repeatedMax = 256;
 const othersMax = 50;
-const numbersMax = 200;
+export const numbersMax = 200;
 
 const subjectOf = ({ details }: Report): string => String(details['agent'] ?? details['node'] ?? '');
 const reasonOf = ({ kind, details }: Report): string => `${kind} ${String(details['reason'] ?? '')}`;
@@ -54,19 +54,19 @@ export class ReportedEvents {
   constructor(
     context: Context,
     ask: (operation: ReportEvent, done: (outcome: Outcome) => void) => void,
-    modules = noModules,
+    modules: Registry,
   ) {
     this.#modules = modules;
     this.#context = context;
     this.#ask = ask;
   }
 
-  /** Number of kinds of events that are remembered because they were reported lately or are about to be. */
+  /** Number of kinds of events that were reported lately, or are about to be. */
   get size(): number {
     return this.#repeatedReports.size;
   }
 
-  /** Notes an event that this node saw, if it is of interest to all nodes. */
+  /** Counts a local event, if its scope is `reported`. */
   add(report: Report): void {
     if (report.index > 0 || !this.#modules.isReported(report.kind)) return;
     const subject = subjectOf(report);
@@ -125,7 +125,7 @@ export class ReportedEvents {
           each.count += before;
           each.numbers = [...numbers, ...each.numbers].slice(0, numbersMax);
           each.firstMs = firstMs;
-          each.dueMs = this.#context.nowMs + waits.msMin / 4;
+          each.dueMs = this.#context.nowMs + backoff.msMin / 4;
         }
       }
     });
@@ -134,7 +134,7 @@ export class ReportedEvents {
 
 const noneYet = { report: undefined, firstMs: 0, count: 0, reports: 0 };
 
-const waitOf = ({ reports }: Repeated): number => delayAfter(reports + 1, waits);
+const waitOf = ({ reports }: Repeated): number => delayAfter(reports + 1, backoff);
 
 function textOf({ text }: Report, others: readonly string[], count: number, firstMs: number): string {
   const more = others.length === 0 ? '' : `; the same of ${others.length} more: ${others.slice(0, 5).join(', ')}`;
@@ -145,7 +145,7 @@ function textOf({ text }: Report, others: readonly string[], count: number, firs
 
 function detailsOf({ details }: Report, others: readonly string[]): Record<string, unknown> {
   const more = others.length === 0 ? {} : { others: others.slice(0, othersMax) };
-  const isLong = JSON.stringify(details).length > limits.auditDetailsMax;
+  const isLong = JSON.stringify(details).length > limits.eventDetailsMax;
   const { agent, node } = details;
   return { ...(isLong ? { agent, node } : details), ...more };
 }

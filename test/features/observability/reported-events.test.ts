@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
+import { type ReportEvent, ReportedEvents } from '../../../node/features/observability/reported-events.ts';
 import { ReportLog } from '../../../node/http/streams/report-log.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
-import { type ReportEvent, ReportedEvents } from '../../../node/kernel/rpc/reported-events.ts';
+import { modules } from '../../../node/modules.ts';
 
 const hourMs = 3_600_000;
 const done: Outcome = { ok: true, result: { event: 'agentFailed' } };
@@ -13,11 +14,15 @@ function makeNode(answer: Outcome | 'later' = done) {
   const context = { nowMs: 0, start: 's1' } as Context;
   const told: ReportEvent[] = [];
   const waiting: ((outcome: Outcome) => void)[] = [];
-  const events = new ReportedEvents(context, (operation, answered) => {
-    told.push(operation);
-    if (answer === 'later') waiting.push(answered);
-    else answered(answer);
-  });
+  const events = new ReportedEvents(
+    context,
+    (operation, answered) => {
+      told.push(operation);
+      if (answer === 'later') waiting.push(answered);
+      else answered(answer);
+    },
+    modules,
+  );
   let number = 0;
   const fail = (agent: string, reason = 'no desk'): void => {
     const text = `${agent} failed on node-1: ${reason}`;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { AuditTrail } from '../../../node/core/state-machine/access/audit-trail.ts';
+import { AuditTrail, trailOf } from '../../../node/features/observability/audit-trail.ts';
 import { decodeRequester, encodeRequester } from '../../../node/kernel/model/requester.ts';
 import { applyOnce } from '../../../node/kernel/state/apply-once.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -18,7 +18,7 @@ test('the note of a run is an event once, also after a snapshot of the trail', (
   const earlier = new AuditTrail();
   earlier.add({ index: 5, atMs: 1, kind: note.event, text: note.text, key: note.key }, 10);
   const state = new ClusterState(modules);
-  state.trail.load(JSON.parse(JSON.stringify(earlier.encode())));
+  trailOf(state).load(JSON.parse(JSON.stringify(earlier.encode())));
   const newsOf = (key: string) => applyOnce(state, { kind: 'runNote', atMs: 2, note: { ...note, key } }, 6).news?.kind;
   expect([newsOf('one'), newsOf('two')]).toEqual([undefined, 'runCancelled']);
 });
