@@ -1,10 +1,10 @@
-/** The pause after the first failure of a series, which doubles with each further one, and the longest pause, ms. */
+/** The delay is `msMin` after the first failure of a series, and doubles with each further one up to `msMax`. */
 interface Growth {
   msMin: number;
   msMax: number;
 }
 
-/** The pause after so many failures in a row, ms. */
+/** The delay after `failures` consecutive failures, ms. */
 export const delayAfter = (failures: number, { msMin, msMax }: Growth): number =>
   Math.min(msMax, msMin * 2 ** (failures - 1));
 
@@ -15,7 +15,7 @@ export interface BackoffLimits extends Growth {
   calmMs: number;
 }
 
-/** Exponential back-off by name: how long an operation that failed must not be tried again. */
+/** Exponential backoff per name: how long a failed operation must wait before its next attempt. */
 export class Backoff {
   readonly #limits: BackoffLimits;
   readonly #entries = new Map<string, { failures: number; failedMs: number; untilMs: number }>();
@@ -37,7 +37,7 @@ export class Backoff {
     return nowMs >= (this.#entries.get(name)?.untilMs ?? 0);
   }
 
-  /** Time until the next try is allowed, ms. */
+  /** Time until the next attempt is allowed, ms. */
   leftMs(name: string, nowMs: number): number {
     return Math.max(0, (this.#entries.get(name)?.untilMs ?? nowMs) - nowMs);
   }

@@ -1,4 +1,4 @@
-/** Keys that a reader may lag behind. One that lags further reads everything, which then costs little more. */
+/** How many changes a reader may lag behind. Beyond that it rereads the whole table, which then costs little more. */
 const keysMax = 1_024;
 
 const noKeys: ReadonlySet<string> = new Set();

@@ -1,6 +1,6 @@
 /**
- * Limits how much waits at this node, per agent and in total. An agent may hold at most as much as then stays free for
- * the others, so slow agents, however many, always leave some room.
+ * Limits what is queued at this node, per agent and in total. An agent may hold at most as much as then stays free, so
+ * slow agents, however many, cannot use up the capacity of the others.
  */
 export class FairQuota {
   readonly #agentMax: number;

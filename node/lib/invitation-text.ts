@@ -11,7 +11,7 @@ export interface InvitationContent {
   secret: string;
   /** Multiaddrs of some members. */
   addresses: string[];
-  /** The end and the rights are for people: the cluster goes by its own record of them. */
+  /** The expiry and the rights are informational: the cluster enforces its own record of them. */
   expiresMs: number;
   /** Empty when the node chooses its own. */
   site: string;
@@ -89,7 +89,7 @@ function readBody<T>(body: string, read: (bytes: Uint8Array) => T | undefined): 
     const content = read(Uint8Array.from(binary, (byte) => byte.charCodeAt(0)));
     if (content !== undefined) return content;
   } catch {
-    // The checksum matches, so another program wrote the text on purpose.
+    // The checksum matches, so another release wrote the text on purpose.
   }
   throw new InvitationUnreadable('has a format that this version of Conclave cannot read');
 }

@@ -1,4 +1,4 @@
-/** Queues of items by key, in order of arrival. Only the first item of each key may proceed. */
+/** One FIFO queue per key. Only the head of each queue may proceed. */
 export class KeyOrder<T> {
   readonly #byKey = new Map<string, T[]>();
 

@@ -50,7 +50,7 @@ export function lossesText({ runs, approvals, tasks, messages, forks, silent }: 
 
 const refusalPrefix = 'the deletion would lose ';
 
-/** The outcome of an intent is a text. These two carry the losses at a site to its home. */
+/** The outcome of a directive is a text. These two carry the losses at a site to its home. */
 export const intentRefusalOf = (lost: string): string => `${refusalPrefix}${lost}`;
 export const lostIn = (refusal: string): string | undefined =>
   refusal.startsWith(refusalPrefix) ? refusal.slice(refusalPrefix.length) : undefined;

@@ -66,7 +66,7 @@ export function toJson(value: unknown): string {
 function holdsBytes(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (value instanceof Uint8Array) return true;
-  // With `for … in`, V8 discards the compiled code of this function and of its callers again and again.
+  // With `for … in`, V8 discards the compiled code of this function and of its callers repeatedly.
   const parts = Array.isArray(value) ? value : Object.values(value);
   for (let at = 0; at < parts.length; at++) if (typeof parts[at] === 'object' && holdsBytes(parts[at])) return true;
   return false;

@@ -19,7 +19,7 @@ export class WriteDelay {
     this.#measuredWrite = undefined;
   }
 
-  /** Mean delay since the last call, or the present wait if that is longer, ms; 0 without a write. */
+  /** Mean delay since the last call, or the current wait if that is longer, ms; 0 without a write. */
   takeMs(nowMs: number): number {
     const meanMs = this.#count === 0 ? 0 : this.#sumMs / this.#count;
     this.#sumMs = 0;

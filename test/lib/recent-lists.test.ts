@@ -28,7 +28,7 @@ test('the list that has not grown for the longest time is dropped when all toget
   ]);
 });
 
-test('a deleted list frees its room, and its key begins anew', () => {
+test('a deleted list frees its capacity, and its key begins anew', () => {
   const lists = create();
   for (const item of ['aaaaaa', 'bbbbbb']) lists.add('one', item);
   lists.delete('one');

@@ -15,16 +15,16 @@ import { type BranchOrder, BranchRoom } from './branch-runs.ts';
 interface Side {
   reports: Map<NodeId, MessageOf<'autonomy'>>;
   /** The branches on these nodes, and on others that are heard; the one with the highest number comes first. */
-  branches: BranchThere[];
-  room: BranchRoom;
+  branches: ReportedBranch[];
+  capacity: BranchRoom;
 }
 
 interface Ordered {
   order: BranchOrder;
   host: NodeId;
   atMs: number;
-  /** Number of orders up to this one that had no effect yet. */
-  tries: number;
+  /** Consecutive orders, this one included, that have had no effect so far. */
+  attempts: number;
   /** How often the agent was found to take longer to start than the time that it had. */
   slowStarts: number;
 }
@@ -35,9 +35,8 @@ const startWaitMsMax = 60_000;
 const sourcesMax = 16;
 
 /**
- * The acting manager of a partition without a majority. It has each autonomous agent whose state is there run as a
- * branch on one of the nodes that it hears. It decides by what these nodes report, and keeps nothing that another
- * acting manager would miss.
+ * The coordinator of a minority partition. For each autonomous agent whose state is in the partition, it orders one
+ * reachable node to run a branch. It decides from the nodes' reports alone, so another node can take over at any time.
  */
 export class ActingManager {
   readonly #context: Context;
@@ -80,25 +79,25 @@ export class ActingManager {
     // Before the other nodes have reported their branches, the manager would start again what runs already.
     if (nowMs - this.#sinceMs < 2 * this.#board.reportEveryMs) return;
     const branches = branchesIn(this.#board.all()).sort((a, b) => b.number - a.number);
-    const side: Side = { reports: this.#board.autonomous(), branches, room: new BranchRoom(this.#state) };
+    const side: Side = { reports: this.#board.autonomous(), branches, capacity: new BranchRoom(this.#state) };
     for (const there of branches.filter(({ runs }) => runs)) {
-      side.room.add(there.node, there.agent);
+      side.capacity.add(there.node, there.agent);
       if (this.#isGone(there)) this.#close(there);
     }
     // A host reports a branch only a while after its order.
     for (const [agent, last] of this.#lastOrders)
-      if (last.tries > 0 && nowMs - last.atMs < this.#startMs(last)) side.room.add(last.host, agent);
+      if (last.attempts > 0 && nowMs - last.atMs < this.#startMs(last)) side.capacity.add(last.host, agent);
     for (const agent of byPriority(this.#state.agents.autonomous()))
-      if (whyPaused(this.#state, agent) === undefined) this.#look(agent, side);
+      if (whyPaused(this.#state, agent) === undefined) this.#reconcile(agent, side);
   }
 
   /** Whether the branch's agent was deleted; another agent may have its name by now. */
-  #isGone(there: BranchThere): boolean {
+  #isGone(there: ReportedBranch): boolean {
     const agent = this.#state.agents.get(there.agent);
     return (agent === undefined || !isOf(there, agent)) && this.#state.index >= there.created;
   }
 
-  #look(agent: AgentRecord, side: Side): void {
+  #reconcile(agent: AgentRecord, side: Side): void {
     const { nowMs, settings } = this.#context;
     const { reports } = side;
     const there = side.branches.filter((each) => each.agent === agent.id && isOf(each, agent));
@@ -111,10 +110,10 @@ export class ActingManager {
     const isStarting = last !== undefined && nowMs - last.atMs < this.#startMs(last) && reports.has(last.host);
     const running = open.find(({ active }) => active);
     if (running?.keepers.every((node) => reports.has(node))) {
-      if (last !== undefined) last.tries = 0;
+      if (last !== undefined) last.attempts = 0;
       for (const each of open) {
         if (each.runs && each.branch !== running.branch) this.#close(each);
-        // Its copy there stays until a majority takes it in.
+        // That node retains its copy until the branch is reconciled.
         else if (each.runs && each.number < running.number)
           this.#sendOrder(each.node, { ...noOrder, ...nameIn(running) });
       }
@@ -123,7 +122,7 @@ export class ActingManager {
     }
     if (isStarting && !closed.has(last.order.branch)) return;
     const isLate = [...closed].some((id) => nowMs - (this.#closedMs.get(id) ?? 0) < settings.autonomyAfterMs);
-    if (copies.length > 0) this.#goOn(agent, side, copies, running);
+    if (copies.length > 0) this.#restart(agent, side, copies, running);
     else if (!isLate) this.#begin(agent, side);
     else this.reasons.set(agent.id, 'a node of its side hears a majority: its branch is about to be reconciled');
   }
@@ -133,7 +132,7 @@ export class ActingManager {
     return delayAfter(slowStarts + 1, { msMin: this.#context.settings.branchStartMs, msMax: startWaitMsMax });
   }
 
-  #close({ node, agent, branch }: BranchThere): void {
+  #close({ node, agent, branch }: ReportedBranch): void {
     this.#sendOrder(node, { ...noOrder, agent, branch, close: true });
   }
 
@@ -141,7 +140,7 @@ export class ActingManager {
    * Adds a keeper to a branch that has fewer than it should have. One node is asked at a time, and after a failure
    * another one: a node may be slow or full, and each attempt can cost the agent some seconds.
    */
-  #grow(agent: string, { reports }: Side, copies: readonly BranchThere[], running: BranchThere): void {
+  #grow(agent: string, { reports }: Side, copies: readonly ReportedBranch[], running: ReportedBranch): void {
     const { nowMs } = this.#context;
     const last = this.#lastKeeperRequests.get(agent);
     if (last?.number === running.number) this.#pauses.forget(agent);
@@ -158,8 +157,13 @@ export class ActingManager {
   }
 
   /** Restarts a branch from its newest copy, since its host or one of its keepers is silent. */
-  #goOn(agent: AgentRecord, side: Side, copies: readonly BranchThere[], running: BranchThere | undefined): void {
-    const { apart, ...part } = partOf(copies, copies[0] as BranchThere);
+  #restart(
+    agent: AgentRecord,
+    side: Side,
+    copies: readonly ReportedBranch[],
+    running: ReportedBranch | undefined,
+  ): void {
+    const { apart, ...part } = partOf(copies, copies[0] as ReportedBranch);
     const reports = new Map([...side.reports].filter(([node]) => !apart.includes(node)));
     const stays = running?.branch === part.branch && reports.has(running.node);
     this.#place(agent, { ...side, reports }, part, stays ? running.node : undefined);
@@ -177,40 +181,40 @@ export class ActingManager {
 
   /** Chooses the keepers of a branch and, unless it stays, its host. */
   #place(agent: AgentRecord, side: Side, from: Omit<Part, 'keepers'>, stay?: NodeId): void {
-    const { reports, room } = side;
-    const { tries = 0 } = this.#lastOrders.get(agent.id) ?? {};
+    const { reports, capacity } = side;
+    const { attempts = 0 } = this.#lastOrders.get(agent.id) ?? {};
     const host = stay ?? this.#chooseHost(agent, side);
     if (host === undefined) return;
-    room.add(host, agent.id);
+    capacity.add(host, agent.id);
     const others = [...reports.keys()].filter((node) => node !== host).sort();
     const holders = agent.active?.holders ?? [];
     const rank = (node: NodeId): number => (from.sources.includes(node) ? 2 : Number(holders.includes(node)));
     others.sort((a, b) => rank(b) - rank(a) || (a < b ? -1 : 1));
     // The last order may only need more time. But a node whose disk hangs is heard as well, so later orders name fewer
     // and fewer keepers.
-    const fewer = Math.max(0, tries - 1);
+    const fewer = Math.max(0, attempts - 1);
     const keepers = [host, ...others.slice(0, Math.max(0, agent.holdersWanted - 1 - fewer))];
-    this.#order(agent.id, host, { ...from, keepers }, tries + 1);
+    this.#order(agent.id, host, { ...from, keepers }, attempts + 1);
   }
 
   /** Orders a node to run a branch under a new number; returns the number. */
-  #order(agent: string, host: NodeId, part: Part, tries: number): number {
+  #order(agent: string, host: NodeId, part: Part, attempts: number): number {
     const { nowMs, random } = this.#context;
     const last = this.#lastOrders.get(agent);
     const number = numberAfter(Math.max(last?.order.number ?? 0, part.numbers.at(-1) ?? 0), random);
     const order = { ...part, agent, number, sources: part.sources.slice(0, sourcesMax), close: false };
-    const slowStarts = (last?.slowStarts ?? 0) + Number(last !== undefined && last.tries > 0);
-    this.#lastOrders.set(agent, { order, host, atMs: nowMs, tries, slowStarts });
+    const slowStarts = (last?.slowStarts ?? 0) + Number(last !== undefined && last.attempts > 0);
+    this.#lastOrders.set(agent, { order, host, atMs: nowMs, attempts, slowStarts });
     this.#sendOrder(host, order);
     return number;
   }
 
-  #chooseHost(agent: AgentRecord, { reports, room }: Side): NodeId | undefined {
+  #chooseHost(agent: AgentRecord, { reports, capacity }: Side): NodeId | undefined {
     const knows = (node: NodeId): boolean => (reports.get(node)?.index ?? 0) >= agent.created;
     const present = agent.active?.host ?? '';
     const last = this.#lastOrders.get(agent.id)?.host;
     // The host of the last order, which had no effect, is not ordered again at once.
-    if (reports.has(present) && knows(present) && last !== present && room.hasRoom(present, agent)) {
+    if (reports.has(present) && knows(present) && last !== present && capacity.hasRoom(present, agent)) {
       this.reasons.set(agent.id, 'its host is on this side');
       return present;
     }
@@ -218,7 +222,7 @@ export class ActingManager {
     const members = [...this.#state.members.values()].filter(
       ({ node, membership }) => membership !== 'left' && reports.has(node) && knows(node),
     );
-    const decision = room.offer(agent, candidatesFor(this.#state, this.#loads, agent, members), (all) => {
+    const decision = capacity.offer(agent, candidatesFor(this.#state, this.#loads, agent, members), (all) => {
       const others = all.filter(({ node }) => node !== last);
       const elsewhere = decide(agent, others, this.#turn);
       return elsewhere.node === undefined ? decide(agent, all, this.#turn) : elsewhere;
@@ -233,19 +237,19 @@ export class ActingManager {
   }
 }
 
-/** What a branch goes on from, and the nodes that are to keep it. */
+/** The copy from which a branch continues, and its keepers. */
 type Part = Pick<BranchOrder, 'branch' | 'numbers' | 'sources' | 'fresh' | 'keepers'>;
 
 /** An order that runs nothing. */
 const noOrder = { number: 0, numbers: [], keepers: [], sources: [], fresh: false, close: false };
 
-const nameIn = ({ agent, branch, number }: BranchThere) => ({ agent, branch, number });
+const nameIn = ({ agent, branch, number }: ReportedBranch) => ({ agent, branch, number });
 
 /**
- * What a branch goes on from if `newest` is the copy that counts. `apart`: nodes whose copy has diverged; if such a
- * node became a keeper, the steps that it acknowledged would be overwritten.
+ * The sources of a branch that continues from `newest`. `apart`: nodes whose copy has diverged; if such a node became a
+ * keeper, the steps that it acknowledged would be overwritten.
  */
-function partOf(copies: readonly BranchThere[], { branch, number, numbers: before }: BranchThere) {
+function partOf(copies: readonly ReportedBranch[], { branch, number, numbers: before }: ReportedBranch) {
   const numbers = numbersAfter(before, number);
   const all = copies.filter((copy) => copy.branch === branch);
   const sources = all.filter((copy) => copy.number === number).map(({ node }) => node);
@@ -265,7 +269,7 @@ interface NodeReport {
 }
 
 /** A branch as one node reports it. */
-export interface BranchThere extends BranchHere {
+export interface ReportedBranch extends BranchHere {
   node: NodeId;
 }
 
@@ -275,7 +279,7 @@ export class AutonomyBoard {
   readonly #own: () => MessageOf<'autonomy'>;
   readonly #connectedCount: () => number;
   readonly #reports = new Map<NodeId, NodeReport>();
-  #runners: { atMs: number; byAgent: ReadonlyMap<string, BranchThere> } | undefined;
+  #runners: { atMs: number; byAgent: ReadonlyMap<string, ReportedBranch> } | undefined;
 
   /** `connected` returns the number of nodes to which this one is connected. */
   constructor(context: Context, own: () => MessageOf<'autonomy'>, connected: () => number) {
@@ -304,7 +308,7 @@ export class AutonomyBoard {
     this.#runners = undefined;
   }
 
-  /** The reports of the nodes that were heard lately, this node included. */
+  /** The reports of the nodes that were heard recently, this node included. */
   all(): Map<NodeId, MessageOf<'autonomy'>> {
     const { self } = this.#context;
     for (const [node, one] of this.#reports) if (this.#isSilent(one)) this.#reports.delete(node);
@@ -312,7 +316,7 @@ export class AutonomyBoard {
     return new Map([...reports, [self, this.#own()]]);
   }
 
-  /** The branches that a node has reported, if it was heard lately; empty once the log has the end of all of them. */
+  /** The branches that a node has reported, if it was heard recently; empty once the log has the end of all of them. */
   branchesAt(node: NodeId): readonly BranchHere[] {
     if (node === this.#context.self) return this.#own().branches;
     const report = this.#reports.get(node);
@@ -334,7 +338,7 @@ export class AutonomyBoard {
   }
 
   /** The node where an agent's branch answers tasks; of several, the one with the highest number. */
-  runner(agent: string): BranchThere | undefined {
+  runner(agent: string): ReportedBranch | undefined {
     const { nowMs } = this.#context;
     // Kept for one moment, since every waiting task needs the result.
     if (this.#runners?.atMs !== nowMs) {
@@ -351,5 +355,5 @@ export const isOf = ({ created }: BranchHere, agent: Pick<AgentRecord, 'created'
   created === agent.created;
 
 /** All branches in the reports of nodes. */
-export const branchesIn = (reports: ReadonlyMap<NodeId, MessageOf<'autonomy'>>): BranchThere[] =>
+export const branchesIn = (reports: ReadonlyMap<NodeId, MessageOf<'autonomy'>>): ReportedBranch[] =>
   [...reports].flatMap(([node, { branches }]) => branches.map((here) => ({ ...here, node })));

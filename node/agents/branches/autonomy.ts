@@ -15,7 +15,7 @@ import { findBranch } from '../registry/branch-apply.ts';
 import type { Holder } from '../replication/holder.ts';
 import type { Restored } from '../replication/restored.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
-import { ActingManager, AutonomyBoard, type BranchThere, isOf } from './acting-manager.ts';
+import { ActingManager, AutonomyBoard, isOf, type ReportedBranch } from './acting-manager.ts';
 import { BranchFetches } from './branch-fetches.ts';
 import { type BranchParts, BranchRuns } from './branch-runs.ts';
 import { BranchReports, BranchStore, type KeptBranch, type SendMessage } from './branch-store.ts';
@@ -34,8 +34,8 @@ interface AutonomyInit {
 }
 
 /**
- * What a node does while it hears no majority, and what follows when it hears one again: which node manages its side,
- * which branches run and are kept here, and how they are reconciled.
+ * A node's behaviour in a minority partition and after the partition has healed: the choice of the acting manager, the
+ * branches that run or are stored here, and their reconciliation.
  */
 export class Autonomy {
   readonly #context: Context;
@@ -266,7 +266,7 @@ export class Autonomy {
     const kept = branch === '' ? undefined : this.store.get(agent, branch);
     const reply = (more?: Partial<MessageOf<'branchCopy'>>): void =>
       this.#context.out.send(from, { type: 'branchCopy', body: { agent, branch, base, ...more } });
-    // An answer without a copy makes room for the next request of that node.
+    // Even an empty answer opens the requester's window.
     if (base) return reply(kept && { record: kept });
     const copy = this.#init.holder.kept(branch === '' ? agent : instanceName({ agent, branch }));
     reply(copy && { checkpoint: { ...copy, state: copy.state.bytes() } });
@@ -274,7 +274,7 @@ export class Autonomy {
 
   // ---- tasks ----
 
-  #runner(agent: string): BranchThere | undefined {
+  #runner(agent: string): ReportedBranch | undefined {
     const there = this.board.runner(agent);
     const known = this.#decisions.state.agents.get(agent);
     return there === undefined || known === undefined || isOf(there, known) ? there : undefined;

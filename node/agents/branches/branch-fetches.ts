@@ -19,11 +19,11 @@ interface Source {
   /** The requests that are still to be sent, oldest first. */
   waiting: Map<string, Fetch>;
   /** Number of requests that may be open. */
-  room: number;
+  windowSize: number;
   /** Since when the next copy is expected. */
   sinceMs: number;
   /** Time without any copy after which the requests count as lost, ms. */
-  patienceMs: number;
+  timeoutMs: number;
 }
 
 /** The most open requests to one node. The size of a copy is known only when it arrives. */
@@ -31,9 +31,9 @@ const openMax = 16;
 /** The bytes that the open requests to one node are expected to bring, as a multiple of `stepWindowBytes`. */
 const openWindows = 4;
 /** The wait for the first two copies, which may be large, as a multiple of `holderRetryMs`. */
-const patienceFirst = 2;
+const firstTimeoutFactor = 2;
 /** The longest wait for an answer about a large state, as a multiple of `holderRetryMs`. */
-export const patienceMax = 16;
+export const timeoutFactorMax = 16;
 
 /**
  * The branches and states that this node has requested from others. A copy goes to the part that requested it. The last
@@ -64,9 +64,9 @@ export class BranchFetches {
     const source: Source = this.#sources.get(node) ?? {
       open: new Set(),
       waiting: new Map(),
-      room: 2,
+      windowSize: 2,
       sinceMs: nowMs,
-      patienceMs: patienceFirst * settings.holderRetryMs,
+      timeoutMs: firstTimeoutFactor * settings.holderRetryMs,
     };
     this.#sources.set(node, source);
     if (!source.open.has(key)) source.waiting.set(key, wanted);
@@ -85,7 +85,7 @@ export class BranchFetches {
 
   #send(node: NodeId, source: Source): void {
     for (const [key, body] of source.waiting) {
-      if (source.open.size >= source.room) return;
+      if (source.open.size >= source.windowSize) return;
       if (source.open.size === 0) source.sinceMs = this.#context.nowMs;
       source.waiting.delete(key);
       source.open.add(key);
@@ -100,9 +100,9 @@ export class BranchFetches {
     if (source !== undefined) {
       const bytes = (copy.checkpoint?.state ?? copy.record?.baseState)?.byteLength ?? 0;
       const fitting = Math.ceil((openWindows * settings.stepWindowBytes) / (bytes + 1));
-      source.room = Math.min(source.room + 1, fitting, openMax);
-      // The patience shrinks slowly, since a small copy says little about the time that the next one needs.
-      this.#waitAgain(source, Math.max(3 * (nowMs - source.sinceMs), 0.75 * source.patienceMs));
+      source.windowSize = Math.min(source.windowSize + 1, fitting, openMax);
+      // The timeout shrinks slowly, since a small copy says little about the time that the next one needs.
+      this.#waitAgain(source, Math.max(3 * (nowMs - source.sinceMs), 0.75 * source.timeoutMs));
       source.open.delete(key);
       source.waiting.delete(key);
       this.#send(from, source);
@@ -110,20 +110,20 @@ export class BranchFetches {
     this.#requests.get(key)?.take(from, copy);
   }
 
-  #waitAgain(source: Source, patienceMs: number): void {
+  #waitAgain(source: Source, timeoutMs: number): void {
     const { nowMs, settings } = this.#context;
     source.sinceMs = nowMs;
-    source.patienceMs = Math.min(Math.max(patienceMs, settings.holderRetryMs), patienceMax * settings.holderRetryMs);
+    source.timeoutMs = Math.min(Math.max(timeoutMs, settings.holderRetryMs), timeoutFactorMax * settings.holderRetryMs);
   }
 
   /**
-   * The silence of a node without a connection says nothing about its line, so the patience begins anew. Open requests
-   * are not given up at once: in a large cluster they may have waited for this connection.
+   * Silence without a connection says nothing about a node's bandwidth, so the timeout is reset. Open requests are not
+   * given up at once: in a large cluster they may have waited for this connection.
    */
   onConnected(node: NodeId): void {
     const source = this.#sources.get(node);
     if (source === undefined) return;
-    source.patienceMs = Math.min(source.patienceMs, patienceFirst * this.#context.settings.holderRetryMs);
+    source.timeoutMs = Math.min(source.timeoutMs, firstTimeoutFactor * this.#context.settings.holderRetryMs);
   }
 
   /** Gives up all requests to a silent node, so that the callers can ask another one. A late copy is still accepted. */
@@ -131,12 +131,12 @@ export class BranchFetches {
     const { nowMs, settings } = this.#context;
     for (const [node, source] of this.#sources) {
       const silentMs = nowMs - source.sinceMs;
-      if (source.open.size > 0 && silentMs >= source.patienceMs) {
+      if (source.open.size > 0 && silentMs >= source.timeoutMs) {
         source.open.clear();
         source.waiting.clear();
-        source.room = 1;
-        this.#waitAgain(source, 2 * source.patienceMs);
-      } else if (silentMs >= patienceMax * settings.holderRetryMs) this.#sources.delete(node);
+        source.windowSize = 1;
+        this.#waitAgain(source, 2 * source.timeoutMs);
+      } else if (silentMs >= timeoutFactorMax * settings.holderRetryMs) this.#sources.delete(node);
     }
   }
 

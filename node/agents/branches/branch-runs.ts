@@ -17,7 +17,7 @@ import type { Holder } from '../replication/holder.ts';
 import { all } from '../replication/replication.ts';
 import { StateBytes } from '../replication/state-bytes.ts';
 import type { RecoveredState } from '../replication/state-recovery.ts';
-import { type BranchFetches, patienceMax } from './branch-fetches.ts';
+import { type BranchFetches, timeoutFactorMax } from './branch-fetches.ts';
 import type { BranchStore, SendMessage } from './branch-store.ts';
 
 /** The longest pause before the first repetition of a record, as a multiple of `holderRetryMs`. */
@@ -39,7 +39,7 @@ interface BranchRun {
   /** For each keeper, how often it was sent the record, and from when on the record may be repeated. */
   sent: Map<NodeId, { times: number; againMs: number }>;
   instance: Instance | undefined;
-  /** The order to go on with more keepers, which takes effect once these have confirmed the record. */
+  /** The order to continue with more keepers, which takes effect once these have confirmed the record. */
   more: { order: BranchOrder; kept: Set<NodeId>; atMs: number } | undefined;
   askedMs: number;
   asked: number;
@@ -70,7 +70,7 @@ export class BranchRuns {
     // `SendWindows` passes 0 bytes for a record whose connection was lost.
     this.#windows = new SendWindows(
       context,
-      (bytes) => (bytes === 0 ? 1 : patienceMax) * context.settings.holderRetryMs,
+      (bytes) => (bytes === 0 ? 1 : timeoutFactorMax) * context.settings.holderRetryMs,
     );
   }
 
@@ -106,7 +106,7 @@ export class BranchRuns {
     if (sealed > order.number || (run?.order.number ?? 0) >= order.number || agent === undefined) return;
     if (!order.keepers.includes(context.self) || order.sources.length === 0) return;
     if (run?.instance?.isActive && isMore(run.order, order)) this.#askMore(run, order);
-    else if (this.#hasRoom(agent)) this.#follow(key, order, agent.created);
+    else if (this.#hasCapacity(agent)) this.#follow(key, order, agent.created);
     else {
       const text = `the branch of ${agent.id} cannot run here: the node's agents and branches leave no room for it`;
       reportLocally(context, 'branchStopped', text, { agent: agent.id, branch: order.branch });
@@ -114,11 +114,11 @@ export class BranchRuns {
   }
 
   /** The acting manager may have another log than this node, or not know yet what an earlier one has ordered. */
-  #hasRoom(agent: AgentRecord): boolean {
+  #hasCapacity(agent: AgentRecord): boolean {
     const { context, state } = this.#parts;
-    const room = new BranchRoom(state);
-    for (const { order } of this.#runs.values()) room.add(context.self, order.agent);
-    return room.hasRoom(context.self, agent);
+    const capacity = new BranchRoom(state);
+    for (const { order } of this.#runs.values()) capacity.add(context.self, order.agent);
+    return capacity.hasRoom(context.self, agent);
   }
 
   #follow(key: string, order: BranchOrder, created: number, kept = new Set<NodeId>()): void {
@@ -142,11 +142,11 @@ export class BranchRuns {
     const base = order.fresh ? agent?.base() : undefined;
     agent?.suspend();
     if (base !== undefined) this.#beginFrom(run, base);
-    this.#goOn(key, run);
+    this.#advance(key, run);
   }
 
   /**
-   * Asks new keepers while the branch goes on with its present ones: a node whose disk hangs, or that is not heard
+   * Asks new keepers while the branch continues with its current ones: a node whose disk hangs, or that is not heard
    * here, would end the branch.
    */
   #askMore(run: BranchRun, order: BranchOrder): void {
@@ -169,7 +169,7 @@ export class BranchRuns {
     if (more.order.keepers.every(isReady)) this.#follow(key, more.order, created, more.kept);
   }
 
-  /** Closes a branch: it goes on neither here nor elsewhere, and its copies wait for a majority. */
+  /** Closes a branch: it continues neither here nor elsewhere, and its copies wait for a majority. */
   close(key: string): void {
     this.#end(key);
     this.#parts.store.close(key);
@@ -199,7 +199,7 @@ export class BranchRuns {
 
   // ---- the base of a branch ----
 
-  #goOn(key: string, run: BranchRun): void {
+  #advance(key: string, run: BranchRun): void {
     if (run.instance !== undefined) return;
     run.askedMs = this.#parts.context.nowMs;
     if (run.record === undefined) this.#seek(key, run);
@@ -272,10 +272,10 @@ export class BranchRuns {
     const { holderRetryMs, stepWindowBytes } = this.#parts.context.settings;
     // The first repetition must come before the manager gives the start up.
     const windows = Math.min(Math.floor(baseState.byteLength / stepWindowBytes), firstPauseRetriesMax);
-    return holderRetryMs * Math.min(windows * 2 ** Math.min(repetitions, patienceMax), patienceMax);
+    return holderRetryMs * Math.min(windows * 2 ** Math.min(repetitions, timeoutFactorMax), timeoutFactorMax);
   }
 
-  /** Sends a record as soon as the window of the keeper has room. */
+  /** Sends a record as soon as the keeper's send window opens. */
   #sendRecord(node: NodeId, run: BranchRun, record: BranchRecord, onSent: () => void): void {
     const { context, send } = this.#parts;
     const later = (): void => this.#sendRecord(node, run, record, onSent);
@@ -288,7 +288,10 @@ export class BranchRuns {
     for (const node of (run.more?.order ?? run.order).keepers) this.#windows.leave(node, run);
   }
 
-  /** Frees the room of lost records. After a disconnect that would be too early: the waiting ones would be lost too. */
+  /**
+   * Removes lost records from the window. After a disconnect that would be too early: the waiting ones would be lost
+   * too.
+   */
   onConnected(node: NodeId): void {
     this.#windows.onConnectionChanged(node);
   }
@@ -352,7 +355,7 @@ export class BranchRuns {
     const { nowMs, settings } = this.#parts.context;
     for (const [key, run] of [...this.#runs]) {
       if (run.instance?.hasEnded) this.#end(key);
-      else if (nowMs - run.askedMs >= settings.holderRetryMs) this.#goOn(key, run);
+      else if (nowMs - run.askedMs >= settings.holderRetryMs) this.#advance(key, run);
     }
     this.#windows.tick();
   }
@@ -362,7 +365,7 @@ export class BranchRuns {
 const isMore = (before: BranchOrder, next: BranchOrder): boolean =>
   next.keepers.length > before.keepers.length && before.keepers.every((node) => next.keepers.includes(node));
 
-/** The record that the keepers of a branch need when it goes on. */
+/** The record that the keepers of a branch need when it continues. */
 function recordOf(before: BranchRecord, order: BranchOrder, host: NodeId): BranchRecord {
   const { number, numbers, keepers } = order;
   return { ...before, number, numbers, keepers, host };
@@ -372,8 +375,8 @@ function recordOf(before: BranchRecord, order: BranchOrder, host: NodeId): Branc
 const competing = filters.filter(({ fixed, code }) => !fixed && code !== 'agents');
 
 /**
- * The room on the nodes of a side without a majority, at one moment. The log has no branches, so they are added to its
- * reservations. Those stay: an agent that waits for a majority still has its ports and its memory.
+ * The free capacity of the nodes in a minority partition, at one moment. The log has no branches, so they are added to
+ * its reservations. Those stay: an agent that waits for a majority still has its ports and its memory.
  */
 export class BranchRoom {
   readonly #state: ClusterState;
@@ -414,7 +417,7 @@ export class BranchRoom {
     }
   }
 
-  /** Whether the agent has its room on the node already, or fits beside the agents and branches there. */
+  /** Whether the agent has a reservation on the node already, or fits beside the agents and branches there. */
   hasRoom(node: NodeId, agent: AgentRecord): boolean {
     const need = needOf(agent);
     // These cases need no count of the node's agents, which a host would make for each order.

@@ -93,22 +93,23 @@ export class BranchStore {
   }
 
   /**
-   * Accepts a host that is to run the branch under a number; answers once the number and the base of the branch are on
-   * disk. Refuses if the copy here has steps that are missing in what the host goes on from, since they would be lost.
+   * Promises a host that it may run the branch under `number`, like an acceptor in Paxos, and answers once the number
+   * and the branch's base are durable. Refuses if the copy here has steps that the host's starting point lacks, since
+   * they would be lost.
    */
   keep(from: NodeId, record: BranchRecord): void {
     const { agent, branch, number } = record;
     const key = instanceName({ agent, branch });
     const answer = (accepted: boolean): void =>
       this.#send(from, { type: 'branchKept', body: { agent, branch, number, accepted } });
-    const isWanted = from === record.host && this.#isSound(record) && !this.#isApart(key, record);
-    if (!this.#mayKeep() || !isWanted || !this.#findsRoom(key, record)) return answer(false);
+    const isWanted = from === record.host && this.#isSound(record) && !this.#hasDiverged(key, record);
+    if (!this.#mayKeep() || !isWanted || !this.#hasCapacity(key, record)) return answer(false);
     // The checksum comes last, since the state may be large.
     const { checksum } = StateBytes.of(record.baseState, this.#context.settings.statePartBytes);
     if (checksum !== record.baseChecksum) return answer(false);
     this.#holder.seal(key, number, knowsAll, ({ granted }) => {
-      // Another branch may have taken the last room while the seal was written.
-      if (!granted || !this.#mayKeep() || !this.#findsRoom(key, record)) return answer(false);
+      // Another branch may have taken the last slot while the seal was written.
+      if (!granted || !this.#mayKeep() || !this.#hasCapacity(key, record)) return answer(false);
       this.#records.set(key, { ...record, baseState: record.baseState.slice() });
       const write = { key: keys.branch(key), value: BranchCodec.encode(record) };
       this.#context.out.persist([write], () => answer(true), true);
@@ -116,7 +117,7 @@ export class BranchStore {
   }
 
   /** Whether this node may keep the branch. Only a full host reports that, since a branch can run with fewer keepers. */
-  #findsRoom(key: string, { agent, branch, host }: BranchRecord): boolean {
+  #hasCapacity(key: string, { agent, branch, host }: BranchRecord): boolean {
     const keptMax = quotaOf(this.#context.settings, 'branchesKeptMax');
     if (this.#records.has(key) || this.#records.size < keptMax) return true;
     const text = `the branch of ${agent} cannot run here: the node keeps its limit of ${keptMax} branches and forks`;
@@ -124,7 +125,7 @@ export class BranchStore {
     return false;
   }
 
-  #isApart(key: string, { number, numbers }: BranchRecord): boolean {
+  #hasDiverged(key: string, { number, numbers }: BranchRecord): boolean {
     const kept = this.#kept(key);
     return kept !== undefined && kept.number !== number && isApart(kept, numbers);
   }
@@ -257,7 +258,7 @@ export class BranchReports {
     // Each keeper repeats its report, so commands that the log would refuse are not proposed.
     const why = whyNotFound(this.#decisions.state, found);
     if (why !== undefined) return this.#reportWaiting(agent, why);
-    // A new branch has found room, so the next wait is reported again. A known branch needs no room.
+    // A new branch was admitted, so the next refusal is reported again. A known branch takes no new slot.
     if (findBranch(this.#decisions.state.agents.get(agent), id, number) === undefined)
       this.#reportedAgents.delete(agent);
     this.#decisions.proposeOnce('branch', `${from} ${agent} ${id} ${number}`, found);
@@ -298,13 +299,13 @@ export function keeperOf(
   store: Pick<BranchStore, 'get'>,
   { self, canReach }: Reach,
   { agent, fork, number }: ForkOperation,
-  tries: number,
+  attempts: number,
 ): NodeId | undefined {
   const branch = findBranch(agents.get(agent), fork, number);
   if (branch === undefined || !isFork(branch)) return undefined;
   if (store.get(agent, fork)?.number === number) return self;
   const keepers = branch.keepers.filter(canReach);
-  return keepers[tries % keepers.length] ?? self;
+  return keepers[attempts % keepers.length] ?? self;
 }
 
 /**

@@ -4,7 +4,7 @@ import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { BranchRecord, Checkpoint, MessageOf, NodeId, TaskResult } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
-import { type BranchCopy, baseOf, doneOn, hasOnlyTries } from '../hosting/branch-merges.ts';
+import { type BranchCopy, baseOf, doneOn, hasOnlyAttempts } from '../hosting/branch-merges.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { type BranchEntry, isOpen, whyNoAncestor } from '../model/branch.ts';
 import { decodeMailbox } from '../model/mailbox.ts';
@@ -79,7 +79,7 @@ export class Reconciliation {
         peers: this.#peers,
         onFetched: (part) => {
           const work = this.#works.get(agent);
-          // The next tick goes on at once.
+          // The next tick continues at once.
           if (work !== undefined && isSamePart(part, work)) work.askedMs = Number.NEGATIVE_INFINITY;
         },
       });
@@ -113,10 +113,10 @@ export class Reconciliation {
     }
     if (nowMs - work.sinceMs < settings.reconcileAfterMs || nowMs - work.askedMs < settings.holderRetryMs) return;
     work.askedMs = nowMs;
-    this.#goOn(agent, entry, work);
+    this.#advance(agent, entry, work);
   }
 
-  #goOn(agent: AgentRecord, entry: BranchEntry, work: Work): void {
+  #advance(agent: AgentRecord, entry: BranchEntry, work: Work): void {
     const { merges } = work.instance;
     const task = mergeTaskOf(entry.id, entry.number);
     if (work.done !== undefined) return this.#end(agent.id, work, work.done);
@@ -127,7 +127,7 @@ export class Reconciliation {
     if (known !== undefined && known.tries === undefined && known.aside === undefined) {
       return this.#endAfter(known.sequence, agent.id, work, doneBy(known, entry));
     }
-    const later = agent.branches?.find((other) => isTakenIn(other, entry) && other.numbers?.includes(entry.number));
+    const later = agent.branches?.find((other) => isMergedPart(other, entry) && other.numbers?.includes(entry.number));
     if (later !== undefined) {
       const reason = 'a later part of the branch contains it and was merged';
       return this.#end(agent.id, work, { outcome: 'contained', reason, steps: later.end?.steps ?? 0 });
@@ -141,7 +141,7 @@ export class Reconciliation {
     const steps = Math.max(0, merges.sequence - copy.base.sequence);
     const end = (outcome: BranchResult['outcome'], reason: string): void =>
       this.#end(agent.id, work, { outcome, reason, steps });
-    const others = agent.branches?.filter((other) => isTakenIn(other, entry)) ?? [];
+    const others = agent.branches?.filter((other) => isMergedPart(other, entry)) ?? [];
     // A part that exceeds the deduplication window has forgotten its first tasks, which another part may have as well.
     const isLong = (part: BranchCopy | BranchEntry): boolean => stepsOf(part) > this.#parts.context.settings.resultsMax;
     if (others.length > 0 && !isLong(copy) && merges.knowsAllOf(copy)) {
@@ -149,16 +149,16 @@ export class Reconciliation {
       const reason = 'another part of the branch contains all of it';
       return this.#endAfter(Math.max(0, ...last), agent.id, work, { outcome: 'contained', reason, steps });
     }
-    const strange = whyNoAncestor(agent.lineage ?? [], copy.base, merges.sequence);
-    if (strange !== undefined) return end('forked', `no common base: ${strange}`);
-    if (copy.sequence <= copy.base.sequence || (!isLong(copy) && hasOnlyTries(copy))) {
+    const whyUnrelated = whyNoAncestor(agent.lineage ?? [], copy.base, merges.sequence);
+    if (whyUnrelated !== undefined) return end('forked', `no common base: ${whyUnrelated}`);
+    if (copy.sequence <= copy.base.sequence || (!isLong(copy) && hasOnlyAttempts(copy))) {
       // The branch may have answered tasks that its base has done, in a step that only this host and the keepers know.
       const reason = 'no task was done on it';
       return this.#endAfter(copy.base.sequence, agent.id, work, { outcome: 'contained', reason, steps });
     }
     const { version } = merges;
-    // The agent goes on from a state that another version wrote, and no step has recorded the present version yet. The
-    // branch is tried again later.
+    // The agent continues from a state that another version wrote, and no step has recorded the current version yet.
+    // The branch is retried later.
     if (version === undefined) return;
     const other = [copy.baseState, copy.state]
       .map((state) => decodeMailbox(state).version)
@@ -166,7 +166,7 @@ export class Reconciliation {
     if (other !== undefined) {
       return end('forked', `version ${other} of its code wrote it, and the agent is at version ${version}`);
     }
-    // Where the agent no longer remembers what came with other parts of the branch, tasks could be merged twice.
+    // If the results merged from other parts have left the deduplication window, tasks could be merged twice.
     const known = others.map(({ base, end: ended }) => base.sequence + (ended?.steps ?? 0));
     // The log may have dropped an ended part, even if it still lists a later one.
     const mayLackParts = entry.base.sequence <= (agent.branchesBelow ?? -1);
@@ -210,8 +210,8 @@ export class Reconciliation {
   }
 }
 
-/** Whether another part of the same branch was taken in completely. */
-const isTakenIn = (other: BranchEntry, { id, number }: Pick<BranchEntry, 'id' | 'number'>): boolean =>
+/** Whether `other` is another part of the same branch that was merged completely. */
+const isMergedPart = (other: BranchEntry, { id, number }: Pick<BranchEntry, 'id' | 'number'>): boolean =>
   other.id === id && other.number !== number && other.end !== undefined && other.end.outcome !== 'forked';
 
 const othersForgotten =
@@ -259,9 +259,9 @@ export const isSamePart = (one: PartName, other: PartName | undefined): boolean 
   one.id === other?.id && one.number === other.number;
 
 /**
- * The open branches of one agent on its host: which one is merged next, and the copies from their keepers. One branch is
- * requested at a time. A branch that loses its turn keeps what has arrived and accepts late copies, since a slow line
- * may need longer than any timeout. So there are at most two states here for each open branch.
+ * The open branches of one agent on its host: which one is merged next, and the copies from their keepers. One branch
+ * is requested at a time. A branch that loses its turn keeps what has arrived and accepts late copies, since a slow
+ * connection may need longer than any timeout. So there are at most two states here for each open branch.
  */
 export class MergeQueue {
   readonly #init: MergeQueueInit;
@@ -273,7 +273,7 @@ export class MergeQueue {
   readonly #outOfReach = new Backoff({ freeMax: 8, msMin: 5_000, msMax: 20_000, calmMs: 30 * 60_000 });
   /**
    * Backoff keys of the parts whose turn in this round has ended. Pauses alone would let two silent branches take turns
-   * for ever, since the pause of each ends during the turn of the other.
+   * forever, since the pause of each ends during the turn of the other.
    */
   readonly #hadTurn = new Set<string>();
 
@@ -302,7 +302,7 @@ export class MergeQueue {
       ready.find((one) => isSamePart(one, present)) ??
       partsOf(ready[0]?.id)[0];
     if (first === undefined) return undefined;
-    // A newer part may contain this one. If it were merged after this one, it would become a fork.
+    // A superseding part goes first: merged after this one, it would become a fork.
     const next = partsOf(first.id).find(({ numbers }) => numbers?.includes(first.number)) ?? first;
     const download = this.#downloadOf(next);
     if (download !== undefined && !isSamePart(next, present)) download.asked = 0;

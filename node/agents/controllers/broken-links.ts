@@ -13,9 +13,9 @@ const missedRepeats = 3;
 export type Suspicion = readonly [accuser: NodeId, subject: NodeId];
 
 /**
- * Pairs of nodes that do not reach each other, although this leader reaches both: one keeps suspecting the other, opens
- * no connection to it, or did not hear it in a recovery. Without this list, the leader would choose the same nodes again
- * and again.
+ * Partial partitions: pairs of nodes that cannot reach each other, although this leader reaches both. Either one keeps
+ * suspecting the other, or it cannot connect to it, or it did not hear it during a recovery. Without this list, the
+ * leader would choose the same nodes repeatedly.
  */
 export class BrokenLinks {
   readonly #context: Pick<Context, 'nowMs' | 'settings'>;
@@ -33,7 +33,7 @@ export class BrokenLinks {
   }
 
   /**
-   * Records that a member opens no connection to another one. All members may report that at once, so these reports leave
+   * Records that a member cannot connect to another one. All members may report that at once, so these reports leave
    * half of the table to suspicions.
    */
   onUnreached(ends: Suspicion): void {
@@ -48,7 +48,7 @@ export class BrokenLinks {
     else if (this.#suspicions.size < sizeMax) this.#suspicions.set(key, { ends, sinceMs: nowMs, seenMs: nowMs });
   }
 
-  /** Takes the present suspicions. Returns whether one of them has now lasted for `lastingMs`. */
+  /** Takes the current suspicions. Returns whether one of them has now lasted for `lastingMs`. */
   observe(suspicions: Iterable<Suspicion>, lastingMs: number): boolean {
     const { nowMs, settings } = this.#context;
     for (const ends of suspicions) this.#suspect(ends, linksMax);
@@ -115,7 +115,7 @@ export class BrokenLinks {
     this.#links.delete(node);
   }
 
-  /** The nodes that a node did not reach lately. */
+  /** The nodes that a node did not reach recently. */
   of(node: NodeId): ReadonlySet<NodeId> {
     const ends = this.#links.get(node);
     if (ends === undefined) return this.suspectedOf(node);

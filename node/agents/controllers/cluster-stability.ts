@@ -5,7 +5,7 @@ import type { NodeId } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 
-/** The leader's observations of nodes and agents that are not in the log. */
+/** What the leader has observed about nodes and agents, beyond what the log says. */
 export interface LeaderObservations {
   /** The nodes that this leader does not hear at present, or that another node suspects. */
   inDoubt(): Iterable<NodeId>;
@@ -23,11 +23,11 @@ export class ClusterStability {
   readonly #state: ClusterState;
   readonly #ages: LogAges;
   /**
-   * Nodes that died or left lately. The time in which such a node gets no agents grows with each failure, so a flapping
-   * node gets none.
+   * Nodes that died or left recently. The time in which such a node gets no agents grows with each failure, so a
+   * flapping node gets none.
    */
   readonly #flapBackoff: Backoff;
-  /** The log index since which each member has its present membership, and whether the member drains. */
+  /** The log index since which each member has its current membership, and whether the member drains. */
   readonly #lastMemberships = new Map<NodeId, { since: number; drains: boolean }>();
   readonly #changes: Changes;
   #activeRegistrants: ReadonlySet<string> = new Set();
@@ -92,7 +92,7 @@ export class ClusterStability {
     return this.#ages.of(index, this.#context.nowMs);
   }
 
-  /** Living nodes that were gone lately and get no agents yet, each with the time until they do, ms. */
+  /** Living nodes that were gone recently and get no agents yet, each with the time until they do, ms. */
   flapping(): ReadonlyMap<NodeId, number> {
     const { nowMs } = this.#context;
     const nodes = this.#state.alive().map(({ node }) => [node, this.#flapBackoff.leftMs(node, nowMs)] as const);

@@ -11,15 +11,15 @@ interface FailureStreak {
   earlier: number;
   failures: number;
   placements: number;
-  /** Whether this leader has proposed the entry that tells the back-off after `epoch`. */
+  /** Whether this leader has proposed the entry that tells the backoff after `epoch`. */
   isPauseLogged?: boolean;
 }
 
-/** The back-off between a host giving an agent up and the agent's next placement. */
+/** The backoff between a host giving an agent up and the agent's next placement. */
 export interface PlacementDelay {
   /** The remaining time, ms; 0 while the host still restarts the agent. */
   leftMs(agent: AgentRecord): number;
-  /** Resets the back-off to its minimum. */
+  /** Resets the backoff to its minimum. */
   forget(agent: string): void;
 }
 
@@ -35,7 +35,7 @@ export class CrashLoopController {
     this.#delay = delay;
   }
 
-  /** A host's crash report: how often the agent has failed there in a row; 0 after a start that held. */
+  /** A host's crash report: how often the agent has failed there in a row; 0 after a restart that stayed up. */
   onCrashReport(from: NodeId, { agent: id, epoch, failures, reason, retryInMs }: MessageOf<'crashReport'>): void {
     const agent = this.#decisions.state.agents.get(id);
     if (agent?.placement?.host !== from || agent.placement.epoch !== epoch || !this.#decisions.mayLead()) return;

@@ -58,7 +58,7 @@ export class DeletionGuard {
     this.#ask = ask;
   }
 
-  get #underWay(): Map<string, Review> {
+  get #inFlight(): Map<string, Review> {
     const { term } = this.#decisions.raft;
     if (this.#reviews.term !== term) this.#reviews = { term, byRequest: new Map() };
     return this.#reviews.byRequest;
@@ -66,7 +66,7 @@ export class DeletionGuard {
 
   /** Whether the command waits for reports, or for its result. */
   isReviewing(draft: Draft): boolean {
-    return this.#underWay.has(keyOf(draft));
+    return this.#inFlight.has(keyOf(draft));
   }
 
   /** Proposes a user's command unless it would destroy unfinished work. A refusal is logged like any outcome. */
@@ -84,7 +84,7 @@ export class DeletionGuard {
   review(draft: Draft, { force, along = [] }: DeletionConsent, done: OnResult, endings: Endings): void {
     const { state } = this.#decisions;
     const key = keyOf(draft);
-    const known = this.#underWay.get(key);
+    const known = this.#inFlight.get(key);
     if (known !== undefined) return void (known.done = done);
     if (force === true) return endings.commit(undefined, done);
     const agents = [...new Set([...deletedBy(state, draft).map(({ id }) => id), ...along])];
@@ -92,7 +92,7 @@ export class DeletionGuard {
     // An entry that is not applied yet may give the command agents to delete, so even this one needs a clearance.
     if (agents.length === 0 || isDecided) return endings.commit({ index: state.index, agents: [] }, done);
     const review = { agents, done };
-    const reviews = this.#underWay.set(key, review);
+    const reviews = this.#inFlight.set(key, review);
     const end: OnResult = (result) => {
       reviews.delete(key);
       if (!result.ok) this.tick();
@@ -101,7 +101,7 @@ export class DeletionGuard {
     this.#decisions.propose({ kind: 'agentsClose', agents }, (closed) => {
       if (!closed.ok) return end(closed);
       this.#collect(agents, closed.index, (losses) => {
-        if (this.#underWay !== reviews) end(refusal(errors.notLeader({ leader: this.#decisions.leader })));
+        if (this.#inFlight !== reviews) end(refusal(errors.notLeader({ leader: this.#decisions.leader })));
         else if (lossesText(losses) === '') endings.commit({ index: closed.index, agents }, end);
         else endings.callOff(losses, end);
       });
@@ -143,7 +143,7 @@ export class DeletionGuard {
   tick(): void {
     const { state } = this.#decisions;
     if (state.closedAgents.size === 0 || !this.#decisions.isReady()) return;
-    const reviewed = new Set(this.#underWay.values().flatMap(({ agents }) => agents));
+    const reviewed = new Set(this.#inFlight.values().flatMap(({ agents }) => agents));
     const surplus = surplusAmong(state, state.closedAgents.keys());
     const agents = [...state.closedAgents.keys()].filter((id) => !reviewed.has(id) && !surplus.has(id));
     if (agents.length > 0) this.#decisions.proposeOnce('deletion', 'reopen', { kind: 'agentsReopen', agents });

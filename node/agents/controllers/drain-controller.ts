@@ -17,7 +17,9 @@ import { type BarredFor, drainsProgress, type Lacking, type Preview } from './dr
 import type { HolderBoard } from './holder-board.ts';
 import { byLastTimeout, type MigrationController } from './migration-controller.ts';
 
-/** DrainStarts has when this node first saw each drain. Every node notes that, so that a new leader keeps the deadline. */
+/**
+ * DrainStarts records when this node first saw each drain. Every node does so, so that a new leader keeps the deadline.
+ */
 export class DrainStarts {
   readonly #context: Context;
   readonly #state: ClusterState;
@@ -58,7 +60,7 @@ interface DrainParts {
 
 /**
  * DrainController decides that a drain is done or overdue, and that a node which was asked to stop may leave. The
- * agents and their state are moved by `scheduler.ts`, votes by `voters.ts`, and the leadership by `fitness.ts`.
+ * agents and their state are moved by `scheduler.ts`, votes by `voter-changes.ts`, and the leadership by `fitness.ts`.
  */
 export class DrainController {
   readonly #context: Context;
@@ -104,7 +106,7 @@ export class DrainController {
     if (drain === undefined) return;
     const { since } = drain;
     if (progress !== undefined && progress.waitsFor.length === 0) {
-      // A member that is being declared dead still counts as a holder, and may have the only other copy of a state.
+      // A member that is being declared dead still counts as a replica, and may have the only other copy of a state.
       if (this.#decisions.countProposed('memberDead') > 0) return;
       const { kept } = progress;
       this.#decisions.proposeOnce('drainDone', `${node}/${since}`, { kind: 'drainDone', node, since, kept });
@@ -122,7 +124,7 @@ export class DrainController {
 }
 
 /** Agents for which one tick looks for another node. */
-const triesMax = 8;
+const searchesMax = 8;
 
 /**
  * DegradedNodeEvacuation moves agents away from degraded nodes, one at a time and by priority, as long as other nodes
@@ -149,7 +151,7 @@ export class DegradedNodeEvacuation {
 
   /**
    * Begins the next move. The leader calls this after it has placed the agents without a node. `isBusy`: another
-   * decision about the agent is under way. `isHeldUp`: the agent's move waits for something that may take minutes.
+   * decision about the agent is in progress. `isHeldUp`: the agent's move waits for something that may take minutes.
    */
   tick(isBusy: (agent: string) => boolean, isHeldUp: (agent: AgentRecord) => boolean, barredFor: BarredFor): void {
     const { nowMs, settings } = this.#context;
@@ -166,7 +168,7 @@ export class DegradedNodeEvacuation {
     const ready = there.filter(
       ({ id }) => !isBusy(id) && this.#migrations.mayBegin(id) && this.#stay.isOver(id, nowMs),
     );
-    for (const agent of byLastTimeout(byPriority(ready)).slice(0, triesMax)) {
+    for (const agent of byLastTimeout(byPriority(ready)).slice(0, searchesMax)) {
       const host = agent.active?.host ?? '';
       const decision = this.#decide(agent, host, barredFor(agent));
       if (decision?.node === undefined) {
@@ -193,7 +195,7 @@ export class DegradedNodeEvacuation {
   /** Whether the agent runs on its host or is on its way to another, and no plan is about to move it. */
   #isForUs(agent: AgentRecord): boolean {
     const { id, placement, gaveWay, crashLoop } = agent;
-    // An agent may wait for a node for ever. A restored one has its first holder as `active.host` meanwhile.
+    // An agent may wait for a node forever. A restored one has its first holder as `active.host` meanwhile.
     if (placement === undefined || isStranded(this.#state, agent)) return false;
     return gaveWay === undefined && crashLoop === undefined && !this.#state.plannedMoves.has(id);
   }

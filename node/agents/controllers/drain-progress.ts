@@ -29,7 +29,9 @@ export type TaskBefore = (agent: AgentRecord) => string | undefined;
 /** Returns the holders that lack some of an active agent's state, by the last report of its host. */
 export type Lacking = (agent: AgentRecord) => readonly LackingHolder[];
 
-/** Returns the nodes to which an agent cannot move: they have no room for its state, or no connection to its host. */
+/**
+ * Returns the nodes to which an agent cannot move: they have no capacity for its state, or no connection to its host.
+ */
 export type BarredFor = (agent: AgentRecord) => ReadonlySet<NodeId>;
 
 /** What nodes have reported, and the log does not contain. */

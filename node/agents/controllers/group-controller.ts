@@ -22,7 +22,7 @@ const inFlightMax = 64;
  * Agents of a group for which one tick looks for another node, since each search takes a while. The next tick continues
  * with agents that were not tried yet.
  */
-const triesMax = 16;
+const searchesMax = 16;
 const pauseLimits = { msMin: 1_000, msMax: 30_000, calmMs: 60_000 };
 
 interface GroupsInit {
@@ -69,7 +69,7 @@ export class GroupController {
       this.#searchPauses.clear();
       agents.forget(this);
     }
-    // An agent that was deleted or has moved may have left room. Searches that are under way come first, so that
+    // An agent that was deleted or has moved may have left capacity. Searches that are in progress come first, so that
     // frequent changes do not keep the last agents of a large group from being tried.
     const isResting = this.#context.nowMs >= this.#missedMs + pauseLimits.msMin;
     if (isResting && agents.takeChanges(this)?.size !== 0) this.#searchPauses.clear();
@@ -127,7 +127,7 @@ export class GroupController {
     const outdated = agents.filter((agent) => agent.group?.since !== group.since);
     let isMoving = outdated.some(({ id, migration }) => migration !== undefined || this.#migrations.isProposed(id));
     let inFlight = this.#decisions.countProposed('group');
-    let tries = 0;
+    let searches = 0;
     const expected: string[] = [];
     if (outdated.some((agent) => hasLostHost(state, agent))) this.#placer.look();
     for (const agent of byLastTimeout(outdated)) {
@@ -140,8 +140,8 @@ export class GroupController {
         }
         inFlight += 1;
         this.#propose(agent.id, { kind: 'groupAdopt', agent: agent.id, since: group.since, mayDrain: true });
-      } else if (!isMoving && tries < triesMax && this.#isReady(group, agent)) {
-        tries += 1;
+      } else if (!isMoving && searches < searchesMax && this.#isReady(group, agent)) {
+        searches += 1;
         isMoving = this.#move(group, agent);
       }
     }
@@ -149,7 +149,7 @@ export class GroupController {
   }
 
   /**
-   * Whether an agent without a host may give up its earlier needs, by which it could run again. The room that it
+   * Whether an agent without a host may give up its earlier needs, by which it could run again. The capacity that it
    * finds is reserved, so that the next agent does not count on it.
    */
   #expectByNewNeeds(group: GroupRecord, agent: AgentRecord): boolean {

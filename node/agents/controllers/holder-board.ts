@@ -13,7 +13,7 @@ import { hasRecoveryQuorum } from '../registry/recovery.ts';
 export interface NodesSeen {
   /** Whether the node is a living member that is not suspected. */
   isReachable(node: NodeId): boolean;
-  /** Whether the node is dead, or has been silent for longer than a host goes on acknowledging. */
+  /** Whether the node is dead, or has been silent for longer than a host continues acknowledging. */
   hasStopped(node: NodeId): boolean;
   /** Size of all agent states on the node, by its last report. */
   keptBytes(node: NodeId): number;
@@ -32,16 +32,16 @@ const none: readonly NodeId[] = [];
 const refusalMsMax = 60_000;
 
 /**
- * HolderBoard has what hosts reported to the leader about the holders of their agents. It is not persisted, since hosts
- * report again to a new leader.
+ * HolderBoard caches what hosts reported to the leader about the holders of their agents. It is not persisted, since
+ * hosts report again to a new leader.
  */
 export class HolderBoard {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #nodes: NodesSeen;
   readonly #reports = new Map<string, { holders: HoldersOfAgent; atMs: number }>();
-  /** Agents with a holder that has no room for their state. */
-  readonly #turnedAway = new Set<string>();
+  /** Agents with a holder that has no capacity for their state. */
+  readonly #refusedAsFull = new Set<string>();
   /** The last refusal of each node that was the target of a move. */
   readonly #refusals = new Map<NodeId, Refusal>();
   readonly #knownSteps: KnownSteps;
@@ -71,7 +71,7 @@ export class HolderBoard {
     for (const agent of agents.takeChanges(this) ?? this.#reports.keys()) {
       if (agents.has(agent)) continue;
       this.#reports.delete(agent);
-      this.#turnedAway.delete(agent);
+      this.#refusedAsFull.delete(agent);
     }
   }
 
@@ -81,34 +81,34 @@ export class HolderBoard {
     // stays.
     const { movesAfter: _, ...before } = this.#reports.get(agent)?.holders ?? {};
     this.#reports.set(agent, { holders: { ...before, ...holders }, atMs: this.#context.nowMs });
-    if (holders.holders.some(({ isFull }) => isFull)) this.#turnedAway.add(agent);
-    else this.#turnedAway.delete(agent);
+    if (holders.holders.some(({ isFull }) => isFull)) this.#refusedAsFull.add(agent);
+    else this.#refusedAsFull.delete(agent);
   }
 
-  /** Ids of the agents with a holder that has no room for their state. */
-  get turnedAway(): ReadonlySet<string> {
-    return this.#turnedAway;
+  /** Ids of the agents with a holder that has no capacity for their state. */
+  get refusedAsFull(): ReadonlySet<string> {
+    return this.#refusedAsFull;
   }
 
-  /** The holders of an agent's present epoch that have no room for its state. */
-  turnedAwayBy(agent: AgentRecord): readonly NodeId[] {
-    if (!this.#turnedAway.has(agent.id)) return none;
+  /** The holders of an agent's current epoch that have no capacity for its state. */
+  refusedAsFullBy(agent: AgentRecord): readonly NodeId[] {
+    if (!this.#refusedAsFull.has(agent.id)) return none;
     const holders = this.of(agent)?.holders.holders ?? [];
     return holders.filter(({ isFull }) => isFull).map(({ node }) => node);
   }
 
-  /** Notes that the target of a move has no room for a state, which its load report may show only later. */
+  /** Records that the target of a move has no capacity for a state, which its load report may show only later. */
   onTargetFull(target: NodeId, stateBytes: number): void {
     const untilMs = this.#context.nowMs + refusalMsMax;
     this.#refusals.set(target, { stateBytes, keptBytes: this.#nodes.keptBytes(target), untilMs });
   }
 
   /**
-   * All nodes without room for the agent's state. A node that is not a holder is judged by the size of the states that
-   * it keeps, and by its last refusal; a state of at most one chunk fits there.
+   * All nodes without capacity for the agent's state. A node that is not a holder is judged by the size of the states
+   * that it keeps, and by its last refusal; a state of at most one chunk fits there.
    */
-  withoutRoom(agent: AgentRecord): ReadonlySet<NodeId> {
-    const full = new Set(this.turnedAwayBy(agent));
+  withoutCapacity(agent: AgentRecord): ReadonlySet<NodeId> {
+    const full = new Set(this.refusedAsFullBy(agent));
     const { stateBytes = 0 } = this.#reports.get(agent.id)?.holders ?? {};
     if (stateBytes <= this.#context.settings.stateChunkBytes) return full;
     const { holders = none } = agent.placement ?? {};
@@ -135,7 +135,7 @@ export class HolderBoard {
     return silent.map(({ node }) => node).filter((node) => node !== agent.placement?.host);
   }
 
-  /** The last report of the host about the agent's present epoch, and the age of that report. */
+  /** The last report of the host about the agent's current epoch, and the age of that report. */
   of({ id, placement }: AgentRecord): { holders: HoldersOfAgent; ageMs: number } | undefined {
     const report = this.#reports.get(id);
     if (report === undefined || report.holders.epoch !== placement?.epoch) return undefined;
@@ -259,7 +259,7 @@ export class HolderBoard {
   }
 }
 
-/** `full`: number of reachable holders without room for the state. */
+/** `full`: number of reachable holders without capacity for the state. */
 function textOf(counts: Omit<FailuresView, 'text' | 'ageMs'>, full: number): string {
   const { holders, reachable, caughtUp, disks, unreachable } = counts;
   const away = holders - reachable;
@@ -295,7 +295,7 @@ interface ReportStreak {
 }
 
 /**
- * KnownSteps has the newest step of each agent that its host reported as acknowledged, and the age of that knowledge.
+ * KnownSteps records the newest step of each agent that its host reported as acknowledged, and the age of that report.
  */
 export class KnownSteps {
   readonly #context: Context;
@@ -314,8 +314,8 @@ export class KnownSteps {
   onReport(from: NodeId, { number }: MessageOf<'holdersReport'>, agents: readonly HoldersOfAgent[]): void {
     const { nowMs } = this.#context;
     const streak = this.#streaks.get(from);
-    const goesOn = streak?.number !== undefined && number === streak.number + 1;
-    this.#streaks.set(from, { number, sinceMs: goesOn ? streak.sinceMs : nowMs, untilMs: nowMs });
+    const isConsecutive = streak?.number !== undefined && number === streak.number + 1;
+    this.#streaks.set(from, { number, sinceMs: isConsecutive ? streak.sinceMs : nowMs, untilMs: nowMs });
     for (const { agent, epoch, sequence, sealing } of agents) {
       if (sealing) continue;
       const before = this.#last.get(agent);
@@ -328,7 +328,7 @@ export class KnownSteps {
       for (const node of this.#streaks.keys()) if (!members.has(node)) this.#streaks.delete(node);
   }
 
-  /** Notes the agents whose host is unreachable, or whose epoch has changed, and forgets deleted ones. */
+  /** Records the agents whose host is unreachable, or whose epoch has changed, and forgets deleted ones. */
   look(isReachable: (node: NodeId) => boolean): void {
     const { agents } = this.#state;
     const missed = [...this.#streaks.keys()].filter((host) => !isReachable(host));
@@ -363,10 +363,10 @@ export class KnownSteps {
 }
 
 /**
- * Says what a node that has started still has to receive before another node may be stopped; undefined when it has
- * settled. Only the leader can tell. Agents that wait for something else, such as a dead node or a correction of their
- * code, do not count: a readiness probe that depended on them would take healthy nodes out of service. The text
- * names no agent, as it is shown without a token.
+ * What a restarted node still has to catch up on before the next node may be stopped; undefined when it has settled.
+ * Only the leader can tell. Agents that wait for something else, such as a dead node or a correction of their code, do
+ * not count: a readiness probe that depended on them would take healthy nodes out of service. The text names no agent,
+ * as it is shown without a token.
  */
 export function whyUnsettled(state: ClusterState, holders: HolderBoard, node: NodeId): string | undefined {
   if (!state.isAlive(node)) return 'it is no living member';

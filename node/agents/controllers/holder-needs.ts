@@ -30,19 +30,19 @@ interface HolderNeedsInit {
   silent(forMs?: number): readonly NodeId[];
   /** Whether an agent on a drained host has found no other node, or its last move has failed. */
   isUnmovable(agent: AgentRecord): boolean;
-  board: HoldersTold;
+  board: ReplicaReportSource;
   links: BrokenLinks;
 }
 
 /**
- * HolderNeeds decides whether agents that stay on their host need other holders: as many as wanted, alive, and far
- * apart.
+ * HolderNeeds decides whether an agent that stays on its host needs another replica set: one that is complete, alive,
+ * and spread over failure domains.
  */
 export class HolderNeeds {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #events: HolderNeedsInit;
-  readonly steps: HolderSteps;
+  readonly steps: ReplicaReconfiguration;
   /** Spread of all living nodes that are not drained. */
   #mostSpread: Spread = { sites: 1, machines: 1 };
   #isUncertain = false;
@@ -57,7 +57,7 @@ export class HolderNeeds {
     this.#context = context;
     this.#decisions = decisions;
     this.#events = events;
-    this.steps = new HolderSteps(context, decisions.state, events.board, events.links);
+    this.steps = new ReplicaReconfiguration(context, decisions.state, events.board, events.links);
     this.#open = decisions.state.members.derive(() => {
       const nodes = decisions.state.alive().flatMap(({ node, drain }) => (drain === undefined ? node : []));
       return { nodes: nodes.toSorted(), spread: new Places(decisions.state, nodes).spread };
@@ -65,8 +65,8 @@ export class HolderNeeds {
   }
 
   /**
-   * Updates the view of the members, once for all agents. Returns whether agents that were content may need other holders
-   * now, although nothing happened to theirs: there are more nodes, machines or sites than before, or fewer.
+   * Updates the view of the members, once for all agents. Returns true if the number of nodes, machines or sites has
+   * changed, which invalidates earlier results of `isOptimal`.
    */
   look(): boolean {
     const { state } = this.#decisions;
@@ -88,10 +88,10 @@ export class HolderNeeds {
   }
 
   /**
-   * Whether the agent has the best holders that the cluster offers. It then needs no others, however much time passes,
-   * until something happens to one of them or `look` says so.
+   * Whether the agent has the best replica set that the cluster offers. That holds until one of its nodes changes or
+   * `look` returns true.
    */
-  isContent(agent: AgentRecord): boolean {
+  isOptimal(agent: AgentRecord): boolean {
     const { state } = this.#decisions;
     const holders = agent.placement?.holders ?? [];
     const apart = this.#events.links.suspectedOf(agent.placement?.host ?? '');
@@ -103,8 +103,8 @@ export class HolderNeeds {
 
   /** Why the agent needs other holders now; undefined when it needs none. */
   of(agent: AgentRecord, stateCounts: StateCounts): string | undefined {
-    const turnedAwayBy = this.#events.board.turnedAwayBy(agent);
-    const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, turnedAwayBy);
+    const refusedAsFullBy = this.#events.board.refusedAsFullBy(agent);
+    const reason = this.#reasonFor(agent, agent.placement?.holders ?? [], stateCounts, refusedAsFullBy);
     return reason !== undefined && this.steps.isDue(agent, stateCounts) ? reason : undefined;
   }
 
@@ -128,7 +128,7 @@ export class HolderNeeds {
     agent: AgentRecord,
     holders: readonly NodeId[],
     stateCounts: StateCounts,
-    turnedAwayBy: readonly NodeId[],
+    refusedAsFullBy: readonly NodeId[],
   ): string | undefined {
     const { state } = this.#decisions;
     const { silentNodes } = this.steps;
@@ -147,7 +147,7 @@ export class HolderNeeds {
     if (this.#isHeldUpBySilence(agent, host, holders, stateCounts)) return 'too few of its holders answer';
     const apart = this.#furtherApart(agent, host, stateCounts);
     if (apart !== undefined) return `its holders can be on more ${apart} now`;
-    const unfit = this.#whyUnfit(agent, host, stateCounts, turnedAwayBy);
+    const unfit = this.#whyUnfit(agent, host, stateCounts, refusedAsFullBy);
     if (unfit !== undefined) return unfit;
     const draining = holders.filter((node) => node !== host && state.isDraining(node));
     // This happens when the agent's group was declared again with fewer holders.
@@ -236,17 +236,18 @@ export class HolderNeeds {
 }
 
 /** What hosts reported about the holders of their agents. */
-export type HoldersTold = Pick<HolderBoard, 'of' | 'turnedAwayBy' | 'withoutRoom'>;
+export type ReplicaReportSource = Pick<HolderBoard, 'of' | 'refusedAsFullBy' | 'withoutCapacity'>;
 
 /**
- * HolderSteps changes the holders of a running agent step by step. No task begins in a new epoch until a majority of
- * its holders has the whole state, which may take minutes. So each step keeps a majority that has the state, and the
- * next step begins when the new holders have caught up. A new holder without room for the state is replaced at once.
+ * ReplicaReconfiguration reconfigures the replica set of a running agent in steps. No task starts in a new epoch until
+ * a majority of its replicas has the whole state, which may take minutes. So each step retains a majority that has the
+ * state, and the next step begins when the new replicas have caught up. A new replica whose node is full is replaced at
+ * once.
  */
-export class HolderSteps {
+export class ReplicaReconfiguration {
   readonly #context: Context;
   readonly #state: ClusterState;
-  readonly #board: HoldersTold;
+  readonly #board: ReplicaReportSource;
   readonly #links: BrokenLinks;
   /** Members that have not answered this leader for long. */
   silentNodes: ReadonlySet<NodeId> = new Set();
@@ -257,16 +258,16 @@ export class HolderSteps {
   /** Since when a placement waits for its new holders to catch up. */
   readonly #sinceMs = new WeakMap<Placement, number>();
 
-  constructor(context: Context, state: ClusterState, board: HoldersTold, links: BrokenLinks) {
+  constructor(context: Context, state: ClusterState, board: ReplicaReportSource, links: BrokenLinks) {
     this.#context = context;
     this.#state = state;
     this.#board = board;
     this.#links = links;
   }
 
-  /** The holders that the agent is to have in the end. Nodes that do not answer may stay, but do not become holders. */
+  /** The holders that the agent is to have in the end. A silent node may keep its replica, but gets no new one. */
   last(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
-    const unfit = new Set([...this.#board.withoutRoom(agent), ...this.#links.of(host)]);
+    const unfit = new Set([...this.#board.withoutCapacity(agent), ...this.#links.of(host)]);
     const silent = this.silentNodes;
     const holders = chooseHolders(this.#state, agent, host, stateCounts, { unfit, silent }, this.ring);
     const answering = holders.filter((node) => node === host || !silent.has(node));
@@ -275,7 +276,7 @@ export class HolderSteps {
   }
 
   /**
-   * Whether an agent may go on without silent holders that no node can replace. The leader must be the host: another
+   * Whether an agent may continue without silent holders that no node can replace. The leader must be the host: another
    * host may still reach a holder that the leader does not.
    */
   #mayDropSilent(agent: AgentRecord, host: NodeId, unfit: ReadonlySet<NodeId>): boolean {
@@ -291,7 +292,7 @@ export class HolderSteps {
   }
 
   /**
-   * The holders that the agent is to have next on that host; the present ones while new holders have to catch up first.
+   * The holders that the agent is to have next on that host; the current ones while new holders have to catch up first.
    */
   next(agent: AgentRecord, host: NodeId, stateCounts: StateCounts): NodeId[] {
     const last = this.last(agent, host, stateCounts);
@@ -319,7 +320,7 @@ export class HolderSteps {
     const known = report.holders.filter((step) => step.known && alive.includes(step.node)).length;
     // With fewer, the agent answers again once one more holder has the state. A new epoch would take at least as long,
     // and count as a recovery.
-    const mayChange = known >= majorityOf(holders.length) || this.#board.turnedAwayBy(agent).length > 0;
+    const mayChange = known >= majorityOf(holders.length) || this.#board.refusedAsFullBy(agent).length > 0;
     const next = this.next(agent, host, stateCounts);
     const isOther = next.length !== holders.length || next.some((node) => !holders.includes(node));
     if (mayChange && isOther) return true;
@@ -334,7 +335,7 @@ export class HolderSteps {
     if (report === undefined) return { known: alive, caughtUp: alive };
     const known = report.holders.filter((step) => step.known && alive.includes(step.node));
     // After `migrationTimeoutMs` a holder that is always a little behind counts as caught up, so that it cannot block
-    // the change for ever.
+    // the change forever.
     const caughtUp = this.#waitsLong(placement) ? known : known.filter(({ keepsPace }) => keepsPace);
     return { known: known.map(({ node }) => node), caughtUp: caughtUp.map(({ node }) => node) };
   }

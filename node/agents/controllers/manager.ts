@@ -11,7 +11,7 @@ import { VoterChanges } from '../../kernel/membership/voter-changes.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import type { AutonomyBoard } from '../branches/acting-manager.ts';
-import { Together } from '../placement/first-reservations.ts';
+import { GangScheduler } from '../placement/first-reservations.ts';
 import { Health, Restarts } from '../placement/health.ts';
 import { LastResort } from '../placement/last-resort.ts';
 import { Placer } from '../placement/placer.ts';
@@ -86,7 +86,7 @@ export class Manager {
   }
 
   /**
-   * The controllers of the present term; callers must not keep them. On a node that does not lead they never run, and
+   * The controllers of the current term; callers must not keep them. On a node that does not lead they never run, and
    * answer views from the replicated state.
    */
   get term(): Controllers {
@@ -184,7 +184,7 @@ function createObservers({ context, decisions, detector, loads, restarts, touch 
     isStuck: (agent) => holders.stuck(agent) !== undefined,
     isHeldUp: (agent) => holders.isHeldUp(agent),
     barredFor(agent) {
-      const [full, apart] = [holders.withoutRoom(agent), links.suspectedOf(agent.placement?.host ?? '')];
+      const [full, apart] = [holders.withoutCapacity(agent), links.suspectedOf(agent.placement?.host ?? '')];
       return apart.size === 0 ? full : new Set([...full, ...apart]);
     },
     startConditions: {
@@ -196,8 +196,8 @@ function createObservers({ context, decisions, detector, loads, restarts, touch 
 }
 
 /**
- * The control loops of one term. They keep the members in the log in line with the observations of the nodes, and the
- * placements in line with what is wanted.
+ * The control loops of one term. They reconcile the members in the log with what the nodes observe, and the placements
+ * with the desired state.
  */
 export class Controllers implements Controller {
   readonly deadMembers: DeadMembers;
@@ -220,7 +220,7 @@ export class Controllers implements Controller {
   readonly #links: BrokenLinks;
   readonly #barredFor: BarredFor;
   readonly #queue: WorkQueue;
-  readonly #together: Together;
+  readonly #gangs: GangScheduler;
   readonly #evacuation: DegradedNodeEvacuation;
   readonly #crashLoops: CrashLoopController;
   readonly #groups: GroupController;
@@ -256,10 +256,16 @@ export class Controllers implements Controller {
 
     // Where agents can start.
     const heard = { nowMs: () => context.nowMs, loadOf: (id: string) => this.leases.heartbeatOf(id) };
-    const doubts = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
-    const placer = new Placer(state, loads, doubts, new RegistrantPlacer(state, heard), context.settings.ratedMax);
+    const nodeObservations = { isSilent, isDegraded: isAvoided, nodes: () => [...silent(), ...health.avoided] };
+    const placer = new Placer(
+      state,
+      loads,
+      nodeObservations,
+      new RegistrantPlacer(state, heard),
+      context.settings.ratedMax,
+    );
     const lastResort = new LastResort(context, state, health, placer, isSilent);
-    this.#together = new Together(context, decisions, loads, observers);
+    this.#gangs = new GangScheduler(context, decisions, loads, observers);
 
     // Why agents that run move, or run another version.
     const migrations = new MigrationController(context, decisions, placer, {
@@ -302,7 +308,7 @@ export class Controllers implements Controller {
     this.#crashLoops.tick();
     this.rollouts.tick();
     this.#groups.tick();
-    this.#together.tick();
+    this.#gangs.tick();
     this.holders.look();
     this.lossDelay.tick();
     this.health.tick();
@@ -332,7 +338,7 @@ export class Controllers implements Controller {
       if (node !== from && this.deadMembers.isAnswering(node)) this.#links.onUnreached([from, node]);
   }
 
-  /** A host's crash report: the agent failed there, or a start has held. */
+  /** A host's crash report: the agent failed there, or a restart has stayed up. */
   onCrashReport(from: NodeId, report: MessageOf<'crashReport'>): void {
     this.rollouts.onCrashReport(from, report);
     this.#crashLoops.onCrashReport(from, report);

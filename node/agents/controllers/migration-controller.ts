@@ -23,7 +23,7 @@ import type { TaskBefore } from './drain-progress.ts';
 /** Options of a new move. */
 interface Beginning {
   asked?: { by: Serial; done: (result: Result) => void };
-  /** Version of the agent's code that the agent is to run on its present host. */
+  /** Version of the agent's code that the agent is to run on its current host. */
   version?: number;
   /** The decision that chose the target. */
   decision?: Decision;
@@ -53,7 +53,7 @@ interface MoveView {
   taskBefore: TaskBefore;
   /** The holders that the agent is to have on its target. */
   holdersOn(agent: AgentRecord, host: NodeId): NodeId[];
-  /** Hears that the target of a move has no room for the agent's state, so that the next move has another one. */
+  /** Hears that the target of a move has no capacity for the agent's state, so that the next move has another one. */
   onTargetFull(target: NodeId, stateBytes: number): void;
 }
 
@@ -95,7 +95,7 @@ export class MigrationController {
     this.#view = view;
   }
 
-  /** Whether a decision about a move of the agent is on its way to the log. */
+  /** Whether a decision about a move of the agent is proposed but not applied. */
   isProposed(agent: string): boolean {
     return this.#decisions.isProposed('migration', agent);
   }
@@ -223,8 +223,7 @@ export class MigrationController {
     this.#propose(agent.id, draft, (result) => {
       if (isTransientRefusal(result)) return;
       if (result.ok) this.forget(agent.id);
-      // After another decision or the loss of a holder, the switch is tried again. Any other refusal would repeat for
-      // ever.
+      // After another decision or the loss of a holder, the switch is retried. Any other refusal would repeat forever.
       else if (state.agents.get(agent.id)?.placement?.epoch === after && holders.every((node) => state.isAlive(node)))
         this.#fail(agent.id, migration, result.error.message);
     });
@@ -279,7 +278,7 @@ export class MigrationController {
   }
 
   /**
-   * How long a move has been under way, ms. The time in which it waits for a task does not count, since that may take
+   * How long a move has been in progress, ms. The time in which it waits for a task does not count, since that may take
    * minutes.
    */
   #spentMs(agent: AgentRecord, { since }: Migration): number {

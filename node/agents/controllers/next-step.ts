@@ -6,7 +6,7 @@ import { engineDownText } from '../placement/explanation.ts';
 import { waitsForOthers } from '../registry/group-apply.ts';
 import type { VersionOverride } from './rollout-controller.ts';
 
-/** What the leader does next about the place of an agent. */
+/** The leader's next action on an agent's placement. */
 export type NextStep =
   /** Nothing: the agent is where it is wanted. */
   | { type: 'stay' }
@@ -27,7 +27,7 @@ export type NextStep =
       leavesMachine?: boolean;
       /** The agent stays unless a node that reaches enough of its holders can take it. */
       needsHolders?: boolean;
-      /** The present placement timed out, for which the host or a new version of the code may be to blame. */
+      /** The current placement timed out, for which the host or a new version of the code may be to blame. */
       isLate?: boolean;
     }
   /** Prepare a target for the agent, which runs on a host that it has to leave. */
@@ -42,19 +42,19 @@ export interface LeaderKnowledge {
   isLossDelayOver(agent: AgentRecord): boolean;
   /** The version in which a rollout wants the agent to be placed at once. */
   versionOverride(agent: AgentRecord): Pick<VersionOverride, 'reason' | 'isHostFit'> | undefined;
-  /** Why the host gave up the agent's present epoch, if it did. */
+  /** Why the host gave up the agent's current epoch, if it did. */
   whyGivenUp(agent: AgentRecord): string | undefined;
   /** Whether the agent failed so recently that it is not placed again yet. */
   isBackingOff(agent: AgentRecord): boolean;
   /** Whether the agent needs a container engine, and that of its host does not answer. */
   lacksEngine(agent: AgentRecord): boolean;
-  /** Whether the agent's present epoch has not become active in time. */
+  /** Whether the agent's current epoch has not become active in time. */
   isLate(agent: AgentRecord): boolean;
   /** Why a running agent needs other holders now; undefined when it needs none. */
   whyOtherHolders(agent: AgentRecord): string | undefined;
   /** Whether an agent's host reaches too few holders for a recovery quorum. */
   isCutOffFromHolders(agent: AgentRecord, host: NodeId): boolean;
-  /** Whether too many holders of the present epoch are lost for it to become active, and others can take their place. */
+  /** Whether too many holders of the current epoch are lost for it to become active, and others can take their place. */
   lacksHolders(agent: AgentRecord): boolean;
   /** Whether a move of the agent that no operator asked for may begin now. */
   mayMove(agent: AgentRecord): boolean;

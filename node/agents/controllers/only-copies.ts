@@ -7,7 +7,7 @@ import { findBranch } from '../registry/branch-apply.ts';
 /** Branches or forks that a text lists by name. */
 const namesMax = 8;
 
-/** Returns the branches that a node lately reported. The log may not have them yet, or have no room for them. */
+/** Returns the branches that a node recently reported. The log may not have them yet, or have no capacity for them. */
 export type BranchesAt = (node: NodeId) => readonly BranchHere[];
 
 /** Branches and forks, which hold what agents did without a majority, whose only copies are on nodes that drain. */

@@ -92,7 +92,7 @@ export class PlanController {
     this.#init.migrations.begin(agent, agent.placement?.host ?? '', 'the planned node cannot take it', {});
   }
 
-  /** An outdated agent moves by the present needs of its group if the planned node meets them, and else by its own. */
+  /** An outdated agent moves by the current needs of its group if the planned node meets them, and else by its own. */
   #drain(agent: AgentRecord, to: NodeId): void {
     if (agent.group !== undefined && this.#decisions.isGroupChanging(agent.group.name)) return;
     const { migrations } = this.#init;

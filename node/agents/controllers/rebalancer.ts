@@ -48,16 +48,17 @@ interface OpenMove {
 /** A plan that is being carried out. */
 interface RunningPlan {
   waiting: Move[];
-  underWay: Move[];
+  inProgress: Move[];
   readonly all: number;
   /** Number of agents that arrived. */
   done: number;
 }
 
 /**
- * Rebalancer moves agents from full nodes to empty ones, and remote agents likewise between registrants, where that
- * gains more than it costs. It runs periodically, soon after a node joined, and when an operator asks for it, but only while the leader has nothing else to do. Its own
- * state may be lost: the next leader looks again, and the log says which agents have moved lately.
+ * Rebalancer moves agents from full nodes to empty ones, and remote agents between registrants, where the gain exceeds
+ * the cost. It runs periodically, soon after a node has joined, and on an operator's request, but only while the
+ * cluster is stable. Its state is disposable: the next leader plans again, and the log says which agents have moved
+ * recently.
  */
 export class Rebalancer {
   readonly #context: Context;
@@ -100,7 +101,7 @@ export class Rebalancer {
     const reason = this.#isSuspended ? 'an operator suspended it' : this.#whyWaits();
     if (reason !== undefined) this.#stop(reason);
     else if (this.#run === undefined) this.#plan();
-    else this.#goOn(this.#run);
+    else this.#advance(this.#run);
   }
 
   get #everyMs(): number {
@@ -153,8 +154,8 @@ export class Rebalancer {
     const fullness = this.#scales.evenness();
     const text = `rebalancing begins with ${movesText(moves.length)}: ${this.#fullText(fullness)}`;
     reportLocally(this.#context, 'rebalanceBegun', text, { moves: moves.length, fullness });
-    this.#run = { waiting: moves, underWay: [], all: moves.length, done: 0 };
-    this.#goOn(this.#run);
+    this.#run = { waiting: moves, inProgress: [], all: moves.length, done: 0 };
+    this.#advance(this.#run);
   }
 
   #movesBetweenRegistrants(startAt: number): Move[] {
@@ -205,19 +206,19 @@ export class Rebalancer {
   }
 
   /**
-   * Begins as many of the planned moves as may be under way, and ends the rebalance after the last one. Moves that
-   * are held up go on without it, so that the next plan does not wait for them.
+   * Begins as many of the planned moves as may be in progress, and ends the rebalance after the last one. Moves that
+   * are held up continue without it, so that the next plan does not wait for them.
    */
-  #goOn(run: RunningPlan): void {
+  #advance(run: RunningPlan): void {
     const { agents } = this.#decisions.state;
-    const ended = run.underWay.filter(({ agent }) => !this.#isMoving(agent));
+    const ended = run.inProgress.filter(({ agent }) => !this.#isMoving(agent));
     run.done += ended.filter(({ agent, to }) => placeOf(agents.get(agent)) === to).length;
-    run.underWay = run.underWay.filter((move) => !ended.includes(move));
+    run.inProgress = run.inProgress.filter((move) => !ended.includes(move));
     const open = this.#openMoves(run);
     run.waiting = run.waiting.filter((move) => {
       if (!this.#hasSlot(move.to, open)) return true;
       this.#begin(move);
-      run.underWay.push(move);
+      run.inProgress.push(move);
       open.push({ to: move.to, isHeldUp: false });
       return false;
     });
@@ -225,9 +226,9 @@ export class Rebalancer {
   }
 
   /** The open moves of this plan and of earlier ones. */
-  #openMoves({ underWay }: RunningPlan): OpenMove[] {
+  #openMoves({ inProgress }: RunningPlan): OpenMove[] {
     const { agents } = this.#decisions.state;
-    const targets = new Map(underWay.map(({ agent, to }) => [agent, to]));
+    const targets = new Map(inProgress.map(({ agent, to }) => [agent, to]));
     for (const { id, migration } of agents.unsettled())
       if (migration?.rebalances) targets.set(id, migration.registrant ?? migration.target);
     return [...targets].map(([id, to]) => {
@@ -245,7 +246,7 @@ export class Rebalancer {
     return going.filter(({ to }) => to === place).length < intoNodeMax;
   }
 
-  #end({ done, all, underWay: { length: heldUp } }: RunningPlan): void {
+  #end({ done, all, inProgress: { length: heldUp } }: RunningPlan): void {
     this.#run = undefined;
     // Another plan finds what is left, or other agents in place of those whose move failed. When no agent arrived,
     // further moves would fail as well.
@@ -294,8 +295,8 @@ export class Rebalancer {
   /** State of the rebalance, as this leader sees it. */
   view(): RebalanceView {
     const fullness = this.#scales.evenness();
-    const { all = 0, done = 0, waiting = [], underWay = [] } = this.#run ?? {};
-    const failed = all - done - waiting.length - underWay.length;
+    const { all = 0, done = 0, waiting = [], inProgress = [] } = this.#run ?? {};
+    const failed = all - done - waiting.length - inProgress.length;
     const moves = this.#run && { done, failed, all };
     const viewOf = (phase: RebalanceView['phase'], text: string): RebalanceView => ({
       phase,

@@ -10,7 +10,7 @@ import { nodeCodeOf } from '../model/node-code.ts';
 import { noWayBack, type Rollout } from '../model/rollout.ts';
 import { whyPaused } from '../registry/pauses.ts';
 import { isAway, isBusy, isDone, whyNotVersion } from '../registry/rollout-apply.ts';
-import { capabilitiesAt, isLater, isOnItsWayBack, versionOf, versionThatGives } from '../registry/type-version.ts';
+import { capabilitiesAt, isLater, isRollingBack, versionOf, versionThatGives } from '../registry/type-version.ts';
 import { type MigrationController, tooLate } from './migration-controller.ts';
 
 /** A version in which an agent is to be placed at once, without a preparation. */
@@ -37,14 +37,14 @@ interface Watch {
 
 const preparationsMax = 3;
 /**
- * A version is rejected if it completed no task in this many tries, or in all tries while it was watched. A task that
- * crashes its worker is dead-lettered after as many tries.
+ * A version is rejected if it completed no task in this many attempts, or in all attempts while it was watched. A task
+ * that crashes its worker is dead-lettered after as many attempts.
  */
-const triesMax = limits.taskFailuresMax;
+const attemptsMax = limits.taskFailuresMax;
 
 /**
  * RolloutController carries out rollouts, on the leader. It upgrades the agents of a type one after the other, watches
- * each until it has run well for `settleMs`, and takes all of them back when one fails. The progress is in the log, so
+ * each until it has run well for `settleMs`, and rolls all of them back when one fails. The progress is in the log, so
  * the next leader continues it.
  */
 export class RolloutController {
@@ -102,7 +102,7 @@ export class RolloutController {
     if (rollout?.phase !== 'forward' || agent?.placement?.host !== from || !isWatched(agent, rollout)) return;
     if (agent.placement.epoch !== report.epoch) return;
     this.#refusalReports.set(agent.id, report);
-    const why = report.refused < triesMax ? undefined : this.#whyNoneDone(agent.id, report.epoch);
+    const why = report.refused < attemptsMax ? undefined : this.#whyNoneDone(agent.id, report.epoch);
     if (why !== undefined) this.#onFailure(agent.type, rollout, agent.id, why);
   }
 
@@ -209,7 +209,7 @@ export class RolloutController {
    */
   isBack(agent: AgentRecord): boolean {
     const rollout = this.#decisions.state.types.get(agent.type)?.rollout;
-    return rollout !== undefined && isOnItsWayBack(agent, { ...rollout, failed: undefined });
+    return rollout !== undefined && isRollingBack(agent, { ...rollout, failed: undefined });
   }
 
   /** Whether a rollout has yet to change or to judge the version of an agent that is active by the log. */
@@ -219,7 +219,7 @@ export class RolloutController {
     return rollout !== undefined && !isAway(state, agent) && !isDone(state, agent, rollout);
   }
 
-  /** Notes that no node can take an agent now, in the version that it is to have. */
+  /** Records that no node can take an agent now, in the version that it is to have. */
   onNoPlace(agent: AgentRecord): void {
     const since = this.#decisions.state.types.get(agent.type)?.rollout?.since;
     if (since === undefined || this.#overrideOf(agent) === undefined) this.#withoutPlace.delete(agent.id);
@@ -257,9 +257,12 @@ export class RolloutController {
     return this.#absences.whyLeft(agent)?.slice(0, limits.reasonLengthMax);
   }
 
-  /** Whether an agent on its way back may run in the newer version only. One that failed its last try does not run there. */
+  /**
+   * Whether an agent on its way back may run in the newer version only. One that failed its last attempt does not run
+   * there.
+   */
   #mayNeedNewer(agent: AgentRecord, rollout: Rollout): boolean {
-    return isOnItsWayBack(agent, rollout) && !this.#absences.isOnLastTry(agent);
+    return isRollingBack(agent, rollout) && !this.#absences.isOnLastAttempt(agent);
   }
 
   tick(): void {
@@ -285,8 +288,8 @@ export class RolloutController {
       if (this.#leave(type.type, type.rollout, open)) continue;
       if (open.length === 0)
         this.#propose(type.type, { kind: 'rolloutEnd', type: type.type, since: type.rollout.since });
-      else if (type.rollout.phase === 'forward') this.#goOn(type, type.rollout, open);
-      else this.#goBack(type, open);
+      else if (type.rollout.phase === 'forward') this.#rollForward(type, type.rollout, open);
+      else this.#rollBack(type, open);
     }
   }
 
@@ -334,7 +337,7 @@ export class RolloutController {
     }
   }
 
-  #goOn(type: TypeRecord, rollout: Rollout, open: readonly AgentRecord[]): void {
+  #rollForward(type: TypeRecord, rollout: Rollout, open: readonly AgentRecord[]): void {
     const { state } = this.#decisions;
     const { at, since, to } = rollout;
     this.#direct.delete(type.type);
@@ -347,7 +350,7 @@ export class RolloutController {
     }
     // No agent is ready while a plan is proposed, so a failing one would be chosen before the healthy ones.
     if (this.#decisions.isPlanProposed()) return;
-    // An agent whose preparation failed is tried again before all others, so that its failures are counted together.
+    // An agent whose preparation failed is retried before all others, so that its failures are counted together.
     const tried = at !== undefined && at.failures > 0 ? open.find(({ id }) => id === at.agent) : undefined;
     // A move may bring a sealed copy during the rollout. Like an agent that waits for a secret, it runs no code, so
     // it would settle on any version.
@@ -356,7 +359,7 @@ export class RolloutController {
       agents.find((agent) => this.#isReady(agent)) ?? agents.find((agent) => this.#isFailing(agent));
     const next = tried ?? timedOutLast(this.#plannedLast(free), firstOf);
     if (next === undefined || !(this.#isReady(next) || this.#isFailing(next))) return;
-    if (this.#isFailing(next) && this.#isConfirmedReturn(type.type, rollout)) this.#absences.grantLastTry(next);
+    if (this.#isFailing(next) && this.#isConfirmedReturn(type.type, rollout)) this.#absences.grantLastAttempt(next);
     const lacking = this.#whatHostLacks(next, to);
     if (lacking !== undefined) this.#onFailure(type.type, rollout, next.id, lacking);
     else if (this.#isFailing(next)) this.#direct.set(type.type, next.id);
@@ -394,7 +397,7 @@ export class RolloutController {
   }
 
   /**
-   * Whether the agent fails again and again. Nothing is prepared for such an agent: the new version may be what repairs
+   * Whether the agent fails repeatedly. Nothing is prepared for such an agent: the new version may be what repairs
    * it.
    */
   #isFailing(agent: AgentRecord): boolean {
@@ -403,7 +406,7 @@ export class RolloutController {
     return crashLoop !== undefined || this.#whyGivenUp(agent) !== undefined;
   }
 
-  /** Whether the agent is active, and nothing else is under way with it. */
+  /** Whether the agent is active, and nothing else is in progress with it. */
   #isReady(agent: AgentRecord): boolean {
     const { placement, active, migration } = agent;
     if (placement === undefined || active?.epoch !== placement.epoch || migration !== undefined) return false;
@@ -438,16 +441,16 @@ export class RolloutController {
   }
 
   /**
-   * Takes the active agents back one after the other: with a preparation, or without one when they need another node.
+   * Rolls the active agents back one at a time: with a preparation, or without one when they need another node.
    * `overrideOf` says when the other agents are placed again.
    */
-  #goBack({ type, rollout }: TypeRecord, open: readonly AgentRecord[]): void {
-    const isUnderWay = (agent: AgentRecord): boolean =>
+  #rollBack({ type, rollout }: TypeRecord, open: readonly AgentRecord[]): void {
+    const isInProgress = (agent: AgentRecord): boolean =>
       agent.migration?.version !== undefined ||
       this.#migrations.isProposed(agent.id) ||
       this.#overrideOf(agent) !== undefined ||
       (versionOf(agent) !== rollout?.to && isAway(this.#decisions.state, agent));
-    if (open.some(isUnderWay)) return;
+    if (open.some(isInProgress)) return;
     this.#direct.delete(type);
     const isDue = (agent: AgentRecord): boolean =>
       agent.upgrade !== undefined && versionOf(agent) !== agent.upgrade.from && this.#mayGoBack(agent);
@@ -467,14 +470,16 @@ export class RolloutController {
     return this.#isReady({ ...agent, crashLoop: undefined });
   }
 
-  /** An agent failed in the new version: the rollout goes back or, after a last try, continues without that agent. */
+  /**
+   * An agent failed in the new version: the rollout goes back or, after a last attempt, continues without that agent.
+   */
   #onFailure(type: string, { since }: Rollout, agent: string, why: string): void {
-    // The agent goes on failing after the rollout has left it, perhaps under an earlier leader.
+    // The agent continues failing after the rollout has left it, perhaps under an earlier leader.
     if (this.#isLeft(agent)) return;
     const record = this.#decisions.state.agents.get(agent);
-    const isLastTry = record !== undefined && this.#absences.isOnLastTry(record);
-    const reason = (isLastTry ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
-    this.#propose(type, { kind: isLastTry ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });
+    const isLastAttempt = record !== undefined && this.#absences.isOnLastAttempt(record);
+    const reason = (isLastAttempt ? `it keeps failing: ${why}` : why).slice(0, limits.reasonLengthMax);
+    this.#propose(type, { kind: isLastAttempt ? 'rolloutLeave' : 'rolloutTurn', type, since, agent, reason });
   }
 
   /** Whether the rollout continues without an agent, which it does until that agent answers. */
@@ -526,7 +531,7 @@ export interface AwayReasons {
 /**
  * RolloutAbsences measures how long agents that a rollout waits for have not answered, by the clock of this leader. A
  * rollout does not stay open for them: agents that cannot be recovered or are in a crash loop are dealt with in
- * whatever version they have. A failing agent first gets one last try in the new version, which may repair it.
+ * whatever version they have. A failing agent first gets one last attempt in the new version, which may repair it.
  */
 export class RolloutAbsences {
   readonly #context: Context;
@@ -535,8 +540,8 @@ export class RolloutAbsences {
   readonly #sinceMs = new Map<string, number>();
   /** The rollout of each type that was seen last, and its phase. */
   readonly #lastPhases = new Map<string, string>();
-  /** The agents that were granted a last try, each with the last epoch in which it had answered. */
-  readonly #lastTries = new Map<string, number>();
+  /** The agents that were granted a last attempt, each with the last epoch in which it had answered. */
+  readonly #lastAttempts = new Map<string, number>();
 
   constructor(context: Context, state: ClusterState, reasons: AwayReasons) {
     this.#context = context;
@@ -547,7 +552,7 @@ export class RolloutAbsences {
   clear(): void {
     this.#sinceMs.clear();
     this.#lastPhases.clear();
-    this.#lastTries.clear();
+    this.#lastAttempts.clear();
   }
 
   /** Starts the measurement again for all agents of a type when its rollout goes back. */
@@ -557,11 +562,11 @@ export class RolloutAbsences {
     this.#lastPhases.set(type, now);
     for (const { id } of agents) {
       this.#sinceMs.delete(id);
-      if (rollout?.phase === 'forward') this.#lastTries.delete(id);
+      if (rollout?.phase === 'forward') this.#lastAttempts.delete(id);
     }
   }
 
-  /** Notes which of the agents that a rollout waits for do not answer. */
+  /** Records which of the agents that a rollout waits for do not answer. */
   look(waitedFor: ReadonlySet<AgentRecord>): void {
     const away = new Set<string>();
     for (const agent of waitedFor) {
@@ -573,33 +578,36 @@ export class RolloutAbsences {
   }
 
   /**
-   * Notes that a failing agent waits for its turn. When its time is up, it is granted a last try, and the measurement
-   * starts again with that try. An agent that lacks most of its holders gets none, since no version could start.
+   * Records that a failing agent waits for its turn. When its time is up, it is granted a last attempt, which restarts
+   * its timer. An agent that lacks most of its holders gets none, since no version could start.
    */
   onWaitingForTurn(agent: AgentRecord): void {
-    if (this.#reasons.isStuck(agent) || (!this.isOnLastTry(agent) && this.whyLeft(agent) === undefined)) return;
-    this.grantLastTry(agent);
+    if (this.#reasons.isStuck(agent) || (!this.isOnLastAttempt(agent) && this.whyLeft(agent) === undefined)) return;
+    this.grantLastAttempt(agent);
     this.#sinceMs.set(agent.id, this.#context.nowMs);
   }
 
-  /** Grants a failing agent a last try, however short its absence has been. A new grant restarts its timer. */
-  grantLastTry({ id, active }: AgentRecord): void {
+  /** Grants a failing agent a last attempt, however short its absence has been. A new grant restarts its timer. */
+  grantLastAttempt({ id, active }: AgentRecord): void {
     const epoch = active?.epoch ?? 0;
-    if (this.#lastTries.get(id) !== epoch) this.#sinceMs.set(id, this.#context.nowMs);
-    this.#lastTries.set(id, epoch);
+    if (this.#lastAttempts.get(id) !== epoch) this.#sinceMs.set(id, this.#context.nowMs);
+    this.#lastAttempts.set(id, epoch);
   }
 
-  /** Whether an agent was granted a last try and has not answered since. Its failures do not count against a version. */
-  isOnLastTry(agent: AgentRecord): boolean {
-    return this.#lastTries.get(agent.id) === (agent.active?.epoch ?? 0) && isAway(this.#state, agent);
+  /**
+   * Whether an agent was granted a last attempt and has not answered since. Its failures do not count against a
+   * version.
+   */
+  isOnLastAttempt(agent: AgentRecord): boolean {
+    return this.#lastAttempts.get(agent.id) === (agent.active?.epoch ?? 0) && isAway(this.#state, agent);
   }
 
   /** Why a rollout is to continue without an agent; undefined while it still waits. */
   whyLeft(agent: AgentRecord): string | undefined {
     const { nowMs, settings } = this.#context;
     const sinceMs = this.#sinceMs.get(agent.id);
-    const patienceMs = settings.rolloutPatienceMs + startMsMax(this.#state.types.get(agent.type));
-    if (sinceMs === undefined || nowMs - sinceMs < patienceMs) return undefined;
+    const timeoutMs = settings.rolloutPatienceMs + startMsMax(this.#state.types.get(agent.type));
+    if (sinceMs === undefined || nowMs - sinceMs < timeoutMs) return undefined;
     if (this.#reasons.isStuck(agent)) return 'most of its holders are missing';
     const failing = agent.crashLoop?.reason ?? this.#reasons.whyGivenUp(agent);
     return failing === undefined ? `it does not answer: ${agent.reason}` : `it keeps failing: ${failing}`;

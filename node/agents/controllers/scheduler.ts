@@ -36,7 +36,7 @@ import {
   undecided,
 } from '../placement/placement.ts';
 import { Placer } from '../placement/placer.ts';
-import { type StartConditions, StartTurns } from '../placement/start-turns.ts';
+import { type StartConditions, StartLimiter } from '../placement/start-turns.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
 import { whyPaused } from '../registry/pauses.ts';
 import { byPriority } from '../registry/preemption.ts';
@@ -52,7 +52,7 @@ import { type LeaderKnowledge, type NextStep, nextStep } from './next-step.ts';
 import { RolloutController } from './rollout-controller.ts';
 import { LossDelay, PlacementTimeouts, WorkQueue } from './work-queue.ts';
 
-/** A large cluster may have one placement in flight for each so many members. */
+/** A large cluster may have one placement in flight per this many members. */
 const membersPerPlacement = 8;
 
 /** What one pass over the queued agents has counted and decided so far. */
@@ -92,7 +92,7 @@ interface SchedulerInit {
 }
 
 /**
- * Scheduler keeps the placements in line with what is wanted, for one term: it proposes a host and replicas for each
+ * Scheduler reconciles the placements with the desired state, for one term: it proposes a host and replicas for each
  * agent that needs them, and activates an epoch once its host has copied the state.
  */
 export class Scheduler {
@@ -115,7 +115,7 @@ export class Scheduler {
   readonly #mayActivate: SchedulerInit['mayActivate'];
   readonly #touch: SchedulerInit['touch'];
   readonly #firstReservations: FirstReservations;
-  readonly #starts: StartTurns;
+  readonly #starts: StartLimiter;
   readonly #timeouts: PlacementTimeouts;
   /** Placements on drained hosts for which no other node was found. */
   readonly #withoutTarget = new WeakSet<Placement>();
@@ -123,9 +123,12 @@ export class Scheduler {
   readonly #blamed = new WeakSet<Placement>();
   /** Epochs that their host gave up, and why. */
   readonly #relinquishedEpochs = new Map<string, { epoch: number; reason: string }>();
-  /** Logged decisions without a node, whose agents went on where they were. The next wait of such an agent is news. */
+  /**
+   * Logged decisions without a node whose agents have since continued on their hosts. If such an agent becomes pending
+   * again, that needs a new entry.
+   */
   readonly #endedWaits = new WeakSet<Decision>();
-  /** Delay after refusals by the log: a few in a row come from concurrent decisions, more would go on for ever. */
+  /** Delay after refusals by the log: a few in a row come from concurrent decisions, more would continue forever. */
   readonly #refusalBackoff = new Backoff({ freeMax: 7, msMin: 1_000, msMax: 1_000, calmMs: 10_000 });
   readonly #backoff = new Backoff({ msMin: 250, msMax: 30_000, calmMs: 60_000 });
   /** The activation of each agent that found the backlog of the log full, and the commit index at the last refusal. */
@@ -153,7 +156,7 @@ export class Scheduler {
     this.#mayActivate = init.mayActivate;
     this.#touch = init.touch;
     this.#firstReservations = new FirstReservations(context, decisions, init.placer);
-    this.#starts = new StartTurns(context, decisions.state, init.startConditions);
+    this.#starts = new StartLimiter(context, decisions.state, init.startConditions);
     this.#timeouts = new PlacementTimeouts(context, decisions.state);
   }
 
@@ -171,7 +174,7 @@ export class Scheduler {
     this.#touch();
   }
 
-  /** The back-off between a host giving an agent up and the agent's next placement. */
+  /** The backoff between a host giving an agent up and the agent's next placement. */
   readonly delay: PlacementDelay = {
     leftMs: (agent) => (this.whyGivenUp(agent) === undefined ? 0 : this.#backoff.leftMs(agent.id, this.#context.nowMs)),
     forget: (agent) => this.#backoff.forget(agent),
@@ -204,7 +207,7 @@ export class Scheduler {
     });
   }
 
-  /** Repeats activations while the backlog has room. Their hosts would ask again only after `holderRetryMs`. */
+  /** Retries the activations that the log's backlog refused. Their hosts would ask again only after `holderRetryMs`. */
   repeatActivations(): void {
     for (const [agent, repeat] of this.#refusedActivations) {
       if (this.#refusedAtIndex === this.#decisions.raft.commitIndex) return;
@@ -213,7 +216,7 @@ export class Scheduler {
     }
   }
 
-  /** Whether a placement of the agent is on its way to the log. */
+  /** Whether a placement of the agent is proposed but not applied. */
   isProposed(agent: string): boolean {
     return this.#decisions.isProposed('placement', agent);
   }
@@ -232,7 +235,7 @@ export class Scheduler {
       stateCounts: { get: (node) => (state.agents.countsByHolder.get(node) ?? 0) + (addedStates.get(node) ?? 0) },
       addedStates,
       turn: state.placementCount,
-      moves: movesUnderWay(state, this.#migrations, this.#holders),
+      moves: movesInProgress(state, this.#migrations, this.#holders),
       inFlight: this.#decisions.countProposed('placement'),
     };
     this.#starts.look();
@@ -251,7 +254,7 @@ export class Scheduler {
       const step = nextStep(agent, view);
       const isSettled = step.type === 'stay' && agent.migration === undefined;
       if (isSettled && agent.decision !== undefined && isKnownToWait(agent)) this.#endedWaits.add(agent.decision);
-      if (isSettled && this.#holderNeeds.isContent(agent)) this.#queue.remove(agent.id);
+      if (isSettled && this.#holderNeeds.isOptimal(agent)) this.#queue.remove(agent.id);
       else this.#carryOut(agent, step, pass);
     }
   }
@@ -260,7 +263,7 @@ export class Scheduler {
   #fillQueue(): void {
     this.#queue.look();
     this.#queue.add(this.#relinquishedEpochs.keys());
-    this.#queue.add(this.#holders.turnedAway);
+    this.#queue.add(this.#holders.refusedAsFull);
     this.#queue.add(this.#rollouts.overridableAgents());
   }
 
@@ -293,7 +296,7 @@ export class Scheduler {
 
   #carryOut(agent: AgentRecord, step: NextStep, pass: Pass): void {
     if (step.type === 'renew') {
-      // An agent that waited for a node goes on when its old host returns, and then no longer waits.
+      // An agent that waited for a node continues when its old host returns, and then no longer waits.
       const decision = agent.decision?.node === undefined ? undecided(agent) : agent.decision;
       this.#propose(agent, { host: step.host, registrant: agent.placement?.registrant }, step.reason, decision, pass);
     } else if (step.type === 'move') {
@@ -341,7 +344,8 @@ export class Scheduler {
     const host = agent.placement?.host ?? '';
     if (this.#deadMembers.isSilent(host) && this.#rollouts.isWaitingFor(agent))
       return this.#carryOut(agent, { type: 'renew', host, reason }, pass);
-    if (!keepsRunning && !this.#firstReservations.requestRoom(agent)) this.#leavePending(agent, found.decision, pass);
+    if (!keepsRunning && !this.#firstReservations.requestCapacity(agent))
+      this.#leavePending(agent, found.decision, pass);
   }
 
   /**
@@ -394,7 +398,7 @@ export class Scheduler {
   }
 
   /**
-   * Moves an outdated agent of a group to a node that meets the group's present needs, and returns whether there is
+   * Moves an outdated agent of a group to a node that meets the group's current needs, and returns whether there is
    * one. Without such a node the agent leaves by its own needs, so that the drain can end.
    */
   #moveByNewNeeds(agent: AgentRecord, reason: string, pass: Pass): boolean {
@@ -426,7 +430,7 @@ export class Scheduler {
     this.#propose(agent, { host: taken.node, registrant: taken.containers?.node }, reason, taken, pass, preempted);
   }
 
-  /** Why the host gave up the agent's present epoch; undefined if it did not. */
+  /** Why the host gave up the agent's current epoch; undefined if it did not. */
   whyGivenUp({ id, placement }: AgentRecord): string | undefined {
     const given = this.#relinquishedEpochs.get(id);
     return given?.epoch === placement?.epoch ? given?.reason : undefined;
@@ -497,7 +501,7 @@ export class Scheduler {
     const open = state.alive().filter(({ node, drain }) => !drain && !silent.has(node) && !unfit.has(node));
     const healthy = open.filter(({ node }) => !this.#health.isAvoided(node) && !this.#detector.isSuspect(node));
     const best = healthy.length > 0 ? healthy : open;
-    // Placements do not count these states yet, so the first holder is drawn by lot.
+    // Placements do not count these states yet, so the first replica is chosen at random.
     const first = best[Math.floor(this.#context.random() * best.length)]?.node ?? this.#context.self;
     return chooseHolders(state, { ...agent, active: undefined }, first, counts, { unfit, silent });
   }
@@ -550,14 +554,14 @@ export class Scheduler {
  * move may take long do not count, so that they hold up no others: those that wait for a task or for lost holders, were
  * preempted, are in a crash loop, or wait for a node.
  */
-export function movesUnderWay(state: ClusterState, migrations: MigrationController, holders: HolderBoard): number {
+export function movesInProgress(state: ClusterState, migrations: MigrationController, holders: HolderBoard): number {
   if (state.members.draining().length === 0) return 0;
   let count = 0;
   // An agent whose move is only proposed still looks settled.
   for (const agent of new Set([...state.agents.unsettled(), ...migrations.moving()])) {
     const { id, placement, active, migration, gaveWay, crashLoop } = agent;
     if (active === undefined || gaveWay !== undefined || crashLoop !== undefined) continue;
-    // A restored agent has its first holder as `active.host`, and may wait for a node for ever.
+    // A restored agent has its first holder as `active.host`, and may wait for a node forever.
     if (placement === undefined) continue;
     if (!(state.isDraining(active.host) || migration?.rebalances)) continue;
     if (holders.isHeldUp(agent) || isStranded(state, agent)) continue;

@@ -19,9 +19,9 @@ interface MemberSeen {
 }
 
 /**
- * WorkQueue has the agents that the leader has to look at, so that a pass costs nothing for agents that run where they
- * should. As in the controllers of Kubernetes, an agent enters when its record changes or something happens to one of its
- * holders, and leaves when a pass finds nothing to do for it.
+ * WorkQueue holds the agents that the leader has to reconcile, so that a pass costs nothing for settled agents. As in
+ * the controllers of Kubernetes, an agent enters when its record changes or something happens to one of its holders,
+ * and leaves when a pass finds nothing to do for it.
  */
 export class WorkQueue {
   readonly #state: ClusterState;
@@ -100,7 +100,7 @@ export class WorkQueue {
   }
 }
 
-interface UnderWay {
+interface PendingPlacement {
   epoch: number;
   /** When this leader first saw that the placement is not active yet. */
   sinceMs: number;
@@ -119,7 +119,7 @@ const withinMsMax = 3_600_000;
 export class PlacementTimeouts {
   readonly #context: Context;
   readonly #state: ClusterState;
-  readonly #underWay = new Map<string, UnderWay>();
+  readonly #inFlight = new Map<string, PendingPlacement>();
 
   constructor(context: Context, state: ClusterState) {
     this.#context = context;
@@ -130,22 +130,22 @@ export class PlacementTimeouts {
   isLate({ id: agent, type, placement }: AgentRecord): boolean {
     const { epoch = 0 } = placement ?? {};
     const { nowMs, settings } = this.#context;
-    const known = this.#underWay.get(agent);
+    const known = this.#inFlight.get(agent);
     if (known?.epoch === epoch) {
       const msMin = settings.recoveryTimeoutMs + startMsMax(this.#state.types.get(type));
       known.isLate = nowMs - known.sinceMs >= delayAfter(known.attempt, { msMin, msMax: withinMsMax });
       return known.isLate;
     }
     const attempt = known?.isLate ? known.attempt + 1 : 1;
-    this.#underWay.set(agent, { epoch, sinceMs: nowMs, attempt, isLate: false });
+    this.#inFlight.set(agent, { epoch, sinceMs: nowMs, attempt, isLate: false });
     return false;
   }
 
   /** Ends the timeouts of agents that have become active, or were deleted. */
   look(): void {
-    for (const id of this.#underWay.keys()) {
+    for (const id of this.#inFlight.keys()) {
       const agent = this.#state.agents.get(id);
-      if (agent === undefined || agent.active?.epoch === agent.placement?.epoch) this.#underWay.delete(id);
+      if (agent === undefined || agent.active?.epoch === agent.placement?.epoch) this.#inFlight.delete(id);
     }
   }
 }
@@ -159,7 +159,7 @@ interface Fence {
   askMs: number;
 }
 
-type Overtaken = AgentRecord & { readonly loss: AgentLoss };
+type Superseded = AgentRecord & { readonly loss: AgentLoss };
 
 /**
  * LossDelay delays the placement of an agent that an operator let continue without most of its holders. Too few holders
@@ -214,7 +214,7 @@ export class LossDelay {
     }
   }
 
-  #leftMs(agent: Overtaken): number {
+  #leftMs(agent: Superseded): number {
     const fence = this.#fenceOf(agent);
     if (fence.isOver || this.#hasEnded(agent)) return 0;
     return Math.max(0, fence.sinceMs + this.#context.settings.fenceMs - this.#context.nowMs);
@@ -229,7 +229,7 @@ export class LossDelay {
     return (this.#state.members.get(active.host)?.boot ?? 0) > active.boot;
   }
 
-  #fenceOf(agent: Overtaken): Fence {
+  #fenceOf(agent: Superseded): Fence {
     const { index } = agent.loss;
     const known = this.#fences.get(agent.id);
     if (known?.index === index) return known;
@@ -242,4 +242,4 @@ export class LossDelay {
   }
 }
 
-const isWaiting = (agent: AgentRecord): agent is Overtaken => isOvertaken(agent);
+const isWaiting = (agent: AgentRecord): agent is Superseded => isOvertaken(agent);

@@ -99,7 +99,7 @@ function checkedModule(loaded: unknown): Module {
  * one task at a time, and the next one after `ran`.
  */
 export class AgentCode {
-  readonly #there: Surroundings;
+  readonly #realm: Surroundings;
   readonly #events: AgentCodeEvents;
   #context: object = {};
   #module: Module | undefined;
@@ -111,8 +111,8 @@ export class AgentCode {
   /** The last checkpoint: a refused task is rolled back to it. */
   #lastCheckpoint: Uint8Array = new Uint8Array();
 
-  constructor(there: Surroundings, events: AgentCodeEvents) {
-    this.#there = there;
+  constructor(realm: Surroundings, events: AgentCodeEvents) {
+    this.#realm = realm;
     this.#events = events;
   }
 
@@ -207,18 +207,18 @@ export class AgentCode {
   }
 
   #versions({ from, to }: Versions): object {
-    return Object.freeze(this.#there.parse(JSON.stringify({ from, to })) as object);
+    return Object.freeze(this.#realm.parse(JSON.stringify({ from, to })) as object);
   }
 
   /** The state in the form of another version: bytes as they are, anything else as JSON. */
   #keptByOther(state: unknown): Uint8Array {
-    if (this.#there.isBytes(state)) return new Uint8Array(state);
+    if (this.#realm.isBytes(state)) return new Uint8Array(state);
     return this.#jsonOf(state, 'what rollback returned', 'Return what the older version keeps.');
   }
 
   /** Continues in another epoch. The code sees the new epoch from its next task on. */
   renew(epoch: number): void {
-    this.#context = Object.freeze(Object.assign(this.#there.parse('{}') as object, this.#context, { epoch }));
+    this.#context = Object.freeze(Object.assign(this.#realm.parse('{}') as object, this.#context, { epoch }));
   }
 
   /**
@@ -228,11 +228,11 @@ export class AgentCode {
   run(payload: Uint8Array, taskId: string, trace?: TraceContext): void {
     const refused = (error: unknown): void => this.#refuseFor(error);
     const fields = trace === undefined ? this.#context : { ...this.#context, ...trace };
-    const taskContext = this.#there.taskContext(fields, taskId, (value) => this.#reportProgress(taskContext, value));
+    const taskContext = this.#realm.taskContext(fields, taskId, (value) => this.#reportProgress(taskContext, value));
     this.#task = taskContext;
     this.#isLate = false;
     try {
-      const task = this.#there.parse(fromBytes(payload));
+      const task = this.#realm.parse(fromBytes(payload));
       this.#then(
         this.#module?.handle(this.#state, task, taskContext.context),
         (answer) => this.#accept(answer),
@@ -249,7 +249,7 @@ export class AgentCode {
    */
   merge(payload: Uint8Array, taskId = ''): void {
     const refused = (error: unknown): void => this.#refuseFor(error);
-    const taskContext = this.#there.taskContext(this.#context, taskId, (value) =>
+    const taskContext = this.#realm.taskContext(this.#context, taskId, (value) =>
       this.#reportProgress(taskContext, value),
     );
     this.#task = taskContext;
@@ -259,7 +259,7 @@ export class AgentCode {
       if (module?.merge === undefined) throw new TypeError('its code has no merge function');
       const { branch, both, base, theirs } = decodeMerge(payload);
       // The merge context has the fields of every task's context as well, and belongs to the code's realm.
-      const what = this.#there.parse(JSON.stringify({ branch, both })) as object;
+      const what = this.#realm.parse(JSON.stringify({ branch, both })) as object;
       const context = Object.freeze(Object.assign(what, this.#context));
       const merge = (before: unknown, other: unknown): unknown => module.merge?.(before, this.#state, other, context);
       const accept = (state: unknown): void => {
@@ -353,17 +353,17 @@ export class AgentCode {
         failed(error);
       }
     };
-    this.#there.settle(value, done, failed);
+    this.#realm.settle(value, done, failed);
   }
 
   #restored(module: Module | undefined, bytes: Uint8Array): unknown {
-    if (module?.restore !== undefined) return module.restore(this.#there.copy(bytes), this.#context);
-    return this.#there.parse(fromBytes(bytes));
+    if (module?.restore !== undefined) return module.restore(this.#realm.copy(bytes), this.#context);
+    return this.#realm.parse(fromBytes(bytes));
   }
 
   /** Migrates the state of another version. `migrate` gets bytes if this version has `restore`, else parsed JSON. */
   #migrated(module: Module, bytes: Uint8Array, change: Versions): unknown {
-    const kept = module.restore === undefined ? this.#there.parse(fromBytes(bytes)) : this.#there.copy(bytes);
+    const kept = module.restore === undefined ? this.#realm.parse(fromBytes(bytes)) : this.#realm.copy(bytes);
     return module.migrate?.(kept, this.#versions(change));
   }
 
@@ -373,14 +373,14 @@ export class AgentCode {
       return this.#jsonOf(state, 'state', 'Keep plain objects, or give the agent checkpoint and restore.');
     }
     const bytes = this.#module.checkpoint(state);
-    if (!this.#there.isBytes(bytes)) throw new TypeError('checkpoint must return a Uint8Array');
+    if (!this.#realm.isBytes(bytes)) throw new TypeError('checkpoint must return a Uint8Array');
     return new Uint8Array(bytes);
   }
 
   #jsonOf(value: unknown, what: string, advice: string): Uint8Array {
     let why: string | undefined;
     try {
-      why = whyNotJson(value, this.#there.plain);
+      why = whyNotJson(value, this.#realm.plain);
     } catch (error) {
       why = `: ${this.#reasonOf(error)}`;
     }
@@ -389,6 +389,6 @@ export class AgentCode {
   }
 
   #reasonOf(error: unknown): string {
-    return reasonOf(error, this.#there.isError);
+    return reasonOf(error, this.#realm.isError);
   }
 }

@@ -10,7 +10,7 @@ import type { StepDraft } from '../tasks/task-queue.ts';
 import { AgentState } from './agent-state.ts';
 
 /** The number of latest steps whose state checksums are kept. */
-const sumsMax = 1_024;
+const checksumsMax = 1_024;
 
 /** The task results that are kept beside the state. Holders forget the results of steps before `resultsFrom`. */
 export interface Remembered {
@@ -25,7 +25,7 @@ export class AgentHistory implements Source {
   /** Only for an autonomous agent: the states from which a branch could begin. */
   readonly #trail: StateTrail | undefined;
   /** Checksums of the states after the latest steps. */
-  readonly #sums = new Map<number, number>();
+  readonly #checksums = new Map<number, number>();
   #sequence = 0;
   /** The step of an earlier epoch from which this epoch continued. */
   #from: StepName | undefined;
@@ -47,7 +47,7 @@ export class AgentHistory implements Source {
   /** Begins with the first state of a new agent: `own` after `chunks`. */
   begin(own: Uint8Array, version: number | undefined, chunks: readonly StatePart[]): void {
     this.state.begin(own, version, chunks);
-    this.#sums.clear();
+    this.#checksums.clear();
     this.#note();
     this.#trail?.begin({ sequence: 0, state: this.state.all });
   }
@@ -57,7 +57,7 @@ export class AgentHistory implements Source {
     this.#sequence = sequence;
     this.#from = { epoch, sequence };
     this.state.takeOver(state, sequence);
-    this.#sums.clear();
+    this.#checksums.clear();
     this.#note();
     this.#trail?.begin({ sequence, state: this.state.all });
   }
@@ -69,13 +69,13 @@ export class AgentHistory implements Source {
   }
 
   #note(): void {
-    this.#sums.set(this.#sequence, this.state.all.checksum);
-    this.#sums.delete(this.#sequence - sumsMax);
+    this.#checksums.set(this.#sequence, this.state.all.checksum);
+    this.#checksums.delete(this.#sequence - checksumsMax);
   }
 
   /** The checksum of the state after a step; undefined when it is no longer kept. */
   checksumAt(sequence: number): number | undefined {
-    return this.#sums.get(sequence);
+    return this.#checksums.get(sequence);
   }
 
   /** Adds the next step. */
@@ -159,7 +159,7 @@ export class StateTrail {
 
   #forget(durableSequence: number): void {
     const next = this.#steps.findIndex(({ sequence }) => sequence > durableSequence);
-    const keptFrom = (next === -1 ? this.#steps.length : next) - 1;
-    if (keptFrom > 0) this.#steps = this.#steps.slice(keptFrom);
+    const retainedFrom = (next === -1 ? this.#steps.length : next) - 1;
+    if (retainedFrom > 0) this.#steps = this.#steps.slice(retainedFrom);
   }
 }

@@ -19,7 +19,7 @@ import type { MailWakeups } from '../tasks/delivery.ts';
 import { senderOf } from '../tasks/mail.ts';
 import type { QueuedTask } from '../tasks/task-queue.ts';
 
-/** What the log assigns to a host: an agent, its code, its epoch and its holders. */
+/** What the log assigns to a host: an agent, its code, its epoch and its replicas. */
 export interface Assignment extends RunnableCode {
   agent: string;
   agentType: string;
@@ -34,7 +34,7 @@ export interface Assignment extends RunnableCode {
   holders: NodeId[];
   /** Holders of the last active epoch, which have to be sealed; undefined for a new agent. */
   previousHolders: NodeId[] | undefined;
-  /** Holders that an operator gave up. If the others are lost as well, people decide about the state on these. */
+  /** Holders that an operator gave up. If the others are lost as well, an operator may recover from these. */
   givenUpHolders?: readonly NodeId[] | undefined;
   /** The loss that an operator accepted, with the step from which the agent continued. */
   loss?: AgentLoss | undefined;
@@ -171,6 +171,6 @@ export interface InstanceEvents {
   isAtSite(): boolean;
   /** Whether the agent came with the restore of this whole cluster. */
   isRestored(agent: string): boolean;
-  /** Factor for the pauses between repeated messages: above 1 while a large cluster's leader, or this node, is late. */
+  /** Factor on retransmission intervals: above 1 while this node, or the leader of a large cluster, lags. */
   patience(): number;
 }

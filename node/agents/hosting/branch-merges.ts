@@ -45,10 +45,10 @@ export const doneOn = ({ base, results }: Pick<BranchCopy, 'base' | 'results'>):
   results.filter((result) => result.sequence > base.sequence && isOver(result));
 
 /**
- * Whether a branch has changed no state, and remembers only tries: none of its tasks had ended when it stopped. A branch
- * that exceeds the deduplication window may have forgotten tasks that did end.
+ * Whether a branch has changed no state, and remembers only attempts: none of its tasks had ended when it stopped. A
+ * branch that exceeds the deduplication window may have forgotten tasks that did end.
  */
-export function hasOnlyTries({ base, baseState, state, results }: BranchCopy): boolean {
+export function hasOnlyAttempts({ base, baseState, state, results }: BranchCopy): boolean {
   const isWork = (result: TaskResult): boolean => result.sequence > base.sequence && result.tries === undefined;
   return !results.some(isWork) && changeBetween(baseState, state) === undefined;
 }
@@ -299,7 +299,7 @@ export class BranchMerges {
         ...(contentHash !== undefined && { contentHash }),
         ...(aside !== undefined && { aside }),
       });
-      if (aside !== undefined) this.#tasks.reportSetAside(task, aside.tries, aside.reason, before);
+      if (aside !== undefined) this.#tasks.reportDeadLetter(task, aside.tries, aside.reason, before);
     }
     this.#isTakingOver = false;
   }

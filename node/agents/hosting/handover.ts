@@ -24,38 +24,36 @@ const behindMax = 64;
 /** How often `behindMax` may double. */
 const doublingsMax = 8;
 /**
- * After a pause that was too short, the next one may last this many times as long, up to `restMsMax`, which limits how
+ * After a pause that was too short, the next one may last this many times as long, up to `pauseMsMax`, which limits how
  * long a client waits, ms.
  */
 const longer = 4;
-const restMsMax = 8_000;
+const pauseMsMax = 8_000;
 
 /**
- * Prepares a planned move on the agent's current host. The target receives the state as an additional replica that does
- * not count towards the majority, while the agent keeps running. Once the target has the state and a runner with the
- * agent's code, and a flow agent has finished its model calls (`WindDown`), the agent pauses: it takes no new task.
- * When its last step is durable and on the target, the leader is
- * told that it can switch over. The first pause lasts at most `handoverHoldMs`, counted from when the agent is idle. If
- * the leader does not answer, or the target does not get the last steps in time, the agent resumes and the handover is
- * tried again later.
+ * The source side of a live migration. The target gets the state as a non-voting replica while the agent keeps running.
+ * Once the target has the state and a runner, and `WindDown` is done, the agent pauses: it starts no new task. When its
+ * last step is durable and on the target, the leader is told to switch over. The first pause lasts at most
+ * `handoverHoldMs` from when the agent is idle. If the leader does not answer, or the target does not catch up in time,
+ * the agent resumes and the handover is retried.
  *
  * If the state changes faster than it can be copied, the target never catches up. So each time the target has made
- * progress and is still too far behind, the distance at which a pause may begin doubles. Only a pause in which the last
- * steps did not arrive makes the next one longer: the first is as short as possible, in case the connection is lost
- * just then.
+ * progress and is still too far behind, the lag at which a pause may begin doubles. Only a pause in which the last
+ * steps did not arrive lengthens the next one: the first is as short as possible, in case the connection is lost just
+ * then.
  */
 export class Handover {
   readonly #init: HandoverInit;
   #migration: Migration | undefined;
-  #isThere = false;
+  #isTargetReady = false;
   /** The target's report for a move that this host's log does not have yet. The target would repeat it only after 500 ms. */
   #early: { from: NodeId; report: MessageOf<'prepared'> } | undefined;
   #holds = false;
-  #restsSinceMs: number | undefined;
+  #pausedSinceMs: number | undefined;
   #behindMax = behindMax;
   /** The step that the target had when it was last too far behind. */
   #laggingStep = -1;
-  #restMs = 0;
+  #pauseMs = 0;
   #notBeforeMs = 0;
   /** The target must have this step before the next pause. */
   #notBefore = 0;
@@ -78,16 +76,16 @@ export class Handover {
   follow(migration: Migration | undefined): void {
     if (this.#migration?.since === migration?.since) return;
     this.#migration = migration;
-    this.#isThere = false;
+    this.#isTargetReady = false;
     this.#behindMax = behindMax;
     this.#laggingStep = -1;
-    this.#restMs = this.#init.context.settings.handoverHoldMs;
+    this.#pauseMs = this.#init.context.settings.handoverHoldMs;
     this.#notBeforeMs = 0;
     this.#notBefore = 0;
     const { replication } = this.#init;
     replication.prepare(migration?.target);
     replication.pump();
-    this.#goOn();
+    this.#resume();
     const early = this.#early;
     this.#early = undefined;
     if (early !== undefined) this.onPrepared(early.from, early.report);
@@ -99,7 +97,7 @@ export class Handover {
     return this.#holds && !this.#isIdle ? this.#init.tasks.view().running?.task : undefined;
   }
 
-  /** How many bytes of the state the target has, of `bytes` in total; undefined when no move is under way. */
+  /** How many bytes of the state the target has, of `bytes` in total; undefined when no move is in progress. */
   progress(): { copied: number; bytes: number; task: string | undefined } | undefined {
     if (this.#migration === undefined) return undefined;
     const bytes = this.#init.history.newest().state.length;
@@ -115,7 +113,7 @@ export class Handover {
     const { target, since: mine } = this.#migration ?? {};
     if (since > (mine ?? 0)) this.#early = { from, report };
     if (from !== target || since !== mine) return;
-    if (reason === '') this.#isThere = true;
+    if (reason === '') this.#isTargetReady = true;
     else this.#report(since, 0, reason);
     this.look();
   }
@@ -127,27 +125,28 @@ export class Handover {
     const { context, replication } = this.#init;
     const { nowMs } = context;
     const { sequence, state } = this.#init.history.newest();
-    // An agent that stays on this node waits for room: the failure of an upgrade would be blamed on the new version.
+    // An agent that stays on this node waits for capacity: the failure of an upgrade would be blamed on the new
+    // version.
     if (target !== context.self && replication.isRefusedBy(target))
       return this.#reportIfDue(since, state.length, targetIsFull);
-    if (!this.#isThere) return;
+    if (!this.#isTargetReady) return;
     const acked = replication.ackedBy(target);
     if (acked < 0) return;
     this.#init.windDown.want();
     if (!this.#holds) {
       if (this.#init.windDown.isWaiting) return;
       if (nowMs < this.#notBeforeMs || acked < this.#notBefore) return;
-      if (sequence - acked > this.#behindMax) return this.#isTooFar(acked);
+      if (sequence - acked > this.#behindMax) return this.#allowMoreLag(acked);
       this.#holds = true;
     }
     if (!this.#isIdle) return;
-    this.#restsSinceMs ??= nowMs;
+    this.#pausedSinceMs ??= nowMs;
     if (acked < sequence || replication.durableSequence() < sequence || this.#init.windDown.isWaiting) return;
     this.#reportIfDue(since, state.length, '');
   }
 
   /** Doubles the distance at which a pause may begin, once each time that the target has made progress. */
-  #isTooFar(acked: number): void {
+  #allowMoreLag(acked: number): void {
     if (acked === this.#laggingStep) return;
     this.#laggingStep = acked;
     this.#behindMax = Math.min(2 * this.#behindMax, behindMax * 2 ** doublingsMax);
@@ -172,36 +171,36 @@ export class Handover {
 
   tick(): void {
     const { nowMs } = this.#init.context;
-    if (this.#restsSinceMs !== undefined && nowMs - this.#restsSinceMs >= this.#restMs) this.#putOff();
+    if (this.#pausedSinceMs !== undefined && nowMs - this.#pausedSinceMs >= this.#pauseMs) this.#postpone();
     this.look();
   }
 
   /** Ends a pause that lasted too long. */
-  #putOff(): void {
+  #postpone(): void {
     const { context, agent, replication } = this.#init;
     const { target = '' } = this.#migration ?? {};
     const { sequence } = this.#init.history.newest();
     const lacks = Math.max(0, sequence - replication.ackedBy(target));
-    const why = whyPutOff(lacks, replication.durableSequence() >= sequence);
+    const why = whyPostponed(lacks, replication.durableSequence() >= sequence);
     const text = `${agent} stays on its host, because ${why}; the move is tried again`;
     reportLocally(context, 'handoverPutOff', text, { agent, target, lacks });
     this.#notBeforeMs = context.nowMs + context.settings.handoverHoldMs;
     this.#notBefore = sequence;
-    if (lacks > 0) this.#restMs = Math.min(longer * this.#restMs, restMsMax);
-    this.#goOn();
+    if (lacks > 0) this.#pauseMs = Math.min(longer * this.#pauseMs, pauseMsMax);
+    this.#resume();
   }
 
-  #goOn(): void {
+  #resume(): void {
     const held = this.#holds;
     this.#holds = false;
-    this.#restsSinceMs = undefined;
+    this.#pausedSinceMs = undefined;
     this.#reportedMs = Number.NEGATIVE_INFINITY;
     if (held) this.#init.tasks.pump();
   }
 }
 
 /** `lacks`: the number of steps that the target does not have. */
-function whyPutOff(lacks: number, isDurable: boolean): string {
+function whyPostponed(lacks: number, isDurable: boolean): string {
   if (lacks > 0) return 'its target did not receive its last changes';
   return isDurable ? 'the leader did not confirm the switch' : 'too few of its holders received its last changes';
 }
@@ -241,7 +240,7 @@ export class WindDown {
     this.#runner = runner;
   }
 
-  /** Whether a wind-down is under way, and has neither found the code without open calls nor reached its limit. */
+  /** Whether a wind-down is in progress, and has neither found the code without open calls nor reached its limit. */
   get isWaiting(): boolean {
     return (
       this.#isWanted &&

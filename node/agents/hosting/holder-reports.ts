@@ -29,7 +29,7 @@ interface LastReport {
 /** The state of an agent's holders, as its instance knows it. */
 export function holdersOf({ assignment, recovery, replication, handover, stateSize }: Instance): HoldersOfAgent {
   const { agent, epoch } = assignment;
-  if (recovery?.isUnderWay) return { agent, epoch, sequence: 0, sealing: true, holders: recovery.holderSteps() };
+  if (recovery?.isInProgress) return { agent, epoch, sequence: 0, sealing: true, holders: recovery.holderSteps() };
   const sequence = Math.max(0, replication.durableSequence());
   const movesAfter = handover.waitsForTask;
   const { stateBytes } = replication;
@@ -147,10 +147,10 @@ function essenceOf({ epoch, sequence, sealing, holders, movesAfter = '', ownByte
 const releaseEveryMs = 1_000;
 
 /**
- * Whether a node may delete its replica of an agent: a later epoch is active, the node is no holder in it, and no
- * placement or move can still ask for the state. A state that an operator gave up is kept.
+ * Whether a node may delete its replica of an agent: a later epoch is active without it, and no placement or move can
+ * still ask for the state. A state that an operator gave up is kept.
  */
-export function mayLetGo(agent: AgentRecord, kept: { epoch: number; sequence: number }, node: NodeId): boolean {
+export function mayDropReplica(agent: AgentRecord, kept: { epoch: number; sequence: number }, node: NodeId): boolean {
   const { active, placement, migration, loss } = agent;
   // While another epoch is being started, this node, the new host or an operator may still need the replica.
   if (active === undefined || placement?.epoch !== active.epoch || kept.epoch > active.epoch) return false;
@@ -169,10 +169,10 @@ interface Candidate {
 }
 
 /**
- * Deletes the states of agents of which this node is no longer a holder. Only the sealed epoch stays, so that older
- * epochs are still refused.
+ * Deletes the replicas that the log no longer assigns to this node. Only the sealed epoch stays, so that older epochs
+ * are still refused.
  */
-export class FormerHoldings {
+export class ReplicaCollector {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #holder: Holder;
@@ -195,7 +195,7 @@ export class FormerHoldings {
     for (const id of this.#holder.agents()) {
       const agent = this.#state.agents.get(id);
       const kept = this.#holder.stepOf(id);
-      if (agent?.active === undefined || kept === undefined || kept.epoch === 0 || !mayLetGo(agent, kept, self)) {
+      if (agent?.active === undefined || kept === undefined || kept.epoch === 0 || !mayDropReplica(agent, kept, self)) {
         this.#candidates.delete(id);
         continue;
       }

@@ -14,7 +14,7 @@ import { piecesFor } from '../replication/state-copy.ts';
 import { type QueuedTask, refusalOf } from '../tasks/task-queue.ts';
 import { type InstanceEvents, workOf } from './assignment.ts';
 import { agentWindingDown } from './handover.ts';
-import { FormerHoldings, HolderReports, holdersOf } from './holder-reports.ts';
+import { HolderReports, holdersOf, ReplicaCollector } from './holder-reports.ts';
 import { Instance } from './instance.ts';
 import { Preparations, ThreadReserve } from './preparations.ts';
 
@@ -36,7 +36,7 @@ interface Early {
   untilMs: number;
 }
 
-/** Runs the agents that the log assigns to this node, more exactly to this boot of it. */
+/** Runs the agents that the log assigns to this boot of this node. */
 export class Hosting {
   readonly #context: Context;
   readonly #state: ClusterState;
@@ -44,7 +44,7 @@ export class Hosting {
   readonly #events: HostingEvents;
   readonly #preparations: Preparations;
   readonly #leftovers: Leftovers;
-  readonly #former: FormerHoldings;
+  readonly #former: ReplicaCollector;
   readonly #senders: MessageSenders;
   readonly #reserve: ThreadReserve;
   readonly reports: HolderReports;
@@ -70,7 +70,7 @@ export class Hosting {
     this.#leftovers = new Leftovers(context, holder);
     this.#senders = new MessageSenders(context, state);
     this.#reserve = new ThreadReserve(context, state);
-    this.#former = new FormerHoldings(context, state, holder, () => events.lastIndex());
+    this.#former = new ReplicaCollector(context, state, holder, () => events.lastIndex());
     this.#preparations = new Preparations(context, state, (host, outcome) => events.ready(host, outcome));
   }
 
@@ -352,9 +352,9 @@ export class Hosting {
   }
 
   /**
-   * Sends parts of a state to a holder or to the next host: from the instance that runs here, or from this node's
-   * replica. The two may cut the same state into other parts, so the replica does not stand in for an offer that has
-   * ended. A next host has sealed the replica before it asks.
+   * Sends parts of a state to another replica or to the next host: from the instance that runs here, or from this
+   * node's replica. The two may cut the same state into other parts, so the replica does not stand in for an offer that
+   * has ended. A next host has sealed the replica before it asks.
    */
   onFetch(from: NodeId, request: MessageOf<'stateFetch'>): void {
     const { agent, epoch } = request;
@@ -419,7 +419,7 @@ export const runnerEvents = (hosting: () => Hosting) => ({
 
 /**
  * Reports a replica on this node that is newer than the step from which an operator let the agent continue while this
- * node was missing. The replica is kept until the node becomes a holder in a later epoch, which overwrites it.
+ * node was missing. The replica is retained until a later epoch places one on this node, which overwrites it.
  */
 export class Leftovers {
   readonly #context: Context;

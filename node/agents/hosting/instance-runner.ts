@@ -82,7 +82,7 @@ export class InstanceRunner implements TaskRunner {
     return !this.#isSuspended && !this.isPaused;
   }
 
-  /** Code of the node's program starts in a pause as well, because it answers the queries about runs. */
+  /** Built-in code starts in a pause as well, because it answers the queries about runs. */
   get mayStart(): boolean {
     return !this.#isSuspended && (!this.isPaused || nodeCodeOf(this.#assignment.source) !== undefined);
   }
@@ -246,11 +246,11 @@ function startedFrom(
 
 /** A report for the leader about the tasks of a new version. */
 export interface Refused {
-  /** Failed tries: the task was refused, or the code crashed while it ran. */
+  /** Failed attempts: the task was refused, or the code crashed while it ran. */
   refused: number;
   /** The new version has completed a task. */
   done: boolean;
-  /** The reason of the last failed try. */
+  /** The reason of the last failed attempt. */
   reason: string;
   /** The task that runs now or comes next, as long as the new version has completed none. */
   task?: string;
@@ -289,7 +289,7 @@ export class Refusals {
     return step;
   }
 
-  /** Counts a failed try. */
+  /** Counts a failed attempt. */
   failed(reason: string): void {
     this.#refusedCount += 1;
     this.#reason = reason.slice(0, limits.reasonLengthMax);

@@ -41,8 +41,8 @@ const unacknowledgedMax = 256;
 const taskless: StepDraft = { task: '', ok: true, value: noBytes };
 
 /**
- * How far an instance is in its epoch. `sealing`: it recovers the state from the previous holders. `starting`: the
- * first code is about to run. `copying`: its holders get the state. `active`: the log made the epoch active, so the
+ * The phase of an instance within its epoch. `sealing`: it recovers the state from the previous replicas. `starting`:
+ * the first code is about to run. `copying`: its holders get the state. `active`: the log made the epoch active, so the
  * instance acknowledges tasks. `ended`: it does nothing any more.
  */
 type Phase = 'sealing' | 'starting' | 'copying' | 'active' | 'ended';
@@ -279,8 +279,8 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /** Whether the running code can continue under the next assignment, which may differ only in epoch and holders. */
   #mayContinue(next: Assignment): boolean {
-    const isUnderWay = this.#phase === 'copying' || this.#phase === 'active' || this.#phase === 'sealing';
-    if (!isUnderWay || this.#stepEpoch === undefined || next.previousHolders === undefined) return false;
+    const isInProgress = this.#phase === 'copying' || this.#phase === 'active' || this.#phase === 'sealing';
+    if (!isInProgress || this.#stepEpoch === undefined || next.previousHolders === undefined) return false;
     if (!this.runner.isReady || this.runner.isSuspended || this.#isOfOtherVersion || !this.merges.isIdle) return false;
     return isSameWork(this.assignment, next);
   }
@@ -320,7 +320,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
     this.#stepEpoch = epoch;
     // A holder that has an earlier step of the same history gets only the changes since.
     const { recovery, replication } = this.#epoch;
-    replication.beginFrom({ epoch: before, sequence: this.sequence }, (node) => recovery?.keptOf(before, node));
+    replication.beginFrom({ epoch: before, sequence: this.sequence }, (node) => recovery?.reportedStepOf(before, node));
     if (this.runner.isReady) {
       this.runner.renew();
       this.#phase = 'copying';
@@ -694,7 +694,7 @@ export class Instance implements CodeHost, TaskHost, MailHost, MergeHost, SealHo
 
   /**
    * Reads the current state, once a majority of the holders has confirmed that this epoch is not fenced. Returns false
-   * when the epoch is not active or too many reads are under way. `done` gets no state when the epoch ends before.
+   * when the epoch is not active or too many reads are in progress. `done` gets no state when the epoch ends before.
    */
   read(done: (read: StateRead | undefined) => void): boolean {
     if (this.#phase !== 'active') return false;

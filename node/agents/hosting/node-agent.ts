@@ -11,8 +11,8 @@ export interface NodeAgentStep extends Partial<AgentOutputs> {
 }
 
 /**
- * An instance of code that is part of the node's program. It runs in the node's event loop, so no call may take long.
- * It reports its changes itself, and thus needs no checkpoint of its whole state after each task.
+ * An instance of built-in code, which ships in the node's binary. It runs in the node's event loop, so no call may take
+ * long. It reports its changes itself, and thus needs no checkpoint of its whole state after each task.
  */
 export interface NodeAgent {
   /** Takes the next bytes of the stored state, before anything else. A new agent has none. */

@@ -10,7 +10,7 @@ import { runnableCodeOf, versionOf } from '../registry/type-version.ts';
 
 interface Preparation {
   since: number;
-  /** The outcome: '' when the runner is ready, else why it is not; undefined while the preparation is under way. */
+  /** The outcome: '' when the runner is ready, else why it is not; undefined while the preparation is in progress. */
   reason: string | undefined;
   reportedMs: number;
 }
@@ -120,7 +120,7 @@ export class ThreadReserve {
     if (threads === undefined) return;
     if (!this.#hasWaited && this.#waitForTurn()) return;
     this.#index = this.#state.index;
-    // The look goes through all members, so a busy log causes it less often in a large cluster.
+    // The computation is linear in the number of members, so it runs less often in a large cluster.
     this.#lookMs = nowMs + Math.max(lookEveryMs, this.#state.members.size * lookMsPerMember);
     const weights = this.#weights();
     const request = JSON.stringify([threads, ...weights]);
@@ -178,7 +178,7 @@ export class ThreadReserve {
     const most = others.reduce((max, { node }) => Math.max(max, ownOn(node)), 0);
     // The surviving nodes that can take agents: without the failed node, but with this one.
     const takers = others.filter(({ drain }) => drain === undefined).length;
-    const room = profile.agentsMax - this.#state.reservations.on(self).agents;
-    return Math.max(0, Math.min(room, singles + Math.ceil(most / Math.max(1, takers))));
+    const capacity = profile.agentsMax - this.#state.reservations.on(self).agents;
+    return Math.max(0, Math.min(capacity, singles + Math.ceil(most / Math.max(1, takers))));
   }
 }

@@ -29,7 +29,7 @@ export interface Failures {
 
 /**
  * Decides when an agent that failed is restarted on its host: at once after the first failure, then with exponential
- * back-off. A stable start resets the count.
+ * backoff. A stable start resets the count.
  */
 export class Restarts {
   readonly #report: (failures: Failures) => void;

@@ -59,7 +59,7 @@ export class StateReads {
     this.#quorum = of.quorum;
   }
 
-  /** Begins a read of the current state; returns false when too many reads are under way. */
+  /** Begins a read of the current state; returns false when too many reads are in progress. */
   begin(sequence: number, state: AgentState, done: Read['done'], onConfirmed: Confirmed): boolean {
     if (this.#reads.length >= readsMax) return false;
     this.#round += 1;
@@ -85,7 +85,7 @@ export class StateReads {
   }
 
   /**
-   * Whether the epoch is still valid at that holder; undefined when the sender is no holder, or when it answers for
+   * Whether the epoch is still valid at that holder; undefined when the sender has no replica, or when it answers for
    * another epoch.
    */
   onConfirmed(from: NodeId, { epoch, round, standing }: MessageOf<'confirmed'>): boolean | undefined {
@@ -136,7 +136,7 @@ export class StateHistory {
   readonly #context: Context;
   readonly #name: string;
   readonly #state: AgentState;
-  /** The step that led to the present state. */
+  /** The step that led to the current state. */
   #latest: ChangingStep | undefined;
   #isFromCreation = false;
 
@@ -151,14 +151,14 @@ export class StateHistory {
     return this.#isFromCreation;
   }
 
-  /** Begins anew with the present state. The steps before may not be part of the agent's history any more. */
+  /** Begins anew with the current state. The steps before may not be part of the agent's history any more. */
   begin({ epoch, sequence }: { epoch: number; sequence: number }, isCreation: boolean): void {
     this.end();
     this.#isFromCreation = isCreation;
     this.#latest = { epoch, sequence, task: '', atMs: this.#context.wallMs };
   }
 
-  /** Keeps the present state, which this step is about to change. */
+  /** Keeps the current state, which this step is about to change. */
   beforeChange(epoch: number, sequence: number, task: string): void {
     if (this.#latest === undefined) return;
     this.#context.pastStates.add(this.#name, this.#present(this.#latest));

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../kernel/wire/message.ts';
 
-/** An accepted loss: an operator recovered an agent without a majority of its holders. */
+/** An accepted loss: an operator recovered an agent without a quorum of its replicas. */
 export interface AgentLoss {
   /** Log index of the decision: it fences every epoch below it. */
   readonly index: number;
@@ -14,7 +14,7 @@ export interface AgentLoss {
   readonly givenUp?: readonly NodeId[] | undefined;
   /** Lower bound of the acknowledged steps that are lost; undefined when unknown. */
   readonly lost: number | undefined;
-  /** Age of the knowledge about acknowledged steps when the agent's host was missed, ms; undefined when unknown. */
+  /** Age of the host's last report of acknowledged steps when the host went silent, ms; undefined when unknown. */
   readonly knownAgeMs?: number | undefined;
   /** Wall clock of the leader at the decision, ms since 1970: for people only. */
   readonly atMs?: number | undefined;
@@ -53,13 +53,13 @@ export interface AgentRecoverCommand {
   missing: NodeId[];
   lost: number | undefined;
   knownAgeMs?: number | undefined;
-  /** Time for which no later step had been acknowledged when the agent's host was missed, ms. */
+  /** How long the agent had been idle when its host went silent, ms. */
   idleMs?: number | undefined;
   /** Log index of the previous accepted loss, if there was one: the command is void if another one came meanwhile. */
   after?: number | undefined;
 }
 
-/** Describes the lost steps for people. Steps that were not heard of in time may be lost as well. */
+/** Describes the lost steps for people. Steps after the host's last report may be lost as well. */
 export function lostText({
   lost,
   knownAgeMs,
@@ -76,10 +76,10 @@ export function lostText({
 const idleMsMin = 1_000;
 const secondsOf = (ms: number): string => (ms / 1_000).toFixed(1);
 
-/** Describes how old the knowledge about an agent was when its host was missed. */
+/** Formats the age that a host's last report had when the host went silent. */
 export const agoText = (ms: number): string => `${secondsOf(ms)} s before its host was missed`;
 
-/** Whether an operator accepted a loss after the agent was placed: the agent has to be placed again then. */
+/** True if an accepted loss has superseded the agent's placement, so that it must be placed again. */
 export const isOvertaken = ({
   placement,
   loss,

@@ -37,11 +37,11 @@ export interface AgentSpec {
   topics?: readonly string[] | undefined;
   /** Behaviour of the agents in a partition without a majority; `fenced` when omitted. */
   partition?: Partition | undefined;
-  /** Gang scheduling: the agents are placed only when there is room for all of them. */
+  /** Gang scheduling: the agents are placed only when there is capacity for all of them. */
   together?: boolean | undefined;
   /** Priority, 0 to 9; agents of higher priority are placed first; `agentPriorityDefault` when omitted. */
   priority?: number | undefined;
-  /** Whether the agents may preempt agents of lower priority when no node has room. */
+  /** Whether the agents may preempt agents of lower priority when no node has capacity. */
   preempts?: boolean | undefined;
 }
 
@@ -109,14 +109,13 @@ export type GroupCommand =
   | ({ kind: 'groupScale'; group: string; replicas: number } & GroupCondition)
   | ({ kind: 'groupDelete'; group: string } & GroupCondition)
   /**
-   * Applies the group's present requirements to an agent; `since` is their version as the proposer saw it. This is
-   * possible on a host that is being drained, which the agent then leaves by its new requirements. Nodes of the first
-   * release would otherwise refuse that.
+   * Applies the group's current requirements to an agent; `since` is their version as the proposer saw it. It is
+   * accepted on a draining host too, which the agent then leaves under its new requirements.
    */
   | { kind: 'groupAdopt'; agent: string; since: number; mayDrain: true }
   /**
-   * Reserves room for agents until they are placed: either for all of them, or all keep their earlier reservations. An
-   * entry without a node releases the reservation.
+   * Reserves capacity for agents until they are placed: either for all of them, or all keep their earlier reservations.
+   * An entry without a node releases the reservation.
    */
   | { kind: 'agentsSeat'; seats: { agent: string; node: string; boot: number }[] };
 
@@ -127,7 +126,7 @@ export interface GroupView extends GroupSpec {
   /** Number of agents that answer. */
   active: number;
   /**
-   * Number of agents that still have earlier requirements of the group: their hosts do not meet the present ones, or
+   * Number of agents that still have earlier requirements of the group: their hosts do not meet the current ones, or
    * were not checked yet.
    */
   outdated: number;
@@ -136,7 +135,7 @@ export interface GroupView extends GroupSpec {
   isLeaving: boolean;
 }
 
-/** An agent that fails repeatedly. This is part of the agent's record until a start has held. */
+/** An agent that fails repeatedly. It is part of the agent's record until a restart stays up. */
 export interface CrashLoop {
   /** Log index of the decision that first reported the crash loop. */
   readonly since: number;

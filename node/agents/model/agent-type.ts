@@ -43,7 +43,7 @@ export function neededCapabilities(wanted: readonly string[], runtime: TypeRunti
   return [...new Set(own === undefined ? wanted : [...wanted, own])];
 }
 
-/** Whether two runtimes need the same capability, so that agents can switch between them on their present hosts. */
+/** Whether two runtimes need the same capability, so that agents can switch between them on their current hosts. */
 export const isSameRuntime = (a: TypeRuntime, b: TypeRuntime): boolean =>
   runtimeCapability(a) === runtimeCapability(b) && a.remote === b.remote;
 

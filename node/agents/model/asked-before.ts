@@ -1,9 +1,9 @@
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 
-/** A request with an id from its user, so that it takes effect once however often it is sent. */
+/** A request with an idempotency key, `request`: it takes effect once, however often it is sent. */
 export interface NamedRequest {
   request?: string | undefined;
-  /** Hash of the content. The first release had none: its requests are compared by name alone. */
+  /** Hash of the content. A stored request without one is compared by its id alone. */
   contentHash?: number | undefined;
 }
 

@@ -4,7 +4,7 @@ import { nodeCodeOf } from './node-code.ts';
 export const codeMark = '//conclave:code ';
 const blobField = /(?<!\\)"blob":"([a-z0-9.:-]{0,40}[0-9a-f]{64})"/;
 
-/** The source of a type whose code is too large for the log. The second line is for a program that runs it as it is. */
+/** The source of a type whose code is too large for the log. Its second line fails if the source is run as a module. */
 export const sourceIn = (blob: string): string =>
   `${codeMark}${JSON.stringify({ blob })}\nthrow new Error('this runtime cannot read code from a blob');`;
 

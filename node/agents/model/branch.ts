@@ -80,7 +80,10 @@ export type BranchCommand =
 
 /** Higher than every number of a branch: a copy that is sealed with it is closed. */
 export const closedNumber = Number.MAX_SAFE_INTEGER;
-/** Numbers are drawn at random within steps of this size, so that two acting managers choose different ones. */
+/**
+ * Branch numbers are ballots: each is drawn at random within a range of this size, so that two acting managers choose
+ * different ones.
+ */
 const numberStep = 2 ** 30;
 
 /** Draws a random number above the given one. */
@@ -93,8 +96,8 @@ export const numbersAfter = (numbers: readonly number[], number: number): number
   [...numbers, number].slice(-limits.branchNumbersMax);
 
 /**
- * Whether a copy has steps that the branch does not continue from; `numbers` are the earlier numbers of the branch. The
- * copy's part of the network was cut off and diverged. The steps that were acknowledged there are in no other copy.
+ * True if a copy has diverged: it has steps that the branch, whose earlier numbers are `numbers`, does not descend
+ * from. Those steps were acknowledged in another partition and exist in no other copy.
  */
 export const isApart = (
   copy: { number: number; sequence: number; baseSequence: number },
@@ -165,8 +168,9 @@ export function whyNoAncestor(lineage: readonly EpochParent[], base: StepName, s
 }
 
 /**
- * The newest step up to `from` that can be in the history of `base`. A copy of an older epoch may have steps beyond the
- * one at which the majority left that epoch: they have the numbers of later steps, but other tasks.
+ * The highest sequence number up to `from` that can be an ancestor of `base`. A replica of an older epoch may have a
+ * tail beyond the step at which the majority left that epoch: it has the sequence numbers of later steps, but other
+ * tasks.
  */
 function lastSharedStep(lineage: readonly EpochParent[], from: StepName | undefined, base: StepName): number {
   if (from === undefined) return 0;
@@ -175,7 +179,7 @@ function lastSharedStep(lineage: readonly EpochParent[], from: StepName | undefi
   return Math.min(from.sequence, left?.from?.sequence ?? 0);
 }
 
-/** How a request that may delete agents wants to pass the guard of deletions. */
+/** The options with which a request that may delete agents passes `DeletionGuard`. */
 export interface DeletionConsent {
   /** The user has agreed to lose unfinished work, so no host is asked. */
   force?: boolean | undefined;

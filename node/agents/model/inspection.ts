@@ -37,8 +37,8 @@ export interface PrintedLine {
 }
 
 /**
- * `waiting`: not on its way, as earlier messages are ahead or it is tried again later. `sent`: the receiver has not
- * answered yet. `answered`: the sender has yet to process the outcome.
+ * `waiting`: queued behind earlier messages, or backing off. `sent`: the receiver has not answered yet. `answered`: the
+ * sender has yet to process the outcome.
  */
 export const deliveries = ['waiting', 'sent', 'answered'] as const;
 export type Delivery = (typeof deliveries)[number];
@@ -50,7 +50,7 @@ const lineOverheadBytes = 256;
 /** The earlier states of the agents on a node, by the names of their instances. */
 export const pastStates = (): RecentLists<PastState> =>
   new RecentLists(
-    // The present state is the last of the steps, and is kept anyway.
+    // The current state is the last of the steps, and is kept anyway.
     {
       itemsMax: limits.historyStepsMax - 1,
       listBytesMax: limits.historyBytesMax,
@@ -66,7 +66,7 @@ export const printedLines = (): RecentLists<PrintedLine> =>
     ({ text }) => text.byteLength + lineOverheadBytes,
   );
 
-/** Number of failures of holders that an agent can tolerate, as its host last reported. */
+/** Number of replica failures that an agent tolerates, as its host last reported. */
 export interface FailuresView {
   /**
    * `holders`: present holders; `reachable`: those that can be reached; `caughtUp`: those that have all acknowledged
@@ -119,9 +119,9 @@ export interface StuckView {
 export interface KnownStep {
   epoch: number;
   sequence: number;
-  /** Age of this knowledge when the agent's host was missed, ms. */
+  /** Age of the report of this step when the agent's host went silent, ms. */
   ageMs: number;
-  /** Time for which no later step had been acknowledged when the agent's host was missed, ms. */
+  /** How long the agent had been idle when its host went silent, ms. */
   idleMs: number;
 }
 

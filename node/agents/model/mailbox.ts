@@ -3,7 +3,7 @@ import type { TraceContext } from '../../kernel/wire/message.ts';
 import { parseExactly } from '../../lib/json.ts';
 import { fromBytes, toBytes } from '../../lib/text.ts';
 
-/** Counts the messages for an agent that their sender has not sent yet, including those of the present step. */
+/** Counts the messages for an agent that their sender has not sent yet, including those of the current step. */
 export type Unsent = (agent: string) => number;
 
 export interface MessageTime {
@@ -95,7 +95,7 @@ function untraced<T extends AgentMessage | Timer>(entry: T): T {
   return rest as T;
 }
 
-/** The mailbox without its trace contexts, which must not take the room of messages; the same object if it has none. */
+/** The mailbox without its trace contexts, which must not displace messages; the same object if it has none. */
 export function withoutTraces(mailbox: Mailbox): Mailbox {
   const { letters, timers } = mailbox;
   if (!letters.some(hasTrace) && !timers.some(hasTrace)) return mailbox;

@@ -30,13 +30,11 @@ export interface Migration {
   readonly decision?: Decision | undefined;
   /** The move is part of a rebalance: no user waits for it. */
   readonly rebalances?: true | undefined;
-  /**
-   * The only reason of the move is that the host is drained or stops: the agent may return later.
-   */
+  /** The only reason for the move is that the host is drained or stops: the agent may return later. */
   readonly drains?: true | undefined;
   /** Requirements of the agent from the switch on, if they change. The target has to meet them already. */
   readonly needs?: HostNeeds | undefined;
-  /** The registrant in which a remote agent runs from the switch on. Its target may be its present host. */
+  /** The registrant in which a remote agent runs from the switch on. Its target may be its current host. */
   readonly registrant?: string | undefined;
 }
 
@@ -139,7 +137,7 @@ export interface RebalanceView {
   text: string;
   /** How evenly the nodes are filled. */
   fullness: Evenness;
-  /** Progress of the present rebalance. */
+  /** Progress of the current rebalance. */
   moves: { done: number; failed: number; all: number } | undefined;
   /** In a cluster with registrants: how evenly these are filled, and what a rebalance would move between them now. */
   containers?: { fullness: Evenness; moves: { agent: string; from: string; to: string }[] } | undefined;

@@ -42,7 +42,7 @@ const mark = /^\/\/conclave:(?!code )([a-z]+) /;
 /** The name of the module whose code runs the agents of this source; undefined for users' own code. */
 export const nodeCodeOf = (source: string): string | undefined => mark.exec(source)?.[1];
 
-/** The second line is for a program that takes the source for a module. */
+/** The second line fails if the source is run as a module. */
 export const nodeCodeSource = (code: string, settings: object): string =>
   `//conclave:${code} ${JSON.stringify(settings)}\nthrow new Error('this runtime has no ${code}');`;
 

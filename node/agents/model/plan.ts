@@ -68,10 +68,10 @@ export interface LostAgent {
   reason?: string;
 }
 
-/** The loss of a remote site, by its last account. No other cluster has the states of its agents. */
+/** The loss of a remote site, according to its last status report. No other cluster has the states of its agents. */
 export interface SiteLoss {
   site: string;
-  /** Since when the account is no longer renewed, ms since 1970; undefined while the site is connected. */
+  /** Time of the last status report, ms since 1970; undefined while the site is connected. */
   cutSinceMs: number | undefined;
   intentsPending: number;
   agents: LostAgent[];

@@ -19,7 +19,7 @@ interface Requirements {
   readonly constraints?: Constraints | undefined;
 }
 
-/** What a remote agent requires of its registrant. Of its host it requires only the room for one agent. */
+/** What a remote agent requires of its registrant. Of its host it requires only one agent slot. */
 export interface RemoteSpec extends Requirements, Readonly<RemoteOptions> {}
 
 /** The order of the fields is fixed, so that equal states have equal snapshots. */

@@ -7,7 +7,7 @@ import type { RunnableCode } from './rollout.ts';
 export interface RestoredCode extends RunnableCode {
   type: string;
   version: number;
-  /** Hashes of the code that this version follows; see `version-order.ts`. Missing in older log entries. */
+  /** Hashes of the code that this version follows; see `isLater`. Missing in older log entries. */
   follows?: string[] | undefined;
 }
 

@@ -68,7 +68,7 @@ export type RolloutCommand =
   | ({
       kind: 'rolloutBegin';
       type: string;
-      /** Rolls back to the version before the present one, in place of new code. */
+      /** Rolls back to the version before the current one, in place of new code. */
       previous?: boolean | undefined;
       maxFailures: number;
       settleMs: number;
@@ -126,7 +126,7 @@ export interface RunnableCode extends TypeCode {
   isolation?: Isolation | undefined;
 }
 
-/** A version of a type's code other than the present one, kept as long as an agent or a rollout may need it. */
+/** A version of a type's code other than the current one, kept as long as an agent or a rollout may need it. */
 export interface TypeVersion extends TypeCode {
   version: number;
 }

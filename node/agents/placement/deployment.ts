@@ -42,14 +42,14 @@ export function whyNoDeployment(state: ClusterState, deploy: Deployment): Concla
 
 type Log = Pick<Decisions, 'state' | 'proposedDrafts'>;
 
-/** The code that a command brings for a type. */
-interface Brought {
+/** A type that a command defines, and its source. */
+interface TypeSource {
   type: string;
   source: string | undefined;
 }
 
 /** The type that a command names, with its code; undefined for a command that can define no type. */
-export function codeIn(draft: Draft): Brought | undefined {
+export function codeIn(draft: Draft): TypeSource | undefined {
   const command = draft.kind === 'homeIntent' ? draft.intent.order : draft;
   if (command.kind === 'agentsCreate' || command.kind === 'groupSet' || command.kind === 'deploy')
     return { type: command.agentType, source: command.source };
@@ -64,8 +64,8 @@ export function mayLackRoom(log: Log, wanted: readonly string[]): boolean {
 }
 
 /**
- * Whether a command that makes room is worth its entry. Which types go is
- * decided when it is applied: the proposed commands before it may be refused, or be repetitions.
+ * Whether to propose the eviction of unused types. The victims are chosen when it is applied, since the proposals
+ * before it may be refused or be duplicates.
  */
 export function needsRoom(log: Log, room: TypeRoom): boolean {
   const { state } = log;

@@ -24,8 +24,8 @@ const nodesNamedMax = 8;
 
 /**
  * Whether the log already says that an agent waits for a node. The reasons change with every node that joins, leaves or
- * does not answer, so views compute them on request. Another log entry is needed only when room is reserved for an
- * agent that cannot use it: the entry frees that room for others.
+ * does not answer, so views compute them on request. Another log entry is needed only when capacity is reserved for an
+ * agent that cannot use it: the entry frees that capacity for others.
  */
 export function isKnownToWait({ decision, seat, together }: AgentRecord): boolean {
   return decision !== undefined && decision.node === undefined && (seat === undefined || together === true);

@@ -15,8 +15,8 @@ import { askOf, undecided } from './placement.ts';
 import { type Placer, plannerInputOf, profileSeen, release, reserve } from './placer.ts';
 
 /**
- * How often one batch makes room for an agent by moving others. The leader does nothing else meanwhile: for about 50
- * ms, or up to 300 ms when many agents find no room.
+ * Maximum backtracking steps of one batch, each of which reassigns other agents. The leader is blocked meanwhile: for
+ * about 50 ms, or up to 300 ms when many agents do not fit.
  */
 export const batchTriesMax = 1_000;
 /**
@@ -30,10 +30,10 @@ const nodesMax = 64;
 const restPerAgentMs = 0.5;
 
 /**
- * FirstReservations reserves room for newly deployed agents, for all that wait at the same time. Placed one by one, small
- * agents would take the room that only large ones need. The log keeps each reservation until the agent is placed, as it
- * does for agents that are placed together. Higher priorities come first, and among equals agents that lost their node.
- * No agent waits for this for long: an agent without a reservation is placed like any other.
+ * FirstReservations bin-packs all newly deployed agents that are pending at the same time, and reserves their nodes.
+ * Placed one by one, small agents would fragment the capacity that large ones need. The log holds each reservation
+ * until its agent is placed, as in gang scheduling. Higher priorities go first, and among equals the agents that lost
+ * their node. This is best effort: an agent without a reservation is placed like any other.
  */
 export class FirstReservations {
   readonly #context: Context;
@@ -41,13 +41,13 @@ export class FirstReservations {
   readonly #placer: Placer;
   /** Agents of the last batch, until the log has decided about their reservations. */
   #proposedAgents: ReadonlySet<string> = new Set();
-  /** Agents without room in the last batch, with their epochs: only a change is a reason for another batch. */
-  #agentsWithoutRoom = new Map<string, number>();
+  /** Agents that did not fit in the last batch, with their epochs: only a change is a reason for another batch. */
+  #agentsWithoutCapacity = new Map<string, number>();
   /** Agents that had a node, and have found no other one since the last batch. */
   readonly #displacedAgents = new Set<string>();
   #hasReservations = false;
-  /** Whether reserved room stays unused until the next batch, which may give it to other agents. */
-  #isRoomRequested = false;
+  /** Whether placements on reservations are held until the next batch, which may reassign them. */
+  #isCapacityRequested = false;
   #nodes = 0;
   #notBeforeMs = 0;
 
@@ -59,47 +59,47 @@ export class FirstReservations {
 
   /** Whether an agent must not be placed at present. */
   holds(agent: AgentRecord): boolean {
-    return this.#proposedAgents.has(agent.id) || (this.#isRoomRequested && isNew(agent));
+    return this.#proposedAgents.has(agent.id) || (this.#isCapacityRequested && isNew(agent));
   }
 
   /**
-   * Called when an agent finds no node. Returns whether the next batch may find one, in room that is reserved for
+   * Called when an agent finds no node. Returns whether the next batch may find one by reassigning the reservations of
    * agents of the same or a lower priority: until then those agents are not placed.
    */
-  requestRoom(agent: AgentRecord): boolean {
+  requestCapacity(agent: AgentRecord): boolean {
     if (agent.remote !== undefined) return false;
     if (!isNew(agent)) this.#displacedAgents.add(agent.id);
     else if (agent.seat !== undefined) return false;
     const mayFind = this.#hasReservations && this.#isNews(agent);
-    if (mayFind) this.#isRoomRequested = true;
+    if (mayFind) this.#isCapacityRequested = true;
     return mayFind;
   }
 
-  /** Runs a batch for all waiting agents, when there are others than at the last time. */
+  /** Runs a batch for all pending agents, if there are new ones since the last batch. */
   look(): void {
     const { nowMs } = this.#context;
     const { state } = this.#decisions;
     if (this.#proposedAgents.size > 0 || nowMs < this.#notBeforeMs) return;
-    this.#isRoomRequested = false;
-    const lost = [...this.#displacedAgents].flatMap((id) => state.agents.get(id) ?? []).filter(this.#isThere);
+    this.#isCapacityRequested = false;
+    const lost = [...this.#displacedAgents].flatMap((id) => state.agents.get(id) ?? []).filter(this.#hasNoProposal);
     this.#displacedAgents.clear();
-    const waiting = state.agents.unsettled().filter((agent) => isNew(agent) && this.#isThere(agent));
+    const waiting = state.agents.unsettled().filter((agent) => isNew(agent) && this.#hasNoProposal(agent));
     this.#hasReservations = waiting.some(({ seat }) => seat !== undefined);
     const nodes = state.alive().length;
-    // A new node may have room for agents that found none.
-    if (nodes > this.#nodes) this.#agentsWithoutRoom.clear();
+    // A new node may have capacity for agents that found none.
+    if (nodes > this.#nodes) this.#agentsWithoutCapacity.clear();
     this.#nodes = nodes;
     const isNews = (agent: AgentRecord): boolean => this.#isNews(agent) && reservedNodeOf(state, agent) === undefined;
     if (waiting.length === 0 || !(waiting.some(isNews) || lost.some(isNews))) return;
-    if (nodes > nodesMax || isTooMuch([...lost, ...waiting])) this.#propose(waiting, () => undefined);
+    if (nodes > nodesMax || exceedsBatchLimits([...lost, ...waiting])) this.#propose(waiting, () => undefined);
     else if (this.#hasReservations || mayCollide(waiting)) this.#reserve(lost, waiting);
   }
 
-  /** Whether no placement of the agent is on its way to the log. */
-  #isThere = ({ id }: AgentRecord): boolean => !this.#placer.isExpected(id);
+  /** Whether no placement of the agent is proposed but not applied. */
+  #hasNoProposal = ({ id }: AgentRecord): boolean => !this.#placer.isExpected(id);
 
   #isNews(agent: AgentRecord): boolean {
-    return this.#agentsWithoutRoom.get(agent.id) !== epochOf(agent);
+    return this.#agentsWithoutCapacity.get(agent.id) !== epochOf(agent);
   }
 
   #reserve(lost: readonly AgentRecord[], waiting: readonly AgentRecord[]): void {
@@ -121,7 +121,7 @@ export class FirstReservations {
     }
     // An agent that lost its node takes part in one batch, whatever the result: the others do not wait for it again.
     const known = all.filter((agent) => !isNew(agent) || found.get(agent.id) === undefined);
-    this.#agentsWithoutRoom = new Map(known.map((agent) => [agent.id, epochOf(agent)]));
+    this.#agentsWithoutCapacity = new Map(known.map((agent) => [agent.id, epochOf(agent)]));
     this.#notBeforeMs = this.#context.nowMs + restPerAgentMs * all.length;
     this.#propose(waiting, (id) => found.get(id));
   }
@@ -133,25 +133,25 @@ export class FirstReservations {
       agent.seat !== undefined && reservedNodeOf(state, agent) === undefined;
     const changed = waiting.filter((agent) => nodeOf(agent.id) !== agent.seat || isOver(agent));
     if (changed.length === 0) return;
-    // Agents without a reservation wait for the log, too: the room that is free at this moment is for the others.
+    // Agents without a reservation wait for the log, too: the capacity that is free at this moment is for the others.
     this.#proposedAgents = new Set(waiting.map(({ id }) => id));
     const seats = reservationsFor(state, changed, nodeOf);
     this.#hasReservations ||= seats.some(({ node }) => node !== '');
     this.#decisions.propose({ kind: 'agentsSeat', seats }, (result) => {
       this.#proposedAgents = new Set();
       if (isTransientRefusal(result)) {
-        this.#isRoomRequested = true;
+        this.#isCapacityRequested = true;
         return;
       }
       // The log may have refused a reservation. Its agent is no reason for another batch until something changes.
       const isRefused = ({ agent, node }: (typeof seats)[number]): boolean =>
         node !== '' && state.agents.get(agent)?.seat !== node;
-      for (const { agent } of seats.filter(isRefused)) this.#agentsWithoutRoom.set(agent, 0);
+      for (const { agent } of seats.filter(isRefused)) this.#agentsWithoutCapacity.set(agent, 0);
     });
   }
 }
 
-const isTooMuch = (agents: readonly AgentRecord[]): boolean =>
+const exceedsBatchLimits = (agents: readonly AgentRecord[]): boolean =>
   agents.length > agentsMax || new Set(agents.map(needOf)).size > needsMax;
 
 /**
@@ -163,17 +163,17 @@ const isNew = ({ placement, together, remote, arrival }: AgentRecord): boolean =
 
 const epochOf = ({ placement }: AgentRecord): number => placement?.epoch ?? 0;
 
-/** Whether one agent can take the room that another needs: only if their needs differ, and some exclude nodes. */
+/** Whether one agent can take the capacity that another needs: only if their needs differ, and some exclude nodes. */
 function mayCollide(agents: readonly AgentRecord[]): boolean {
   const needs = new Set(agents.map(needOf));
-  return needs.size > 1 && [...needs].some(isChoosy);
+  return needs.size > 1 && [...needs].some(isConstrained);
 }
 
-function isChoosy({ agentType: _type, capabilities, ...constraints }: Need): boolean {
+function isConstrained({ agentType: _type, capabilities, ...constraints }: Need): boolean {
   return capabilities.length > 0 || Object.keys(constraints).length > 0;
 }
 
-/** Groups the agents by priority, the highest first: each group gets the room that is left. */
+/** Groups the agents by priority, the highest first: each group gets the capacity that is left. */
 function levelsOf(agents: readonly AgentRecord[]): AgentRecord[][] {
   const found: AgentRecord[][] = [];
   for (const agent of byPriority(agents)) {
@@ -184,7 +184,10 @@ function levelsOf(agents: readonly AgentRecord[]): AgentRecord[][] {
   return found;
 }
 
-/** How often one search makes room by moving agents of the same set. The leader does nothing else meanwhile. */
+/**
+ * Maximum backtracking steps of one search, each of which reassigns agents of the same gang. The leader is blocked
+ * meanwhile.
+ */
 const triesMax = 500;
 /** Pause of all searches after a transient refusal, ms. */
 const retryMs = 500;
@@ -202,21 +205,23 @@ interface NodeView {
 }
 
 /**
- * Together reserves room for agents that have to be placed together, on the leader: for all of them in one decision, or
- * for none. The log keeps the reservations until each agent is placed, one by one like any other, even if another node
- * leads by then.
+ * GangScheduler reserves nodes for agents that are declared `together`: for all of a gang in one log entry, or for
+ * none. The log holds the reservations until each agent is placed like any other, also under a later leader.
  */
-export class Together {
+export class GangScheduler {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #loads: LoadBoard;
   readonly #nodes: NodeView;
   /** Retry delays, since the time of a search grows with the number of agents. */
   readonly #pauses = new Backoff({ msMin: 500, msMax: 5_000, calmMs: 30_000 });
-  /** The number of the search in which each set of agents was last tried. */
+  /** The number of each gang's last search. */
   readonly #lastSearches = new Map<string, number>();
   #count = 0;
-  /** When a set has found room: all sets of at least its priority, the highest first. They are tried without a delay. */
+  /**
+   * After a gang has been found to fit: all gangs of at least its priority, the highest first. They are tried without
+   * backoff.
+   */
   #round: string[] = [];
   #notBeforeMs = 0;
   /** Since when each agent cannot use its reservation, ms. */
@@ -238,7 +243,7 @@ export class Together {
     this.#releaseUnusable(unsettled);
     for (const agent of unsettled) {
       if (!waitsForOthers(agent)) continue;
-      const key = setOf(agent);
+      const key = gangOf(agent);
       const others = waiting.get(key);
       if (others === undefined) waiting.set(key, [agent]);
       else others.push(agent);
@@ -261,34 +266,37 @@ export class Together {
   }
 
   /**
-   * Releases the reservations of one set that no longer suit their agents, which find no other node either. They would
-   * block that room for good. The agents then wait for room together again.
+   * Releases the reservations of one gang that its agents can no longer use, and for which they find no other node.
+   * They would block that capacity for good. The agents are then pending as a gang again.
    */
   #releaseUnusable(unsettled: readonly AgentRecord[]): void {
     const { nowMs } = this.#context;
     const { state } = this.#decisions;
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + checkEveryMs;
-    const blocked = unsettled.filter((agent) => blocksRoom(state, agent));
+    const blocked = unsettled.filter((agent) => blocksCapacity(state, agent));
     this.#unusableSince = new Map(blocked.map(({ id }) => [id, this.#unusableSince.get(id) ?? nowMs]));
     const due = blocked.find(({ id }) => nowMs - (this.#unusableSince.get(id) ?? nowMs) >= unusableMs);
     if (due === undefined) return;
-    const agents = blocked.filter((agent) => setOf(agent) === setOf(due));
+    const agents = blocked.filter((agent) => gangOf(agent) === gangOf(due));
     const seats = reservationsFor(state, agents, () => undefined);
-    this.#decisions.proposeOnce('together', setOf(due), { kind: 'agentsSeat', seats });
+    this.#decisions.proposeOnce('together', gangOf(due), { kind: 'agentsSeat', seats });
   }
 
-  /** The set that was tried longest ago. Otherwise many sets without room would keep later ones from being tried. */
+  /** The least recently tried gang. Otherwise many gangs that do not fit would starve later ones. */
   #nextDue(keys: readonly string[]): string | undefined {
     const due = keys.filter((key) => this.#pauses.isOver(key, this.#context.nowMs));
     return due.sort((a, b) => (this.#lastSearches.get(a) ?? 0) - (this.#lastSearches.get(b) ?? 0))[0];
   }
 
-  /** If the set finds room and `round` is not empty, that round begins instead: the room may be new to the higher sets. */
+  /**
+   * If the gang fits and `round` is not empty, that round begins instead: gangs of higher priority may not have seen
+   * this capacity yet.
+   */
   #reserve(key: string, agents: readonly AgentRecord[], round: string[]): void {
     const { state } = this.#decisions;
     const asks = agents.map((agent, at) => askOf(agent, state.placementCount + at));
-    const planner = this.#findRoom(asks);
+    const planner = this.#findCapacity(asks);
     if (planner === undefined) {
       this.#pauses.fail(key, this.#context.nowMs);
       return this.#leavePending(agents);
@@ -301,15 +309,15 @@ export class Together {
     this.#decisions.proposeOnce('together', key, { kind: 'agentsSeat', seats }, (result) => {
       if (result.ok) return;
       if (!isTransientRefusal(result)) return this.#pauses.fail(key, this.#context.nowMs);
-      // The rest of the round would take the room of this set.
+      // The rest of the round would take this gang's capacity.
       this.#round = [];
       this.#pauses.forget(key);
       this.#notBeforeMs = this.#context.nowMs + retryMs;
     });
   }
 
-  /** Returns a planner in which every agent has a node; undefined when there is no room for all of them. */
-  #findRoom(asks: readonly Ask[]): Planner | undefined {
+  /** Returns a planner in which every agent has a node; undefined when there is no capacity for all of them. */
+  #findCapacity(asks: readonly Ask[]): Planner | undefined {
     const { state } = this.#decisions;
     const { isSilent, isAvoided, isLastResort } = this.#nodes;
     const planner = plannerInputOf(state, this.#loads, (node) => isSilent(node) || isAvoided(node));
@@ -320,7 +328,7 @@ export class Together {
     for (const member of degraded) planner.setNode(profileSeen(member, this.#loads, false));
     // The agents that found a healthy node keep it, so that degraded nodes get as few as possible.
     if (placeRest()) return planner;
-    // Those agents may have taken the only room for the others, or the sites may now be counted differently.
+    // Those agents may have taken the only capacity for the others, or the sites may now be counted differently.
     for (const { agent } of asks) planner.release(agent);
     return placeRest() ? planner : undefined;
   }
@@ -340,11 +348,11 @@ export class Together {
   }
 }
 
-const setOf = ({ group, created }: AgentRecord): string =>
+const gangOf = ({ group, created }: AgentRecord): string =>
   group === undefined ? `created/${created}` : `group/${group.name}`;
 
-/** Whether an agent of a set has found no node, and has room on a living node that it cannot use. */
-function blocksRoom(state: ClusterState, agent: AgentRecord): boolean {
+/** Whether an agent of a gang has found no node, and has a reservation on a living node that it cannot use. */
+function blocksCapacity(state: ClusterState, agent: AgentRecord): boolean {
   const { together, placement, seat, decision } = agent;
   if (together !== true || placement !== undefined || seat === undefined || decision === undefined) return false;
   return state.isAlive(seat) && reservedNodeOf(state, agent) === undefined;
@@ -362,7 +370,7 @@ export const reservationsFor = (
   });
 
 /**
- * The sets of a higher priority, then this one, then the others of its priority, which would otherwise each repeat the
+ * The gangs of a higher priority, then this one, then the others of its priority, which would otherwise each repeat the
  * searches of the higher ones. Empty if there is no higher one.
  */
 function roundFor(key: string, sets: ReadonlyMap<string, readonly AgentRecord[]>): string[] {
@@ -381,8 +389,7 @@ function isWhole(state: ClusterState, [first]: readonly AgentRecord[]): boolean 
 }
 
 /**
- * The node with room reserved for an agent, if the agent can still use it. Any other node might be reserved for the
- * others.
+ * The node of an agent's reservation, if the agent can still use it. Any other node might be reserved for the others.
  */
 export function reservedNodeOf(
   state: ClusterState,

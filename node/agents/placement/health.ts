@@ -21,8 +21,8 @@ interface NodeHealth {
   isBad: boolean;
   /** Whether the node would not be degraded without its load. */
   isStarved: boolean;
-  /** Since when the score contradicts `isBad`. */
-  otherwiseSinceMs: number | undefined;
+  /** Since when the score has been on the other side of the threshold from `isBad`. */
+  crossedSinceMs: number | undefined;
   /** Since when the node is reported as degraded, by the wall clock. */
   reportedSinceMs: number | undefined;
 }
@@ -149,7 +149,7 @@ export class Health {
     return this.#breaker.isOnTrial(node);
   }
 
-  /** Counts a failed start: a host gave an agent up, or did not have it ready in time. */
+  /** Counts a failed start: a host relinquished an agent, or did not have it ready in time. */
   failed(node: NodeId, agent: string, type: string): void {
     // During a rollout the new code may be the cause, and the rollout watches it.
     if (this.#decisions.state.types.get(type)?.rollout !== undefined) return;
@@ -232,21 +232,21 @@ export class Health {
     known.now = healthOf(signs);
     // The threshold is not `good`: on an overloaded machine, a few agents do not start in time.
     known.isStarved = scoreWithoutLoad(signs) >= healthScores.bad;
-    const isOtherwise = known.isBad ? known.now.score >= healthScores.good : known.now.score < healthScores.bad;
-    known.otherwiseSinceMs = isOtherwise ? (known.otherwiseSinceMs ?? nowMs) : undefined;
+    const hasCrossed = known.isBad ? known.now.score >= healthScores.good : known.now.score < healthScores.bad;
+    known.crossedSinceMs = hasCrossed ? (known.crossedSinceMs ?? nowMs) : undefined;
     const isSteady = areSteady(known.delays, measured) && signs.restarts + signs.failures === 0;
-    if (!isSteady || isOtherwise || known.isBad || known.reportedSinceMs !== undefined) this.#unsteadyNodes.add(node);
+    if (!isSteady || hasCrossed || known.isBad || known.reportedSinceMs !== undefined) this.#unsteadyNodes.add(node);
     const afterMs = known.isBad ? settings.wellAfterMs : settings.degradedAfterMs;
-    if (known.otherwiseSinceMs === undefined || nowMs - known.otherwiseSinceMs < afterMs) return;
+    if (known.crossedSinceMs === undefined || nowMs - known.crossedSinceMs < afterMs) return;
     known.isBad = !known.isBad;
-    known.otherwiseSinceMs = undefined;
+    known.crossedSinceMs = undefined;
   }
 
   #knownAt(node: NodeId, boot: number): NodeHealth {
     let known = this.#nodes.get(node);
     if (known === undefined) {
       const delays = { answer: 0, loop: 0, write: 0 };
-      const fresh = { isBad: false, isStarved: false, otherwiseSinceMs: undefined, reportedSinceMs: undefined };
+      const fresh = { isBad: false, isStarved: false, crossedSinceMs: undefined, reportedSinceMs: undefined };
       known = { boot, delays, now: { score: healthScores.most, why: '' }, ...fresh };
       this.#nodes.set(node, known);
     }

@@ -5,11 +5,14 @@ import type { PreemptedAgent } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { needOf } from '../model/constraints.ts';
-import { priorityOf, type Room, roomFor, tenantsOf } from '../registry/preemption.ts';
+import { findPreemption, type Preemption, priorityOf, tenantsOf } from '../registry/preemption.ts';
 import type { Health } from './health.ts';
 import type { Placer } from './placer.ts';
 
-/** The node for an agent that no node has room for as it is. Without a node in the decision, the agent waits. */
+/**
+ * The outcome for an agent that fits on no healthy node without preemption. If `decision` has no node, the agent stays
+ * pending.
+ */
 export interface Found {
   decision: Decision;
   preempted?: readonly PreemptedAgent[];
@@ -20,7 +23,7 @@ export interface Found {
  * search without result, ms.
  */
 const searchesMax = 4;
-const lookAgainMs = 1_000;
+const searchAgainMs = 1_000;
 
 /**
  * LastResort finds a node for agents that no node can take: it preempts agents of lower priority, or uses a degraded
@@ -52,12 +55,16 @@ export class LastResort {
 
   /** `wanted`: the agent with other needs than those that it was placed with. */
   find(agent: AgentRecord, decision: Decision, turn: number, wanted = agent): Found {
-    const room = wanted.preempts === true ? this.#search(wanted) : undefined;
-    if (room !== undefined) return { decision: this.#explained(decision, room), preempted: room.preempted };
+    const preemption = wanted.preempts === true ? this.#search(wanted) : undefined;
+    if (preemption !== undefined)
+      return { decision: this.#explained(decision, preemption), preempted: preemption.preempted };
     return { decision: this.#onDegraded(agent, turn, (node) => this.#health.isLastResort(node), wanted) ?? decision };
   }
 
-  /** A degraded target for a move whose other targets are `barred`: they lack room for the state, or a link to the host. */
+  /**
+   * A degraded target for a move whose other targets are `barred`: they lack capacity for the state, or a link to the
+   * host.
+   */
   besideBarred(agent: AgentRecord, turn: number, barred: ReadonlySet<NodeId>): Decision | undefined {
     const decision = this.#onDegraded(agent, turn, (node) => this.#health.isLastResort(node) && !barred.has(node));
     const ranked = decision?.ranked.filter(({ node }) => !barred.has(node)) ?? [];
@@ -77,7 +84,7 @@ export class LastResort {
     return { ...atWorst, ranked };
   }
 
-  #search(agent: AgentRecord): Room | undefined {
+  #search(agent: AgentRecord): Preemption | undefined {
     const { nowMs } = this.#context;
     const need = needOf(agent);
     const againMs = this.#againMs.get(need) ?? new Map<number, number>();
@@ -87,13 +94,13 @@ export class LastResort {
     this.#searches.count += 1;
     const isOpen = (node: NodeId): boolean =>
       !this.#health.isAvoided(node) && !this.#isSilent(node) && !this.#placer.lacksEngine(agent, node);
-    const room = roomFor(this.#state, agent, tenantsOf(this.#state, isOpen));
-    if (room === undefined) this.#againMs.set(need, againMs.set(priorityOf(agent), nowMs + lookAgainMs));
-    return room;
+    const preemption = findPreemption(this.#state, agent, tenantsOf(this.#state, isOpen));
+    if (preemption === undefined) this.#againMs.set(need, againMs.set(priorityOf(agent), nowMs + searchAgainMs));
+    return preemption;
   }
 
   /** Adds the node to the ranked ones, with the agents that can be preempted there. */
-  #explained(decision: Decision, { node, preempted }: Room): Decision {
+  #explained(decision: Decision, { node, preempted }: Preemption): Decision {
     const why = `${preempted.map(({ agent }) => agent).join(', ')} can be preempted`;
     const ranked = [{ node, name: nameOf(this.#state, node), score: 0, why }];
     return { ...decision, node, ranked, rejected: decision.rejected.filter((one) => one.node !== node) };

@@ -124,13 +124,14 @@ export const isStranded = (state: ClusterState, { placement, decision }: AgentRe
   placement !== undefined && decision !== undefined && decision.node === undefined && !state.stands(placement);
 
 /**
- * Chooses the nodes that hold the agent's state: the host, then nodes on other sites, then nodes on other machines,
- * then nodes that already have the state, then nodes that hold the fewest states. There are fewer than wanted in a
- * smaller cluster. A draining node stays only if it already has the state and no node can replace it. The nodes in
- * `unfit` have no room or no link to the host, and are chosen only when there are no others. Those in `silent` do not
- * answer and do not become holders. They stay when there are no others, since the host may reach them. If the last
- * placement never became active and the next one would need them as well, they are dropped as if they were dead.
- * With `ring`, the host's neighbours are preferred, unless other nodes would cover more sites or machines.
+ * Chooses the nodes for an agent's replicas. The host comes first; the others are ranked by being on another site, on
+ * another machine, having the state already, and holding the fewest states. A small cluster yields fewer than wanted.
+ *
+ * A draining node stays only if it has the state and no node can replace it. `unfit` nodes, which are full or cut off
+ * from the host, are a last resort. `silent` nodes get no new replica, but keep theirs if there is no other node, since
+ * the host may still reach them. They are dropped like dead nodes if the last placement never became active and the
+ * next one would need them for its quorum too. With `ring`, the host's neighbours are preferred, unless other nodes
+ * would cover more sites or machines.
  */
 export function chooseHolders(
   state: ClusterState,
@@ -179,8 +180,8 @@ interface HolderChoice extends TroubledNodes {
 const nearestCount = 4;
 
 /**
- * Looks for holders among more and more neighbours of the host, so that a host needs few connections for all its agents
- * and the choice costs the same in any cluster. Undefined when only all members together may have the best ones.
+ * Searches a growing neighbourhood of the host, so that a host needs few connections for all its agents and the choice
+ * costs the same in any cluster. Undefined when only all members together may have the best ones.
  */
 function holdersNearby(state: ClusterState, choice: HolderChoice, ring: HolderRing): NodeId[] | undefined {
   const { host, wanted, before, unfit, silent } = choice;
@@ -264,28 +265,28 @@ export function holdsUpDrain(state: ClusterState, agent: AgentToPlace, stateCoun
  * stays on three.
  */
 export function drainingKept(rest: number, there: number, wanted: number): number {
-  const room = Math.max(0, Math.min(there, wanted - rest));
-  if (rest <= 1) return room >= 2 ? 2 : 0;
-  const kept = Math.min(room, rest - 1);
+  const slots = Math.max(0, Math.min(there, wanted - rest));
+  if (rest <= 1) return slots >= 2 ? 2 : 0;
+  const kept = Math.min(slots, rest - 1);
   return (rest + kept) % 2 === 1 ? kept : Math.max(0, kept - 1);
 }
 
-/**
- * The number of sites and machines that some nodes are on: a power cut or the loss of a machine takes one of them at
- * once.
- */
+/** The number of distinct failure domains, sites and machines, that some nodes are in. */
 export interface Spread {
   sites: number;
   machines: number;
 }
 
-/** The site of a node, and its machine within the site. */
+/** The failure domains of a node: its site, and its machine within the site. */
 export interface Place {
   site: string;
   machine: string;
 }
 
-/** Every choice of holders asks for the places of all members. A node gets a new record whenever it joins. */
+/**
+ * A cache: every choice of replicas needs the failure domains of all members. A node gets a new record whenever it
+ * joins.
+ */
 const knownPlaces = new WeakMap<Member, Place>();
 
 /** A node that names no machine counts as alone on its own. */
@@ -333,8 +334,8 @@ export function couldBeFurtherApart({ sites, machines }: Spread, most: Spread, c
 }
 
 /**
- * What `nodes` are on more of than `others`: sites, whose loss is the greater danger, or machines. Undefined when
- * neither.
+ * The level of failure domain at which `nodes` are spread more widely than `others`; sites take precedence over
+ * machines. Undefined if there is none.
  */
 export function whatIsFurtherApart(
   state: ClusterState,
@@ -348,8 +349,8 @@ export function whatIsFurtherApart(
 }
 
 /**
- * Counts the agents that wait for room: no member has room for them, and an empty node like one of the living members
- * would have. More nodes do not help an agent that needs a capability which no member has, is larger than any node, is
+ * Counts the agents that are pending for lack of capacity: they fit on no member, but would fit on an empty copy of a
+ * living one. More nodes do not help an agent that needs a capability which no member has, is larger than any node, is
  * bound to one node, or runs in a registrant. Only the replicated state counts, so all nodes find the same number.
  */
 export function countWaitingForRoom(state: ClusterState): number {
@@ -364,7 +365,7 @@ export function countWaitingForRoom(state: ClusterState): number {
     const takes = (candidate: (typeof present)[number]): boolean => whyInfeasible(candidate, need) === undefined;
     const fit = fits.get(need) ?? { now: present.some(takes), onAdded: added.some(takes) };
     fits.set(need, fit);
-    // Room for one agent of a set that is placed together is not enough.
+    // Capacity for one agent of a gang is not enough.
     return fit.onAdded && (!fit.now || waitsForOthers(agent));
   }).length;
 }

@@ -16,7 +16,7 @@ import { needAt, type Placed, placesOf } from '../registry/reservations.ts';
 import { type AgentToPlace, askOf, decide, instead, lacksEngine, loadOf, statesOf, undecided } from './placement.ts';
 import { RegistrantPlacer, type RegistrantWish } from './registrant-placer.ts';
 
-/** The age of a load report counts in steps of this length, ms. Each step makes the planner take in the node again. */
+/** The age of a load report counts in steps of this length, ms. Each step makes the planner index the node again. */
 const ageStepMs = 15_000;
 const ageStepsMax = 8;
 
@@ -32,17 +32,17 @@ interface Shown {
 
 const shownFields = ['profile', 'drains', 'silent', 'degraded', 'load', 'ageSteps'] as const;
 
-/** The leader's observations of nodes that are not in the log. */
-export interface NodeDoubts {
+/** What the leader has observed about nodes, beyond what the log says. */
+export interface NodeObservations {
   /** Whether this leader does not hear a node at present. */
   isSilent(node: NodeId): boolean;
   /** Whether a node is to get no new agents. */
   isDegraded(node: NodeId): boolean;
-  /** All living nodes of which one of both is true. */
+  /** All living nodes that are silent or degraded. */
   nodes(): Iterable<NodeId>;
 }
 
-const noDoubts: NodeDoubts = { isSilent: () => false, isDegraded: () => false, nodes: () => [] };
+const noObservations: NodeObservations = { isSilent: () => false, isDegraded: () => false, nodes: () => [] };
 
 interface Asked {
   /** Includes the placements that this leader has proposed, so that turns do not repeat. */
@@ -56,13 +56,13 @@ interface Asked {
 }
 
 /**
- * Placer finds nodes for agents, on the leader. It counts the reservations in the log, and the decisions of this leader
- * that are still on their way there. An index finds the node, however many there are.
+ * Placer finds nodes for agents, on the leader. It counts the reservations in the log and this leader's uncommitted
+ * placements, as Kubernetes' scheduler counts assumed pods. An index keeps the search fast in a large cluster.
  */
 export class Placer {
   readonly #state: ClusterState;
   readonly #loads: LoadBoard;
-  readonly #doubts: NodeDoubts;
+  readonly #observations: NodeObservations;
   readonly #ratedMax: number;
   readonly #memberChanges: Changes;
   readonly #loadChanges: Changes;
@@ -72,8 +72,10 @@ export class Placer {
   readonly #planner = new Planner();
   readonly #plannedNodes = new Map<NodeId, Shown>();
   readonly #plannedAgents = new Map<string, AgentRecord>();
-  /** Needs that no node has room for, since the last `look`; in the second map, not even a degraded node. */
-  readonly #needsWithoutRoom = new Map<Need, Decision>();
+  /**
+   * Needs that fit on no healthy node since the last `look`; those in the second map fit on no degraded node either.
+   */
+  readonly #needsWithoutCapacity = new Map<Need, Decision>();
   readonly #needsWithoutAnyNode = new Map<Need, Decision>();
   /** Agents whose host or target was decided and is not applied yet. */
   readonly #expectedAgents = new Set<string>();
@@ -81,25 +83,25 @@ export class Placer {
   constructor(
     state: ClusterState,
     loads: LoadBoard,
-    doubts = noDoubts,
+    observations = noObservations,
     registrants = new RegistrantPlacer(state, { nowMs: () => 0, loadOf: () => undefined }),
     ratedMax = defaultSettings.ratedMax,
   ) {
     this.registrants = registrants;
     this.#state = state;
     this.#loads = loads;
-    this.#doubts = doubts;
+    this.#observations = observations;
     this.#ratedMax = ratedMax;
     this.#memberChanges = state.members.watch();
     this.#loadChanges = loads.watch();
   }
 
-  /** Takes in what has changed in the log and in the loads since the last call. */
+  /** Updates the index with the changes of the log and the loads since the last call. */
   look(): void {
-    this.#needsWithoutRoom.clear();
+    this.#needsWithoutCapacity.clear();
     this.#needsWithoutAnyNode.clear();
     const nodes = [...this.#memberChanges.take(this.#plannedNodes), ...this.#loadChanges.take(this.#plannedNodes)];
-    for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#doubts.nodes()])) this.#showNode(node);
+    for (const node of new Set([...nodes, ...this.#unsteadyNodes, ...this.#observations.nodes()])) this.#showNode(node);
     const { agents } = this.#state;
     const changed = agents.takeChanges(this);
     for (const agent of changed === undefined ? agents.values() : agents.named(changed)) {
@@ -133,8 +135,8 @@ export class Placer {
     const now = {
       profile,
       drains: drain !== undefined,
-      silent: this.#doubts.isSilent(node),
-      degraded: this.#doubts.isDegraded(node),
+      silent: this.#observations.isSilent(node),
+      degraded: this.#observations.isDegraded(node),
       load: this.#loads.of(node),
       ageSteps,
     };
@@ -199,7 +201,7 @@ export class Placer {
    * none, until the next `look`.
    */
   decideInTurn(agent: AgentRecord, turn: number, wanted = agent): Decision {
-    return this.#once(this.#needsWithoutRoom, wanted, () => this.decide(agent, { turn, wanted }));
+    return this.#once(this.#needsWithoutCapacity, wanted, () => this.decide(agent, { turn, wanted }));
   }
 
   #once(stranded: Map<Need, Decision>, agent: AgentRecord, decide: () => Decision): Decision {
@@ -258,7 +260,10 @@ export class Placer {
     return choice && decisionOf(choice, ask.strategy, (node) => nameOf(this.#state, node));
   }
 
-  /** Reserves room on a node, and in the registrant of a remote agent, for an agent whose decision is not in the log yet. */
+  /**
+   * Reserves capacity on a node, and in the registrant of a remote agent, for an agent whose decision is not in the log
+   * yet.
+   */
   expect(agent: AgentRecord, node: NodeId, registrant?: string): void {
     this.arrived(agent.id);
     if (registrant !== undefined) this.registrants.expect(agent, node, registrant);

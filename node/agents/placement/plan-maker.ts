@@ -23,7 +23,7 @@ import type { Deployment } from '../model/agent-spec.ts';
 import { needOf } from '../model/constraints.ts';
 import { type NodeLoad, type Plan, type PlanAsked, plannedMax } from '../model/plan.ts';
 import { withNewNeeds } from '../registry/group-apply.ts';
-import { byPriority, roomFor } from '../registry/preemption.ts';
+import { byPriority, findPreemption } from '../registry/preemption.ts';
 import { hasRecoveryQuorum } from '../registry/recovery.ts';
 import { needAt, type Placed, placesOf } from '../registry/reservations.ts';
 import { agentToPlace, whyNoDeployment } from './deployment.ts';
@@ -91,7 +91,7 @@ interface Leaving {
 
 /** PlanMaker makes a single plan. */
 class PlanMaker {
-  readonly #grounds: PlanGrounds;
+  readonly #inputs: PlanGrounds;
   readonly #trial: Trial;
   readonly #before: ReadonlyMap<NodeId, NodeLoad>;
   readonly #plan: Plan;
@@ -111,9 +111,9 @@ class PlanMaker {
   /** The last reason that was looked up, and the need and rejections that it belongs to. */
   #why: { need: Need; rejected: Rejections; reason: string } | undefined;
 
-  constructor(grounds: PlanGrounds, trial: Trial) {
-    const { state, planner } = grounds;
-    this.#grounds = grounds;
+  constructor(inputs: PlanGrounds, trial: Trial) {
+    const { state, planner } = inputs;
+    this.#inputs = inputs;
     this.#trial = trial;
     this.#before = loadOf(planner);
     this.#turn = state.placementCount;
@@ -134,11 +134,11 @@ class PlanMaker {
     else if (asked.kind === 'drain') this.#drain(asked.node);
     else if (asked.kind === 'lose') this.#loseEither(asked);
     else this.#rebalance();
-    const after = loadOf(this.#grounds.planner);
+    const after = loadOf(this.#inputs.planner);
     if (this.#omittedCount > 0) this.#plan.cut = `${this.#omittedCount} more agents are affected and were not examined`;
     const nodes = [...this.#before].map(([node, before]) => ({
       node,
-      name: nameOf(this.#grounds.state, node),
+      name: nameOf(this.#inputs.state, node),
       before,
       after: this.#lostNodes.has(node) ? undefined : after.get(node),
     }));
@@ -148,7 +148,7 @@ class PlanMaker {
   // ---- the four kinds ----
 
   #deploy(deploy: Deployment): void {
-    const { state } = this.#grounds;
+    const { state } = this.#inputs;
     const why = whyNoDeployment(state, deploy);
     if (why !== undefined) throw why;
     const wanted = agentToPlace(state, deploy);
@@ -159,13 +159,13 @@ class PlanMaker {
       const agent = deploy.count === 1 && deploy.name !== undefined ? deploy.name : `${wanted.id}-${n}`;
       if (state.isNameTaken(agent)) continue;
       left -= 1;
-      const asker = deploy.together === true ? undefined : { ...wanted, id: agent, preempts: deploy.preempts };
-      this.#place({ agent, need, strategy: wanted.strategy, turn: this.#turn }, asker, { reason: 'deployed' });
+      const pending = deploy.together === true ? undefined : { ...wanted, id: agent, preempts: deploy.preempts };
+      this.#place({ agent, need, strategy: wanted.strategy, turn: this.#turn }, pending, { reason: 'deployed' });
     }
     if (deploy.together === true) this.#leaveTogether();
   }
 
-  /** Leaves all agents of the deployment unplaced if there is no room for all of them. */
+  /** Leaves all agents of the deployment unplaced if there is no capacity for all of them. */
   #leaveTogether(): void {
     const { moves, unplaced } = this.#plan;
     if (unplaced.length === 0) return;
@@ -176,7 +176,7 @@ class PlanMaker {
   }
 
   #drain(node: NodeId): void {
-    const { state } = this.#grounds;
+    const { state } = this.#inputs;
     if (!state.members.has(node)) throw errors.nodeUnknown({ node });
     const name = nameOf(state, node);
     this.#close([node], { draining: true });
@@ -196,7 +196,7 @@ class PlanMaker {
     const { target: to } = migration;
     this.#release(agent);
     this.#trial.reserve(id, to, needAt(agent, to));
-    const bytes = this.#grounds.bytesOf(agent);
+    const bytes = this.#inputs.bytesOf(agent);
     const reason = 'it is on its way there already';
     this.#plan.moves.push({ agent: id, from: placement?.host, to, reason, bytes, pauseMs: pauseMsOf.move });
     return true;
@@ -204,24 +204,24 @@ class PlanMaker {
 
   /** Closes nodes: they accept no agents and no state any more. */
   #close(nodes: Iterable<NodeId>, how: { draining?: true; silent?: true }): void {
-    const { state, loads, isSilent, isAvoided } = this.#grounds;
+    const { state, loads, isSilent, isAvoided } = this.#inputs;
     for (const node of nodes) {
       this.#closedNodes.add(node);
       const member = state.members.get(node);
       if (member?.membership === 'alive')
         this.#trial.changeNode(profileSeen(member, loads, isSilent(node), isAvoided(node)), how);
     }
-    this.#open = [...this.#grounds.state.members.keys()].filter((node) => this.#takesStates(node)).length;
+    this.#open = [...this.#inputs.state.members.keys()].filter((node) => this.#takesStates(node)).length;
   }
 
   #takesStates(node: NodeId): boolean {
-    const { state } = this.#grounds;
+    const { state } = this.#inputs;
     return state.isAlive(node) && !state.isDraining(node) && !this.#closedNodes.has(node);
   }
 
   /** A single site is a remote one if no node is in a failure domain of that name. */
   #loseEither(asked: Extract<PlanAsked, { kind: 'lose' }>): void {
-    const { state } = this.#grounds;
+    const { state } = this.#inputs;
     const [only = ''] = asked.nodes.length === 0 && asked.sites.length === 1 ? asked.sites : [];
     const isRemote = state.sites.get(only) !== undefined && !state.alive().some(({ profile }) => profile.site === only);
     const remote = asked.remoteSite ?? (isRemote ? only : undefined);
@@ -230,7 +230,7 @@ class PlanMaker {
   }
 
   #loseRemoteSite(name: string): void {
-    const { sites } = this.#grounds.state;
+    const { sites } = this.#inputs.state;
     const site = sites.get(name);
     if (site === undefined) throw errors.remoteSiteUnknown({ site: name });
     const loss = planSiteLoss(site, [...sites.values()], ({ id, type, needs }) => {
@@ -250,7 +250,7 @@ class PlanMaker {
   }
 
   #lostBy({ nodes, sites }: Extract<PlanAsked, { kind: 'lose' }>): ReadonlySet<NodeId> {
-    const { state } = this.#grounds;
+    const { state } = this.#inputs;
     for (const node of nodes) if (!state.members.has(node)) throw errors.nodeUnknown({ node });
     const there = state.alive().filter(({ profile }) => sites.includes(profile.site));
     const unknown = sites.find((site) => !there.some(({ profile }) => profile.site === site));
@@ -259,7 +259,7 @@ class PlanMaker {
   }
 
   #lose(lost: ReadonlySet<NodeId>): void {
-    const { state, voters } = this.#grounds;
+    const { state, voters } = this.#inputs;
     const stays = (node: NodeId): boolean => state.isAlive(node) && !lost.has(node);
     const left = voters.filter(stays).length;
     const needed = majorityOf(voters.length);
@@ -301,7 +301,7 @@ class PlanMaker {
    */
   #whyWaiting(agent: AgentRecord): string | undefined {
     const holders = agent.active?.holders ?? [];
-    const isLeft = (node: NodeId): boolean => this.#grounds.state.isAlive(node) && !this.#lostNodes.has(node);
+    const isLeft = (node: NodeId): boolean => this.#inputs.state.isAlive(node) && !this.#lostNodes.has(node);
     if (hasRecoveryQuorum(agent, isLeft) || !holders.some((node) => this.#lostNodes.has(node))) return undefined;
     return `it waits for its holders: ${holders.filter(isLeft).length} of ${holders.length} are left, and that is too few`;
   }
@@ -312,17 +312,17 @@ class PlanMaker {
   }
 
   #rebalance(): void {
-    const { state } = this.#grounds;
+    const { state } = this.#inputs;
     this.#close([], {});
     const rules = { ...rebalanceRules, movesMax: evenedMax };
-    const { moves, end, stays } = this.#trial.rebalance(this.#grounds.moveCosts(), rules);
+    const { moves, end, stays } = this.#trial.rebalance(this.#inputs.moveCosts(), rules);
     if (moves.length === 0 && end !== 'even') this.#plan.stays = stays;
     if (end === 'moves_max') this.#plan.cut = `there are more than ${evenedMax} moves: plan again after these`;
     for (const { agent: id, from, to, gain, costS } of moves) {
       const agent = state.agents.get(id) as AgentRecord;
       if (!statesOf(agent).includes(to)) this.#countCopies(agent, 1);
       const reason = `evens the two nodes out by ${gain.toFixed(1)} %`;
-      const bytes = this.#grounds.bytesOf(agent);
+      const bytes = this.#inputs.bytesOf(agent);
       this.#plan.moves.push({ agent: id, from, to, reason, bytes, pauseMs: Math.round(1_000 * costS) });
     }
   }
@@ -336,7 +336,7 @@ class PlanMaker {
       return;
     }
     this.#release(agent);
-    const wanted = withNewNeeds(this.#grounds.state, agent);
+    const wanted = withNewNeeds(this.#inputs.state, agent);
     if (wanted !== undefined && this.#moveByNewNeeds(wanted, leaving)) return;
     const ask = askOf(agent, this.#turn);
     const remote = this.#decideRemote(agent);
@@ -344,10 +344,10 @@ class PlanMaker {
     else this.#placeHost(ask, agent, remote, leaving);
   }
 
-  /** Plans an outdated agent onto a node that meets its group's present needs, and returns whether there is one. */
+  /** Plans an outdated agent onto a node that meets its group's current needs, and returns whether there is one. */
   #moveByNewNeeds(wanted: AgentRecord, leaving: Leaving): boolean {
     const ask = askOf(wanted, this.#turn);
-    const node = (this.#decideRemote(wanted) ?? this.#grounds.planner.choose(ask))?.node;
+    const node = (this.#decideRemote(wanted) ?? this.#inputs.planner.choose(ask))?.node;
     if (node === undefined) return false;
     this.#decisionCount += 1;
     this.#trial.reserve(wanted.id, node, ask.need);
@@ -357,7 +357,7 @@ class PlanMaker {
 
   /** Undefined for an agent that is not remote. */
   #decideRemote(agent: AgentRecord): Decision | undefined {
-    const { registrants, planner } = this.#grounds;
+    const { registrants, planner } = this.#inputs;
     return registrants.decide(agent, { nodes: () => planner.candidates(), turn: this.#turn });
   }
 
@@ -372,17 +372,18 @@ class PlanMaker {
   }
 
   /**
-   * `asker`: the agent, which may preempt others; undefined for agents that are deployed together, which preempt none.
+   * `pending`: the agent, which may preempt others; undefined for agents that are deployed together, which preempt
+   * none.
    */
-  #place(ask: Ask, asker: UnplacedAgent | undefined, leaving: Leaving): void {
+  #place(ask: Ask, pending: UnplacedAgent | undefined, leaving: Leaving): void {
     this.#decisionCount += 1;
     const { agent, need } = ask;
-    const from = asker?.placement?.host;
+    const from = pending?.placement?.host;
     const choice = this.#trial.place(ask);
-    if (choice?.node !== undefined) return this.#move(ask, asker, choice.node, leaving);
-    if (asker?.preempts === true && this.#makeRoom(ask, asker, leaving)) return;
+    if (choice?.node !== undefined) return this.#move(ask, pending, choice.node, leaving);
+    if (pending?.preempts === true && this.#preempt(ask, pending, leaving)) return;
     const degraded = this.#atWorst(() => this.#trial.place(ask));
-    if (degraded !== undefined) return this.#move(ask, asker, degraded, leaving);
+    if (degraded !== undefined) return this.#move(ask, pending, degraded, leaving);
     const why = this.#whyNowhere(ask, choice?.rejected ?? {});
     const reason = leaving.isPreempted === true ? `${leaving.reason}, and ${why}` : why;
     this.#plan.unplaced.push({ agent, from, reason });
@@ -391,7 +392,7 @@ class PlanMaker {
 
   /** The node that `find` chooses if the degraded nodes that are a last resort count as healthy. */
   #atWorst(find: () => { node: NodeId | undefined } | undefined): NodeId | undefined {
-    const { state, loads, planner, isSilent, isLastResort } = this.#grounds;
+    const { state, loads, planner, isSilent, isLastResort } = this.#inputs;
     this.#lastResorts ??= state.alive().filter(({ node }) => isLastResort(node) && !this.#closedNodes.has(node));
     if (this.#lastResorts.length === 0) return undefined;
     const healed = new Trial(planner);
@@ -402,14 +403,14 @@ class PlanMaker {
     return node;
   }
 
-  #move({ agent }: Ask, asker: UnplacedAgent | undefined, to: NodeId, leaving: Leaving): void {
+  #move({ agent }: Ask, pending: UnplacedAgent | undefined, to: NodeId, leaving: Leaving): void {
     const { reason, pauseMs = 0, preempted } = leaving;
     this.#turn += 1;
-    const before = this.#grounds.state.agents.get(agent);
-    const bytes = before === undefined ? 0 : this.#grounds.bytesOf(before);
+    const before = this.#inputs.state.agents.get(agent);
+    const bytes = before === undefined ? 0 : this.#inputs.bytesOf(before);
     this.#plan.moves.push({
       agent,
-      from: asker?.placement?.host,
+      from: pending?.placement?.host,
       to,
       reason,
       bytes,
@@ -419,24 +420,24 @@ class PlanMaker {
   }
 
   /** Preempts agents of lower priority and places them again; they may preempt others in turn. */
-  #makeRoom(ask: Ask, asker: UnplacedAgent, leaving: Leaving): boolean {
-    const { state, planner } = this.#grounds;
+  #preempt(ask: Ask, pending: UnplacedAgent, leaving: Leaving): boolean {
+    const { state, planner } = this.#inputs;
     this.#lookedAt += state.agents.size;
     if (this.#lookedAt > Math.max(lookedAtMax, state.agents.size)) {
       this.#plan.cut = 'preemption may place more of them; this was not examined';
       return false;
     }
     const tenants = { candidates: planner.candidates(), needOf: (agent: string) => planner.needOf(agent) };
-    const room = roomFor(state, asker, tenants);
-    if (room === undefined) return false;
-    const preempted = room.preempted.flatMap(({ agent }) => state.agents.get(agent) ?? []);
+    const preemption = findPreemption(state, pending, tenants);
+    if (preemption === undefined) return false;
+    const preempted = preemption.preempted.flatMap(({ agent }) => state.agents.get(agent) ?? []);
     for (const other of preempted) this.#release(other);
-    this.#trial.reserve(ask.agent, room.node, ask.need);
+    this.#trial.reserve(ask.agent, preemption.node, ask.need);
     const names = preempted.map(({ id }) => id);
     // The target is not prepared, because the preempted agents have to leave first.
-    const pauseMs = asker.placement === undefined ? 0 : pauseMsOf.recovery;
+    const pauseMs = pending.placement === undefined ? 0 : pauseMsOf.recovery;
     const why = `${leaving.reason}; ${names.join(', ')} would be preempted`;
-    this.#move(ask, asker, room.node, { reason: why, pauseMs, preempted: names });
+    this.#move(ask, pending, preemption.node, { reason: why, pauseMs, preempted: names });
     const reason = `is preempted by ${ask.agent}`;
     for (const other of byPriority(preempted))
       this.#placeAnew(other, { reason, pauseMs: pauseMsOf.recovery, isPreempted: true });
@@ -451,7 +452,7 @@ class PlanMaker {
     if (this.#why?.need === ask.need && this.#why.rejected === rejected) return this.#why.reason;
     if (this.#explanationCount >= explainedMax) return 'no node can take it';
     this.#explanationCount += 1;
-    const { rejected: refusals = [] } = this.#grounds.planner.explain(ask) ?? {};
+    const { rejected: refusals = [] } = this.#inputs.planner.explain(ask) ?? {};
     const reason = `no node can take it: ${whyNone({ strategy: ask.strategy, node: undefined, rejected: refusals }, refusalsMax)}`;
     this.#why = { need: ask.need, rejected, reason };
     return reason;
@@ -466,7 +467,7 @@ class PlanMaker {
     const holders = agent.placement?.holders ?? [];
     const spare = this.#open - holders.filter((node) => this.#takesStates(node)).length;
     const count = Math.min(wanted, Math.max(0, spare));
-    const bytes = this.#grounds.bytesOf(agent);
+    const bytes = this.#inputs.bytesOf(agent);
     copies.states += count;
     if (bytes === undefined) copies.unknown += count;
     else copies.bytes += count * bytes;
@@ -477,18 +478,18 @@ class PlanMaker {
  * Makes a plan; nothing is changed. It decides about `plannedMax` agents at most, and looks at the others once. Throws
  * the `ConclaveError` that a deployment or a drain would be answered with.
  */
-export function makePlan(grounds: PlanGrounds, asked: PlanAsked): Plan {
-  const trial = new Trial(grounds.planner);
+export function makePlan(inputs: PlanGrounds, asked: PlanAsked): Plan {
+  const trial = new Trial(inputs.planner);
   try {
-    return new PlanMaker(grounds, trial).make(asked);
+    return new PlanMaker(inputs, trial).make(asked);
   } finally {
     trial.end();
   }
 }
 
 /**
- * Trial tries out changes on a shared planner, and undoes all of them at the end. To create a separate planner would
- * take as long as there are agents in the cluster.
+ * Trial applies tentative changes to the shared planner, with an undo log. Building a separate planner would be linear
+ * in the number of agents.
  */
 export class Trial {
   readonly planner: Planner;
@@ -510,14 +511,14 @@ export class Trial {
     this.#undo.push(() => this.planner.reserve(agent, node, need));
   }
 
-  /** Chooses a node for an agent that has none, and reserves room there. */
+  /** Chooses a node for an agent that has none, and reserves capacity there. */
   place(ask: Ask): Choice | undefined {
     const choice = this.planner.choose(ask);
     if (choice?.node !== undefined) this.reserve(ask.agent, choice.node, ask.need);
     return choice;
   }
 
-  /** Changes the profile of a node; `before` is its present profile. */
+  /** Changes the profile of a node; `before` is its current profile. */
   changeNode(before: NodeProfile, changes: Partial<NodeProfile>): void {
     this.planner.setNode({ ...before, ...changes });
     this.#undo.push(() => this.planner.setNode(before));
@@ -536,7 +537,7 @@ export class Trial {
   }
 
   end(): void {
-    for (const takeBack of this.#undo.reverse()) takeBack();
+    for (const undo of this.#undo.reverse()) undo();
     this.#undo.length = 0;
   }
 }

@@ -20,8 +20,8 @@ const waitingMax = 8;
 const firstStartsMax = 8;
 
 /**
- * Number of agents that start on one machine at the same time while the leader is late, divided by its patience. Each
- * start opens connections, and the leader may be on that machine, too.
+ * Limit on concurrent starts on one machine while the leader lags; it is divided by the timeout scale. Each start opens
+ * connections, and the leader may be on that machine, too.
  */
 const startsWhileLateMax = 48;
 
@@ -31,15 +31,15 @@ export interface StartConditions {
   isOnTrial(node: NodeId): boolean;
   /** Whether a living member has long not answered this leader. */
   isSilent(node: NodeId): boolean;
-  /** The timeout factor: above 1 while the leader of a large cluster runs late. */
+  /** The timeout scale: above 1 while the leader of a large cluster lags. */
   patience(): number;
 }
 
 /**
- * StartTurns limits how many agents start on each node at the same time. So no node gets hundreds of agents when others
- * die, nor all of them when it returns, and agents of a higher priority start before the next ones.
+ * StartLimiter limits the concurrent starts of agents on each node. So no node gets hundreds of agents at once when
+ * others die or when it returns, and agents of a higher priority start first.
  */
-export class StartTurns {
+export class StartLimiter {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #conditions: StartConditions;
@@ -74,11 +74,11 @@ export class StartTurns {
    */
   isLater(agent: Needing, reserved: NodeId | undefined): boolean {
     if (this.#isFull) return true;
-    if (reserved !== undefined) return !this.#hasRoom(reserved);
+    if (reserved !== undefined) return !this.#hasCapacity(reserved);
     return this.#waitingNeeds.size >= waitingMax || this.#waitingNeeds.has(needOf(agent));
   }
 
-  /** Counts the starts that are under way. */
+  /** Counts the starts that are in progress. */
   look(): void {
     const { nowMs, settings } = this.#context;
     this.#counts.clear();
@@ -122,7 +122,7 @@ export class StartTurns {
   begin(agent: string, node: NodeId): void {
     this.#expectedStarts.set(agent, node);
     this.#count(node);
-    if (!this.#hasRoom(node)) this.#isFull = this.#areAllFull();
+    if (!this.#hasCapacity(node)) this.#isFull = this.#areAllFull();
   }
 
   /** The log has the placement, or has refused it. */
@@ -131,9 +131,9 @@ export class StartTurns {
   }
 
   /**
-   * The decision as it can be carried out now; undefined when the chosen node has enough starts under way, so that the
-   * agent waits for it. If the chosen node returned lately or is on trial, the next best node replaces it.
-   * `reserved`: a node with room reserved for the agent. `isFit`: whether a node may be that replacement.
+   * The decision as it can be carried out now; undefined when the chosen node has enough starts in progress, so that
+   * the agent waits for it. If the chosen node returned recently or is on trial, the next best node replaces it.
+   * `reserved`: the node of the agent's reservation. `isFit`: whether a node may be that replacement.
    */
   take(agent: Needing, decision: Decision, reserved?: NodeId, isFit = (_node: NodeId) => true): Decision | undefined {
     const taken =
@@ -144,9 +144,9 @@ export class StartTurns {
 
   #next(decision: Decision, isFit: (node: NodeId) => boolean): Decision | undefined {
     const { node, ranked } = decision;
-    if (node === undefined || this.#hasRoom(node)) return decision;
+    if (node === undefined || this.#hasCapacity(node)) return decision;
     if (!this.#isNew(node)) return undefined;
-    const next = ranked.find((other) => this.#hasRoom(other.node) && isFit(other.node));
+    const next = ranked.find((other) => this.#hasCapacity(other.node) && isFit(other.node));
     const name = ranked.find((one) => one.node === node)?.name ?? node;
     return next && instead(decision, next.node, `${name} takes only few agents for now`);
   }
@@ -160,10 +160,10 @@ export class StartTurns {
   }
 
   #areAllFull(): boolean {
-    return this.#state.alive().every(({ node }) => !this.#hasRoom(node));
+    return this.#state.alive().every(({ node }) => !this.#hasCapacity(node));
   }
 
-  #hasRoom(node: NodeId): boolean {
+  #hasCapacity(node: NodeId): boolean {
     const { startsPerNodeMax, startsReturnedMax } = this.#context.settings;
     const most = this.#conditions.isOnTrial(node) ? 1 : this.#isNew(node) ? startsReturnedMax : startsPerNodeMax;
     const count = this.#counts.get(node) ?? 0;

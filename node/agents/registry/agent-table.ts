@@ -14,7 +14,7 @@ export interface Placement {
   /** Fencing token: the log index of the decision, so it grows with every placement of any agent. */
   epoch: number;
   host: NodeId;
-  /** The start of the host that the placement is for. After a restart the host does not take the placement up. */
+  /** The boot number of the host. A restart of the host voids the placement. */
   boot: number;
   holders: NodeId[];
   /** The registrant in which the code of a remote agent runs. The host reaches it. */
@@ -47,7 +47,7 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    * Undefined until the first decision.
    */
   readonly sinceMs?: number | undefined;
-  /** The planned move or upgrade that is under way. */
+  /** The planned move or upgrade that is in progress. */
   readonly migration?: Migration | undefined;
   readonly migrationEnd?: MigrationEnd | undefined;
   readonly lastMove?: LastMove | undefined;
@@ -71,7 +71,7 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    * the two are not kept, so that an agent that keeps failing cannot use up the versions of its type.
    */
   readonly firstWrittenBy?: number | undefined;
-  /** The last decision of an operator to let the agent go on without a majority of its holders. */
+  /** The last decision of an operator to let the agent continue without a majority of its holders. */
   readonly loss?: AgentLoss | undefined;
   /**
    * The agent that preempted this one. Until its next placement this agent is on no node, whatever `placement` says.
@@ -83,7 +83,7 @@ export interface AgentRecord extends Readonly<Omit<AgentSpec, 'agentType' | 'hol
    */
   readonly wentOnAt?: number | undefined;
   readonly group?: GroupMark | undefined;
-  /** The node that has room reserved for the agent until its first placement; without meaning afterwards. */
+  /** The node on which the agent has a reservation. Meaningful only until its first placement. */
   readonly seat?: NodeId | undefined;
   /** Only agents of the runtime `remote` have this. */
   readonly remote?: RemoteSpec | undefined;
@@ -119,7 +119,7 @@ const optional = <K>(key: K | undefined): readonly K[] => (key === undefined ? n
 const nodesOf = (placement: Placement | undefined): readonly NodeId[] =>
   placement === undefined ? none : [placement.host, ...placement.holders];
 
-/** Data that follows the records of agents. */
+/** An index or aggregate that `AgentTable` updates at every change of a record. */
 export interface Derived {
   update(id: string, before: AgentRecord | undefined, after: AgentRecord | undefined): void;
 }
@@ -262,7 +262,10 @@ export class AgentTable extends Map<string, AgentRecord> {
     this.#changedIds.clear();
   }
 
-  /** The table's instance of a class. The first call tells it of all present agents; then it follows every change. */
+  /**
+   * The table's one instance of the view `kind`. The first call builds it from all records; from then on the table
+   * updates it.
+   */
   view<View extends Derived>(kind: new () => View): View {
     const known = this.#views.get(kind);
     if (known !== undefined) return known as View;
@@ -273,7 +276,7 @@ export class AgentTable extends Map<string, AgentRecord> {
     return view;
   }
 
-  /** An empty table with the same kinds of views, which so are built while it is filled. */
+  /** An empty table with the same kinds of views, so that they are built incrementally while it is filled. */
   emptyCopy(): AgentTable {
     const table = new AgentTable();
     for (const kind of this.#views.keys()) table.view(kind);
@@ -367,7 +370,7 @@ const basesMax = 1_024;
 /** Finds the first free names `base-1`, `base-2`, … without going through all taken ones each time. */
 export class NumberedNames {
   readonly #isTaken: (name: string) => boolean;
-  /** By base: all lower numbers are taken. Only a shortcut, so it is not in snapshots and may be forgotten. */
+  /** By base: all lower numbers are taken. Only a cache, so it is not in snapshots and may be forgotten. */
   readonly #firstFree = new Map<string, number>();
 
   constructor(isTaken: (name: string) => boolean) {

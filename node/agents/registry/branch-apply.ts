@@ -110,7 +110,10 @@ export const branchAppliers: BranchAppliers = {
   },
 };
 
-/** The agents that a smaller group loses. Those that are surplus already belong to an earlier deletion. */
+/**
+ * The agents that scaling a group down to `replicas` deletes. Those that are already surplus belong to an earlier
+ * deletion.
+ */
 function beyond(state: ClusterState, group: string, replicas: number, ifReplicas: number | undefined): AgentRecord[] {
   const known = state.groups.get(group)?.replicas ?? 0;
   const shrinks = replicas < known && (ifReplicas ?? known) === known;
@@ -155,8 +158,8 @@ export function deletedBy(state: ClusterState, draft: Draft): AgentRecord[] {
 }
 
 /**
- * An agent that the command would delete, and that its clearance does not cover: the agent was not reviewed, was open
- * since, or has a branch that may have brought work without passing its host's closure.
+ * An agent that the command would delete without being covered by its `Clearance`: it was not checked, has been
+ * reopened since, or has a branch that may have accepted work while the host was closed.
  */
 export function unclearedBy(state: ClusterState, draft: Draft, { index, agents }: Clearance): AgentRecord | undefined {
   const reviewed = new Set(agents);

@@ -37,7 +37,7 @@ export function needsFor(
   return { strategy, capabilities, constraints, ...remote, holdersWanted, topics, priority, preempts, group: mark };
 }
 
-/** An outdated agent as it will be with the present needs of its group; undefined for all other agents. */
+/** An outdated agent as it will be with the current needs of its group; undefined for all other agents. */
 export function withNewNeeds(state: ClusterState, agent: AgentRecord): AgentRecord | undefined {
   const group = state.groups.get(agent.group?.name ?? '');
   if (group === undefined || group.since === agent.group?.since) return undefined;
@@ -62,7 +62,7 @@ export function needsOnMove(
 
 const changedMeanwhile = 'its group was changed meanwhile';
 
-/** Why an agent cannot adopt the needs of its group on its present host; undefined when it can. */
+/** Why an agent cannot adopt the needs of its group on its current host; undefined when it can. */
 export function whyNotHere(state: ClusterState, agent: AgentRecord, group: GroupRecord) {
   const { placement, migration, gaveWay } = agent;
   if (migration !== undefined) return 'is on its way to another node';
@@ -161,7 +161,7 @@ export const groupAppliers = {
     if (agent === undefined || group?.since !== since) return refuse(changedMeanwhile);
     const why = whyNotHere(state, agent, group);
     if (why !== undefined) return refuse(`its host ${why}`);
-    // The room was reserved for what the agent needed before.
+    // The reservation was made for the agent's previous requirements.
     const seat = agent.placement === undefined ? { seat: undefined } : {};
     state.changeAgent(agent, { ...needsFor(state, agent, group), ...seat });
     return accepted(
@@ -175,7 +175,7 @@ export const groupAppliers = {
   agentsSeat(state: ClusterState, { seats }: GroupCommandOf<'agentsSeat'>): Applied {
     const before = seats.flatMap(({ agent }) => state.agents.get(agent) ?? []);
     const areTogether = before.some(({ together }) => together === true);
-    // Reservations are released first, since other agents of the same command may need the room.
+    // Reservations are released first, since other agents of the same command may need the capacity.
     for (const agent of before) if (agent.seat !== undefined) state.changeAgent(agent, { seat: undefined });
     const reserved: string[] = [];
     for (const seat of seats) {
@@ -205,7 +205,7 @@ function whyNotReserved(state: ClusterState, agent: AgentRecord, { node, boot }:
   return reason && `the node ${reasonText(reason)}`;
 }
 
-/** Whether the agent waits until there is room for all agents that were created with it. */
+/** Whether the agent waits until there is capacity for all agents that were created with it. */
 export const waitsForOthers = ({ together, placement, seat, arrival }: AgentRecord): boolean =>
   together === true && placement === undefined && seat === undefined && arrival === undefined;
 

@@ -11,7 +11,7 @@ import { needsOnMove } from './group-apply.ts';
 import { isBusy, whyNotVersion } from './rollout-apply.ts';
 import { capabilitiesAt, versionOf } from './type-version.ts';
 
-/** These fields come last, where a migration from a snapshot gets them as well: equal states have equal bytes. */
+/** These fields come last, as in a migration decoded from a snapshot, so that equal states encode to equal bytes. */
 const setLater = { preparedBytes: undefined, epoch: undefined };
 
 type MigrationAppliers = {

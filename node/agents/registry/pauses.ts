@@ -11,7 +11,7 @@ export const isPaused = (state: ClusterState, { id, pause }: AgentRecord): boole
 /** A paused copy is not addressed by its type or its topics, so the original's cluster behaves as without the copy. */
 export const isInert = ({ pause }: AgentRecord): boolean => pause === 'copy';
 
-/** Why the restored cluster is paused, and how to go on; undefined if it is not paused. */
+/** Why the restored cluster is paused, and how to continue; undefined if it is not paused. */
 export function whyClusterPaused({ restore }: ClusterState): string | undefined {
   if (restore?.isPaused !== true) return undefined;
   if (restore.isAbandoned) return `the restore of ${restore.id} is abandoned, and its agents are being deleted`;
@@ -21,7 +21,7 @@ export function whyClusterPaused({ restore }: ClusterState): string | undefined 
 }
 
 /**
- * Why none of the agent's code may run, and how to go on; undefined if the code may run. Such an agent is placed and
+ * Why none of the agent's code may run, and how to continue; undefined if the code may run. Such an agent is placed and
  * replicated, and its state can be read. It takes no step, and its timers and messages wait.
  *
  * Appliers must use `isPaused`: logs of earlier releases have entries about agents that ran without their secrets.

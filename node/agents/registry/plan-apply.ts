@@ -67,9 +67,11 @@ export const planAppliers = {
   },
 };
 
-/** Called after each command: notes whether it outdates plans, and drops planned moves that are no longer possible. */
+/**
+ * Called after each command: records whether it outdates plans, and drops planned moves that are no longer possible.
+ */
 export function notePlans(state: ClusterState, command: Command, index: number, applied: Applied): void {
-  // A planned move is not tried again once it has begun or was refused, unless another decision about the agent came
+  // A planned move is not retried once it has begun or was refused, unless another decision about the agent came
   // first.
   const isOver = applied.ok || applied.error.code !== 'agentBusyMoving';
   if (command.kind === 'migrationBegin' && isOver) state.plannedMoves.delete(command.agent);

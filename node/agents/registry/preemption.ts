@@ -22,16 +22,16 @@ export function byPriority(agents: Iterable<AgentRecord>): AgentRecord[] {
 }
 
 /** A node that could take an agent if other agents there were preempted. */
-export interface Room {
+export interface Preemption {
   readonly node: NodeId;
   readonly preempted: readonly PreemptedAgent[];
 }
 
 /** The part of an agent's record that decides which agents it may preempt. */
-type Important = Placed & Pick<AgentRecord, 'priority'>;
+type Preemptor = Placed & Pick<AgentRecord, 'priority'>;
 
-/** Why an agent is not preempted by another one; undefined when it is. */
-export function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, epoch: number, other: Important) {
+/** Why `other` may not preempt `agent`; undefined when it may. */
+export function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, epoch: number, other: Preemptor) {
   if (agent?.placement?.epoch !== epoch || agent.placement.host !== host || agent.gaveWay !== undefined)
     return 'is not there';
   if (priorityOf(agent) >= priorityOf(other)) return 'has the same priority or a higher one';
@@ -39,7 +39,7 @@ export function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, ep
   return isOvertaken(agent) ? 'waits for what an operator decided' : undefined;
 }
 
-/** The nodes and what their agents need, as the part that looks for room sees them. */
+/** The view of the nodes and their agents in which preemption searches. */
 export interface Tenants {
   /** All living nodes, in the order of their ids. */
   readonly candidates: readonly Candidate[];
@@ -67,11 +67,16 @@ export function tenantsOf(state: ClusterState, isOpen: (node: NodeId) => boolean
  * of lower priority are preempted, so a chain of preemptions comes to an end. Takes time in proportion to the number of
  * agents.
  */
-export function roomFor(state: ClusterState, agent: Important, tenants: Tenants = tenantsOf(state)): Room | undefined {
-  let best: (Room & { highest: number }) | undefined;
+export function findPreemption(
+  state: ClusterState,
+  agent: Preemptor,
+  tenants: Tenants = tenantsOf(state),
+): Preemption | undefined {
+  let best: (Preemption & { highest: number }) | undefined;
   for (const candidate of openTo(tenants, agent)) {
     const preempted = fewestToPreempt(state, tenants, candidate, agent);
-    // A node that has room already was refused for a reason that the log does not show, and no preemption changes that.
+    // A node that has capacity already was refused for a reason that the log does not show, and no preemption changes
+    // that.
     if (preempted === undefined || preempted.length === 0) continue;
     const highest = Math.max(...preempted.map(priorityOf));
     const isWorse =
@@ -86,10 +91,10 @@ export function roomFor(state: ClusterState, agent: Important, tenants: Tenants 
 }
 
 /**
- * Whether preemption can give the agent a node. That includes a node that needs none by the log, since a placement that
- * is not in the log yet may take its last room.
+ * Whether preemption can give the agent a node. A node that has spare capacity according to the log counts too, since
+ * an uncommitted placement may take that capacity.
  */
-export function mayGetRoom(state: ClusterState, agent: Important): boolean {
+export function mayGetRoom(state: ClusterState, agent: Preemptor): boolean {
   const tenants = tenantsOf(state);
   return openTo(tenants, agent).some((candidate) => fewestToPreempt(state, tenants, candidate, agent) !== undefined);
 }
@@ -97,10 +102,10 @@ export function mayGetRoom(state: ClusterState, agent: Important): boolean {
 const fixedFilters = filters.filter(({ fixed }) => fixed);
 
 /**
- * Nodes that could take the agent if they had room, on sites that may have one more agent of its type. Sites are
+ * Nodes that could take the agent if they had capacity, on sites that may have one more agent of its type. Sites are
  * counted as by the planner: with the agents on all nodes, but without the agent itself.
  */
-function openTo({ candidates }: Tenants, agent: Important): readonly Candidate[] {
+function openTo({ candidates }: Tenants, agent: Preemptor): readonly Candidate[] {
   const need = needOf(agent);
   const eligible = candidates.filter((candidate) => whyInfeasible(candidate, need, fixedFilters) === undefined);
   if (need.spread?.skewMax === undefined) return eligible;
@@ -115,12 +120,15 @@ function openTo({ candidates }: Tenants, agent: Important): readonly Candidate[]
   return eligible.filter(({ site }) => sites.whyNot(site, need) === undefined);
 }
 
-/** The agents that have to leave a node: none if it has room beside them, undefined if preemption cannot make room. */
+/**
+ * The agents that have to leave a node: none if it has capacity beside them, undefined if preemption cannot free
+ * capacity.
+ */
 function fewestToPreempt(
   state: ClusterState,
   tenants: Tenants,
   candidate: Candidate,
-  agent: Important,
+  agent: Preemptor,
 ): AgentRecord[] | undefined {
   const need = needOf(agent);
   const fits = (usage: Usage): boolean => whyInfeasible(withUsage(candidate, usage), need) === undefined;
@@ -145,7 +153,7 @@ function fewestToPreempt(
     if (fits(all)) return [one];
     all.add(one.id, needOf(one));
   }
-  // Where one is not enough, all are removed, and the most important are put back as long as there is room.
+  // Where one is not enough, all are removed, and the most important are put back as long as there is capacity.
   const preempted: AgentRecord[] = [];
   for (const one of lower.reverse()) {
     staying.add(one.id, needOf(one));
@@ -183,8 +191,8 @@ export function agentsToPreempt(
 }
 
 /**
- * Preempts agents: their placements end at a log index, which is an epoch that no host begins. Their next epoch goes on
- * from the last active one, as after the loss of a host.
+ * Preempts agents: their placements get the epoch `index`, which no host starts. Their next epoch recovers from the
+ * last active one, as after the loss of a host.
  */
 export function preempt(state: ClusterState, agents: readonly AgentRecord[], to: string, index: number): void {
   for (const agent of agents) {

@@ -14,7 +14,8 @@ import {
 } from '../model/agent-loss.ts';
 
 /**
- * Applies an operator's decision to let an agent go on without a majority of its holders. Deterministic, like `apply`.
+ * Applies an operator's decision to let an agent continue without a majority of its holders. Deterministic, like
+ * `apply`.
  */
 export function applyAcceptLoss(
   state: ClusterState,
@@ -45,9 +46,8 @@ export function applyAcceptLoss(
 }
 
 /**
- * Why a command is refused that ignores an operator's later decision to let the agent go on without a majority of its
- * holders; undefined when the command may take effect. `loss`: log index of the operator's decision that the command
- * follows.
+ * Why a command is refused that predates an accepted loss; undefined when it may take effect. `loss`: log index of the
+ * accepted loss that the proposer saw.
  */
 export function whyOvertaken(agent: AgentRecord, loss?: number): string | undefined {
   if (!isOvertaken(agent) || agent.loss?.index === loss) return undefined;
@@ -57,9 +57,8 @@ export function whyOvertaken(agent: AgentRecord, loss?: number): string | undefi
 type Sealed = Pick<AgentRecord, 'active' | 'loss' | 'wentOnAt'>;
 
 /**
- * How many holders of the last active epoch the next epoch has to seal. After a recovery of the cluster, these holders
- * may be the rest of a larger set: two of four that acknowledged together need not have the same state, so both are
- * sealed.
+ * The quorum of the last active epoch's replicas that the next epoch must seal. After disaster recovery these replicas
+ * may be the survivors of a larger set: two of four need not have the same state, so both are sealed.
  */
 export const sealingOf = (agent: Sealed): Quorum =>
   (agent.active?.epoch ?? 0) < (restoredAtIndexOf(agent) ?? 0) ? majorityOf : recoveryQuorumOf;

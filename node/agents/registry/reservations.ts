@@ -16,7 +16,7 @@ export interface Placed extends Needing {
   readonly placement?: Pick<Placement, 'host' | 'registrant' | 'lost'> | undefined;
   readonly migration?: Pick<Migration, 'target' | 'epoch' | 'needs' | 'registrant'> | undefined;
   readonly remote?: RemoteSpec | undefined;
-  /** The node that has room reserved for the agent before its first placement. */
+  /** The node that has capacity reserved for the agent before its first placement. */
   readonly seat?: NodeId | undefined;
   /** The agent that preempted this one, which has no reservation then. */
   readonly gaveWay?: string | undefined;

@@ -110,7 +110,7 @@ const some = (agents: readonly AgentRecord[]): string =>
     .map(({ id }) => id)
     .join(', ')}${agents.length > 3 ? ', …' : ''}`;
 
-/** Ends an upgrade that has begun but has no placement yet: it would go on beside the upgrade of another agent. */
+/** Ends an upgrade that has begun but has no placement yet: it would continue beside the upgrade of another agent. */
 function withoutUpgrade({ migration }: AgentRecord, reason: string): Partial<AgentRecord> {
   if (migration?.version === undefined || migration.epoch !== undefined) return {};
   return { migration: undefined, migrationEnd: { since: migration.since, cancelled: false, reason } };
@@ -121,7 +121,7 @@ export function isAway(state: ClusterState, { placement, active }: AgentRecord):
   return placement === undefined || active?.epoch !== placement.epoch || !state.stands(placement);
 }
 
-/** Once a rollout is rolled back, it waits again for an agent without which it went on. */
+/** A rollback waits again for an agent that the rollout had skipped. */
 function forgetLeft(state: ClusterState, agent: AgentRecord, { since, to }: Rollout): void {
   const { upgrade } = agent;
   if (upgrade?.rollout !== since || upgrade.left === undefined) return;
@@ -199,7 +199,7 @@ function writersAfterRollout(
   return { writtenBy, firstWrittenBy: firstWrittenBy ?? (writtenBy === before ? undefined : before) };
 }
 
-/** The version that an agent had before a rollout brought it to its present one. */
+/** The version that an agent had before a rollout brought it to its current one. */
 function versionBefore(from: number, version: number, { to, phase }: Rollout): number | undefined {
   if (version === to) return from;
   return phase === 'back' ? to : undefined;
@@ -269,7 +269,7 @@ export function isBusy(state: ClusterState, id: string, rollout: number): boolea
   return agent?.upgrade?.rollout === rollout && !agent.upgrade.settled;
 }
 
-/** Notes an agent that was placed in the version of a rollout as the one that the rollout watches. */
+/** Sets `rollout.at` to an agent that was placed with the rollout's target version. */
 export function noteUpgrade(state: ClusterState, { id, type: name }: AgentRecord, version: number | undefined): void {
   const type = state.types.get(name);
   if (type?.rollout?.phase !== 'forward' || version !== type.rollout.to || type.rollout.at?.agent === id) return;

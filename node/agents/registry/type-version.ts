@@ -56,7 +56,7 @@ export interface TypeWithCode {
   version: number;
 }
 
-/** The type with one more version, which has the next number and is not the present one. */
+/** The type with one more version, which has the next number and is not the current one. */
 function withAdded(state: ClusterState, known: TypeRecord, code: TypeCode): TypeWithCode | ConclaveError {
   const type = pruned(state, known);
   if (!hasRoom(type)) return errors.versionsTooMany({ type: type.type, max: limits.versionsOfTypeMax });
@@ -86,7 +86,7 @@ export function capabilitiesAt(
   );
 }
 
-/** Makes another version the present one, and drops the versions that are no longer needed. */
+/** Makes another version the current one, and drops the versions that are no longer needed. */
 export function withPresent(state: ClusterState, type: TypeRecord, version: number, previous?: number): TypeRecord {
   const code = codeOf(type, version);
   if (code === undefined) return type;
@@ -107,7 +107,7 @@ export function withPresent(state: ClusterState, type: TypeRecord, version: numb
 
 /**
  * The type without the versions that are no longer needed. Kept are those that an agent runs or may need for its state,
- * the one before the present one, and those of a rollout.
+ * the one before the current one, and those of a rollout.
  */
 export function pruned(state: ClusterState, type: TypeRecord): TypeRecord {
   const needed = new Set([type.previous, type.rollout?.from, type.rollout?.to, ...state.sites.versionsAway(type.type)]);
@@ -152,7 +152,7 @@ function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
 export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom): string[] =>
   unusedTypes(state).filter((type) => !wanted.includes(type) && (isOfHome !== true || state.home.types.has(type)));
 
-/** Names code in every cluster. The limits of a container are left out, since they change without a new version. */
+/** Identifies code across clusters. The limits of a container are left out, since they change without a new version. */
 export function codeHashOf({ source, container }: TypeCode): string {
   const text = `${container?.image ?? ''}\n${source}`;
   return ['high', 'low']
@@ -169,7 +169,9 @@ const versionsOf = (type: TypeRecord): TypeVersion[] => [
   ...(type.others ?? []),
 ];
 
-/** Whether version `a` was written to follow version `b`. Of unrelated code neither is, so both directions migrate. */
+/**
+ * Whether version `a` succeeds version `b`. Of two unrelated versions neither does, so both directions run `migrate`.
+ */
 export function isLater(type: TypeRecord | undefined, a: number, b: number): boolean {
   const { follows } = type ?? {};
   if (type === undefined || follows === undefined) return a > b;
@@ -195,8 +197,8 @@ export function followsAfterArrival(type: TypeRecord | undefined, arrived: numbe
 }
 
 /**
- * The type once a user has deployed a version, or upgraded to it. That version follows all code that is not known to follow
- * it. A version that has just got its number has no list yet, and follows all code, as it would by its number.
+ * The type after a user has deployed, or upgraded to, the version `target`. It becomes a successor of all code that is
+ * not known to succeed it. A new version has no entry in `follows` yet and succeeds all code, as its number implies.
  */
 export function asTarget(type: TypeRecord, target: number): TypeRecord {
   const versions = versionsOf(type);
@@ -227,22 +229,22 @@ export function withKeptOrder(type: TypeRecord): TypeRecord {
  * version is not kept on it. A rollout to an older version does not count: that version cannot read a state that the
  * version before the rollout can.
  */
-export function isOnItsWayBack(agent: AgentRecord, { since, to, phase, failed }: Rollout): boolean {
+export function isRollingBack(agent: AgentRecord, { since, to, phase, failed }: Rollout): boolean {
   const { id, upgrade, placement, active } = agent;
   if (phase !== 'back' || failed === id || upgrade?.rollout !== since || upgrade.stays !== undefined) return false;
   return versionOf(agent) < to && upgrade.returned !== true && active?.epoch !== placement?.epoch;
 }
 
 /**
- * The newer version that has to hand back an agent's state before an older one can run; needed until the older one has
- * answered.
+ * The newer version whose `rollback` must convert an agent's state before an older one can run; needed until the older
+ * one has answered.
  */
 export function versionThatGives(agent: AgentRecord, rollout: Rollout, version: number): number | undefined {
   const now = versionOf(agent);
   if (version < now) return now;
   // If no node had both versions for long, the agent goes to a node that has only the older one.
   if (agent.upgrade?.left !== undefined) return undefined;
-  return version === now && isOnItsWayBack(agent, { ...rollout, failed: undefined }) ? rollout.to : undefined;
+  return version === now && isRollingBack(agent, { ...rollout, failed: undefined }) ? rollout.to : undefined;
 }
 
 /** The fields of a placement that change the agent's version; none when the version stays. */

@@ -1,7 +1,7 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
 import type { Write } from '../../kernel/interface/effect.ts';
 import { quotaOf } from '../../kernel/model/settings.ts';
-import { retryMsOf, takesRoom } from '../../kernel/wire/flow-control.ts';
+import { countsInWindow, retryMsOf } from '../../kernel/wire/flow-control.ts';
 import type { MessageOf, NodeId } from '../../kernel/wire/message.ts';
 import { decodeManifest, partsIn, type StateBytes, type StatePart } from './state-bytes.ts';
 import { bytesOfOffer, type FetchWindow, isSameVersion, StateCopy, type StateVersion } from './state-copy.ts';
@@ -34,16 +34,16 @@ interface Incoming extends Stored {
 }
 
 interface Callbacks extends Pick<Incoming, 'done'> {
-  /** Called when there is room for an offer that had to wait. */
+  /** Called when a queued offer can be admitted. */
   repeat: () => void;
 }
 
 /**
- * Large states on their way to this node as a holder. Their parts are written to disk as they arrive, under numbers of
- * their own, and belong to no step until all are there and the last write names them. Until then the holder keeps its
- * old state. After a restart the node deletes parts that no state names.
+ * Transfers of large states to this node's replicas. Parts are staged on disk under fresh numbers as they arrive, and
+ * become the replica's state only with the final write, which references them. Until then the replica has its old
+ * state. A restart deletes unreferenced parts.
  */
-export class HolderCopies {
+export class IncomingCopies {
   readonly #context: Context;
   readonly #window: FetchWindow;
   readonly #sweep: Sweep;
@@ -56,15 +56,15 @@ export class HolderCopies {
   #tickedMs = 0;
   /** When the last copy was completed, which is a pass over its parts, too. */
   #copiedMs: number | undefined;
-  /** When the end of a copy made room for queued offers that have not been looked at since. */
+  /** When a finished copy freed capacity that has not been offered to the queue yet. */
   #freedMs = Number.POSITIVE_INFINITY;
 
   /** Total size of the states that are stored here. */
   readonly #heldBytes: () => number;
   /** Whether the log says that a node is not alive. */
   readonly #isLost: (node: NodeId) => boolean;
-  /** Agents whose state was refused for lack of room. */
-  readonly #turnedAway = new Set<string>();
+  /** Agents whose state was refused for lack of capacity. */
+  readonly #refusedAsFull = new Set<string>();
 
   constructor(
     context: Context,
@@ -99,14 +99,14 @@ export class HolderCopies {
   }
 
   /**
-   * A request for no parts tells the host that an offer has left the line, so that its next offer need not wait for this
-   * node's turn. The repetition for a copy under way gets none: such repetitions should be slow.
+   * An empty `stateFetch` is the receipt for an offer: it opens the host's send window without waiting for this node's
+   * turn. A retransmitted offer for a copy in progress gets none, which keeps such retransmissions slow.
    */
   #sendReceipt(from: NodeId, offer: Offer): void {
     const { agent, epoch, sequence, checksum } = offer;
     const { self, settings, out } = this.#context;
-    if (from === self || !takesRoom(bytesOfOffer(offer), settings)) return;
-    if (this.#incomingCopies.has(agent) || this.#turnedAway.has(agent)) return;
+    if (from === self || !countsInWindow(bytesOfOffer(offer), settings)) return;
+    if (this.#incomingCopies.has(agent) || this.#refusedAsFull.has(agent)) return;
     out.sendUrgent(from, { type: 'stateFetch', body: { agent, epoch, sequence, checksum, places: [], copied: 0 } });
   }
 
@@ -146,9 +146,9 @@ export class HolderCopies {
     const waiting = { version: offer, bytes: copy.bytes, parts: partsIn(offer.parts), retryMs, repeat };
     const mayBegin =
       !this.#isFull(agent, copy.bytes, stored.state.length) && this.#queue.admit(waiting, before !== undefined);
-    if (!mayBegin) return this.#take(agent, stored.unstage());
+    if (!mayBegin) return this.#deleteStale(agent, stored.unstage());
     const kept = new Set(stored.stagedParts().length === 0 ? [] : copy.here());
-    this.#take(
+    this.#deleteStale(
       agent,
       stored.unstage((part) => kept.has(part)),
     );
@@ -164,22 +164,22 @@ export class HolderCopies {
     return bytes;
   }
 
-  /** Whether the last offer of an agent's state was refused for lack of room. */
-  isTurnedAway(agent: string): boolean {
-    return this.#turnedAway.has(agent);
+  /** Whether the last offer of an agent's state was refused for lack of capacity. */
+  isRefusedAsFull(agent: string): boolean {
+    return this.#refusedAsFull.has(agent);
   }
 
-  /** Whether this node cannot keep the state. The host offers it again later, when there may be room. */
+  /** True if storing the state would exceed `heldBytesMax`. The host offers it again later. */
   #isFull(agent: string, bytes: number, instead: number): boolean {
     const held = this.#heldBytes() + this.bytes + bytes - instead;
     const heldBytesMax = quotaOf(this.#context.settings, 'heldBytesMax');
     if (held <= heldBytesMax) {
-      this.#turnedAway.delete(agent);
+      this.#refusedAsFull.delete(agent);
       return false;
     }
     this.#queue.remove(agent);
-    if (!this.#turnedAway.has(agent)) {
-      this.#turnedAway.add(agent);
+    if (!this.#refusedAsFull.has(agent)) {
+      this.#refusedAsFull.add(agent);
       const text = `${this.#context.profile.name} has no room for the state of ${agent}: with it ${held} bytes would be kept, at most ${heldBytesMax} are`;
       reportLocally(this.#context, 'holderFull', text, { agent, bytes });
     }
@@ -187,7 +187,7 @@ export class HolderCopies {
   }
 
   /** Deletes records from disk. */
-  #take(agent: string, stale: Iterable<string>): void {
+  #deleteStale(agent: string, stale: Iterable<string>): void {
     const writes = this.#sweep.begin(agent, stale);
     if (writes.length > 0) this.#context.out.persist(writes);
   }
@@ -195,7 +195,7 @@ export class HolderCopies {
   #remove(agent: string): void {
     const { ahead } = this.#incomingCopies.get(agent) ?? {};
     this.#incomingCopies.delete(agent);
-    if (ahead !== undefined) this.#take(agent, ahead.keys());
+    if (ahead !== undefined) this.#deleteStale(agent, ahead.keys());
   }
 
   onPieces(from: NodeId, pieces: MessageOf<'statePieces'>): void {
@@ -203,7 +203,7 @@ export class HolderCopies {
     if (incoming === undefined || !isSameVersion(incoming.offer, pieces)) return;
     const { copy, stored } = incoming;
     if (pieces.gone) {
-      if (copy.sources.includes(from) && !copy.dropSource(from)) this.#give(incoming);
+      if (copy.sources.includes(from) && !copy.dropSource(from)) this.#abort(incoming);
       return;
     }
     const taken = copy.take(from, pieces);
@@ -232,7 +232,7 @@ export class HolderCopies {
     else {
       this.#incomingCopies.delete(offer.agent);
       this.#copiedMs = this.#context.nowMs;
-      this.#onRoomFreed();
+      this.#onCapacityFreed();
       done(incoming.whole.state, incoming.ahead);
       return;
     }
@@ -276,7 +276,7 @@ export class HolderCopies {
     if (isFenced(incoming?.offer)) incoming?.copy.end();
   }
 
-  isUnderWay(agent: string): boolean {
+  isInProgress(agent: string): boolean {
     return this.#incomingCopies.has(agent) || this.#later.has(agent) || this.#queue.has(agent);
   }
 
@@ -284,20 +284,20 @@ export class HolderCopies {
   forget(agent: string): void {
     this.stop(agent, Number.POSITIVE_INFINITY);
     this.#remove(agent);
-    this.#turnedAway.delete(agent);
-    this.#onRoomFreed();
+    this.#refusedAsFull.delete(agent);
+    this.#onCapacityFreed();
   }
 
   /** Gives up a copy. A newer offer of its agent keeps waiting for its turn. */
-  #give(incoming: Incoming): void {
+  #abort(incoming: Incoming): void {
     const { agent } = incoming.offer;
     incoming.copy.end();
     this.#remove(agent);
-    this.#take(agent, incoming.stored.unstage());
-    this.#onRoomFreed();
+    this.#deleteStale(agent, incoming.stored.unstage());
+    this.#onCapacityFreed();
   }
 
-  #onRoomFreed(): void {
+  #onCapacityFreed(): void {
     if (this.#queue.size > 0) this.#freedMs = Math.min(this.#freedMs, this.#context.nowMs);
   }
 
@@ -311,7 +311,7 @@ export class HolderCopies {
     return Math.min(sinceMs, this.#freedMs) + 1;
   }
 
-  /** Queued offers that fit run first. Behind many new offers they would leave free room unused. */
+  /** Queued offers that fit run first. Behind many new offers they would leave free capacity unused. */
   runLater(): void {
     this.#freedMs = Number.POSITIVE_INFINITY;
     const due = [...this.#later].filter(([, { sinceMs }]) => sinceMs < this.#context.nowMs);
@@ -327,11 +327,11 @@ export class HolderCopies {
 
   /**
    * Whether the copy from a dead node keeps another one waiting. Otherwise its parts stay for the agent's next copy. A
-   * silent node that lives does not count: two slow ones would evict each other's copies for ever.
+   * silent node that lives does not count: two slow ones would evict each other's copies forever.
    */
-  #wastesRoom({ copy }: Incoming): boolean {
-    const isRoomWanted = this.#queue.size + this.#turnedAway.size > 0;
-    return isRoomWanted && copy.isStalled && copy.sources.every(this.#isLost);
+  #wastesCapacity({ copy }: Incoming): boolean {
+    const isCapacityWanted = this.#queue.size + this.#refusedAsFull.size > 0;
+    return isCapacityWanted && copy.isStalled && copy.sources.every(this.#isLost);
   }
 
   tick(): void {
@@ -342,7 +342,7 @@ export class HolderCopies {
     for (const incoming of [...this.#incomingCopies.values()]) {
       // A copy that is being written waits for the disk, and is not idle. A timeout here would end every retry, too.
       if (incoming.isWriting) continue;
-      if (nowMs - incoming.copy.heardMs >= settings.copyIdleMs || this.#wastesRoom(incoming)) this.#give(incoming);
+      if (nowMs - incoming.copy.heardMs >= settings.copyIdleMs || this.#wastesCapacity(incoming)) this.#abort(incoming);
       else if (!incoming.copy.isComplete) incoming.copy.tick();
     }
   }
@@ -350,7 +350,7 @@ export class HolderCopies {
 
 const isLater = (a: Offer, b: Offer): boolean => a.epoch > b.epoch || (a.epoch === b.epoch && a.sequence > b.sequence);
 
-/** An offer that waits for room. */
+/** An offer that waits for capacity. */
 export interface WaitingOffer {
   version: StateVersion;
   bytes: number;
@@ -363,29 +363,33 @@ export interface WaitingOffer {
 
 interface QueuedOffer extends WaitingOffer {
   offeredMs: number;
-  /** The agents whose copies began ahead of this offer while it was the oldest one without room. */
+  /** The agents whose copies overtook this offer while it was the oldest blocked one. */
   passedBy: readonly string[];
 }
 
-/** An offer that has room now, and the oldest offer without room that it passes. */
+/** An offer that fits now, and the oldest blocked offer that it overtakes. */
 interface Fitting {
   offer: QueuedOffer;
   passes: QueuedOffer | undefined;
 }
 
-/** The copies that are under way, by agent. */
+/** The copies that are in progress, by agent. */
 type Copies = ReadonlyMap<string, { copy: { bytes: number } }>;
 
-/** An offer whose repetition is this many retry intervals late gets no room until it comes: its host may have ended. */
+/**
+ * An offer whose retransmission is this many retry intervals overdue is not admitted until it arrives: its host may be
+ * dead.
+ */
 const lateRetries = 2;
 
 /**
- * Offers of large states that wait until a holder receives fewer bytes, one for each agent. Free room goes to the oldest
- * offers that fit in it. Otherwise a busy agent would keep it for ever, since it offers its next state as soon as the last
- * one is stored.
+ * Admission control for transfers of large states, with one queued offer per agent. Free capacity goes to the oldest
+ * offers that fit. Otherwise a busy agent would monopolize it, since it offers its next state as soon as the last one
+ * is stored.
  *
- * Younger offers may pass the oldest one that does not fit, because the room that it needs may belong to a copy that is
- * stuck. Together their copies must leave room for its state, so it waits only for the copies that it found under way.
+ * Younger offers may overtake the oldest one that does not fit, because the capacity that it needs may belong to a
+ * stalled copy. Together they must leave enough for its state, so it waits only for the copies that were in progress
+ * when it arrived.
  */
 export class CopyQueue {
   readonly #context: Context;
@@ -398,8 +402,8 @@ export class CopyQueue {
   }
 
   /**
-   * Whether a copy may begin beside those that are under way and the older offers that are due. If not, its offer is
-   * queued. `continues`: the copy replaces one of the same agent, whose room and parts it takes over.
+   * Whether a copy may begin beside those that are in progress and the older offers that are due. If not, its offer is
+   * queued. `continues`: the copy replaces one of the same agent, whose capacity and parts it takes over.
    */
   admit(offer: WaitingOffer, continues: boolean): boolean {
     const { agent } = offer.version;
@@ -458,7 +462,7 @@ export class CopyQueue {
     }));
   }
 
-  /** The fresh offers that fit beside the copies under way and each other, the oldest first. */
+  /** The fresh offers that fit beside the copies in progress and each other, the oldest first. */
   *#fitting(): Generator<Fitting> {
     let taken = this.#bytesOf(this.#copies.keys());
     let blocked: QueuedOffer | undefined;
@@ -477,7 +481,7 @@ export class CopyQueue {
     }
   }
 
-  /** Total size of the copies of these agents that are under way. */
+  /** Total size of the copies of these agents that are in progress. */
   #bytesOf(agents: Iterable<string>): number {
     let bytes = 0;
     for (const agent of agents) bytes += this.#copies.get(agent)?.copy.bytes ?? 0;

@@ -7,7 +7,7 @@ import type { Checkpoint, Known, MessageOf, NodeId, TaskResult } from '../../ker
 import { noBytes } from '../../lib/text.ts';
 import { isBranch } from '../model/branch.ts';
 import { fits } from '../model/state-change.ts';
-import { HolderCopies } from './holder-copies.ts';
+import { IncomingCopies } from './holder-copies.ts';
 import { type Restored, type RestoredHolder, stateOnDisk } from './restored.ts';
 import { encodeManifest, StateBytes } from './state-bytes.ts';
 import { FetchWindow, piecesFor } from './state-copy.ts';
@@ -32,7 +32,7 @@ export interface Kept {
   results: TaskResult[];
 }
 
-/** A position beyond every real one. A holder that gets it in a seal request answers without its state. */
+/** A position beyond every real one. A replica that gets it in a seal request answers without its state. */
 export const knowsAll: Known = { epoch: Number.MAX_SAFE_INTEGER, sequence: 0, checksum: 0 };
 
 /** Whether a node that has the step `known` needs nothing from a holder: the holder's step is older, or the same. */
@@ -43,22 +43,22 @@ export function isKnown({ epoch, sequence, checksum }: Known, known: Known | und
 }
 
 /**
- * The replicas of agent state on this node, of other nodes' agents and of its own. A holder obeys the highest epoch
- * that it has seen: a seal is a durable promise to refuse every lower epoch (Vertical Paxos, Lamport et al. 2009),
- * which fences the previous host. Every answer is sent only after the write that it reports is durable.
+ * All replicas of agent state on this node, including those of its own agents. A replica obeys the highest epoch that
+ * it has seen: a seal is a durable promise to refuse every lower epoch (Vertical Paxos, Lamport et al. 2009), which
+ * fences the previous host. Every answer is sent only after the write that it reports is durable.
  */
 export class Holder {
   readonly #context: Context;
   /** Whether the log says that the agent was deleted after this epoch began. */
   readonly #isOver: (agent: string, epoch: number) => boolean;
   readonly #replicas = new Map<string, StoredReplica>();
-  /** The limit on requested bytes, shared by all states that this node fetches, as a holder or to run an agent. */
+  /** The limit on requested bytes, shared by all states that this node fetches, for a replica or to run an agent. */
   readonly window: FetchWindow;
   /** The limit on the steps that this node's agents have sent to other holders. */
   readonly stepWindows: SendWindows;
   /** The same for offers of large states. A busy holder leaves these without an answer, and steps must not wait for that. */
   readonly offerWindows: SendWindows;
-  readonly #copies: HolderCopies;
+  readonly #copies: IncomingCopies;
   readonly #sweep = new Sweep();
 
   /** `isLost`: whether the log says that a node is not alive. */
@@ -73,7 +73,7 @@ export class Holder {
     this.window = new FetchWindow(context.settings.stateFetchBytesMax);
     this.stepWindows = new SendWindows(context);
     this.offerWindows = new SendWindows(context);
-    this.#copies = new HolderCopies(context, this.window, this.#sweep, () => this.#heldBytes(), isLost);
+    this.#copies = new IncomingCopies(context, this.window, this.#sweep, () => this.#heldBytes(), isLost);
     if (restored.strays.length > 0) {
       context.out.persist(restored.strays.map((key) => ({ key, value: undefined })));
     }
@@ -105,9 +105,9 @@ export class Holder {
 
   /** The newest step of an agent that is stored here, from any epoch; undefined when there is none. */
   kept(agent: string): Kept | undefined {
-    const held = this.#replicas.get(agent);
-    if (held === undefined || held.epoch === 0) return undefined;
-    const { epoch, sequence, stored, results } = held;
+    const replica = this.#replicas.get(agent);
+    if (replica === undefined || replica.epoch === 0) return undefined;
+    const { epoch, sequence, stored, results } = replica;
     return { epoch, sequence, state: stored.state, results: results.all() };
   }
 
@@ -134,15 +134,15 @@ export class Holder {
       answer({ agent, epoch, granted: false, sealedEpoch: refusedBelow });
       return;
     }
-    const held = this.#hold(agent);
-    const kept = { epoch: held.epoch, sequence: held.sequence, checksum: held.stored.state.checksum };
-    const checkpoint = held.epoch > 0 && !isKnown(kept, known) ? this.#checkpoint(held) : undefined;
-    const more = { ...(held.epoch > 0 && { kept }), ...(checkpoint && { checkpoint }) };
+    const replica = this.#replicaOf(agent);
+    const kept = { epoch: replica.epoch, sequence: replica.sequence, checksum: replica.stored.state.checksum };
+    const checkpoint = replica.epoch > 0 && !isKnown(kept, known) ? this.#checkpoint(replica) : undefined;
+    const more = { ...(replica.epoch > 0 && { kept }), ...(checkpoint && { checkpoint }) };
     const sealed = { agent, epoch, granted: true, sealedEpoch: epoch, ...more };
-    if (epoch > held.sealedEpoch) {
+    if (epoch > replica.sealedEpoch) {
       this.#copies.stop(agent, epoch);
-      held.sealedEpoch = epoch;
-      this.#promise(agent, [this.#write(agent, held)], () => answer(sealed));
+      replica.sealedEpoch = epoch;
+      this.#promise(agent, [this.#write(agent, replica)], () => answer(sealed));
     } else this.#promise(agent, [], () => answer(sealed));
   }
 
@@ -158,43 +158,44 @@ export class Holder {
   replicate(message: MessageOf<'replicate'>, answer: (replicated: MessageOf<'replicated'>) => void): void {
     if (this.#isAnswered(message, answer)) return;
     const { agent, epoch, sequence } = message;
-    const held = this.#hold(agent);
-    const { sealedEpoch } = held;
+    const replica = this.#replicaOf(agent);
+    const { sealedEpoch } = replica;
     const reply = { agent, epoch, sequence, accepted: false, needsFull: false, sealedEpoch };
-    const isBase = held.epoch === message.previousEpoch && held.sequence === message.previousSequence;
-    if (!message.full && !(held.epoch > 0 && isBase)) {
+    const isBase = replica.epoch === message.previousEpoch && replica.sequence === message.previousSequence;
+    if (!message.full && !(replica.epoch > 0 && isBase)) {
       // The answer for that step was late or lost. The host continues from the step that is here and need not send the
       // full state.
-      if (held.epoch === epoch && held.sequence >= message.previousSequence) this.#confirmKept(held, reply, answer);
+      if (replica.epoch === epoch && replica.sequence >= message.previousSequence)
+        this.#confirmStored(replica, reply, answer);
       else answer({ ...reply, needsFull: true });
       return;
     }
-    const state = this.#stateAfter(held, message);
+    const state = this.#stateAfter(replica, message);
     if (state === undefined) {
       // An invalid full state is not requested again: the host repeats it after a while.
       if (!message.full) answer({ ...reply, needsFull: true });
       return;
     }
-    const writes = message.full ? held.results.replace(message.results) : held.results.extend(message);
-    if (message.full) writes.push(...this.#replace(agent, held, state, message.created));
-    else writes.push(...held.stored.extend(state, sequence, message.changes));
+    const writes = message.full ? replica.results.replace(message.results) : replica.results.extend(message);
+    if (message.full) writes.push(...this.#replace(agent, replica, state, message.created));
+    else writes.push(...replica.stored.extend(state, sequence, message.changes));
     // After a recovery, an agent may have taken over the state of its successor.
-    if (message.created !== undefined) held.created = message.created;
-    this.#keep(held, writes, message, () => answer({ ...reply, accepted: true, sealedEpoch: epoch }));
+    if (message.created !== undefined) replica.created = message.created;
+    this.#commitStep(replica, writes, message, () => answer({ ...reply, accepted: true, sealedEpoch: epoch }));
   }
 
   /** Makes a step the stored one, together with the other writes that it needs. */
-  #keep(
-    held: StoredReplica,
+  #commitStep(
+    replica: StoredReplica,
     writes: Write[],
     step: { agent: string; epoch: number; sequence: number },
     done: () => void,
   ): void {
     const { agent, epoch, sequence } = step;
-    held.sealedEpoch = epoch;
-    held.epoch = epoch;
-    held.sequence = sequence;
-    writes.push(this.#write(agent, held));
+    replica.sealedEpoch = epoch;
+    replica.epoch = epoch;
+    replica.sequence = sequence;
+    writes.push(this.#write(agent, replica));
     this.#promise(agent, writes, done);
   }
 
@@ -215,24 +216,24 @@ export class Holder {
   ): void {
     if (this.#isAnswered(offer, answer)) return;
     const { agent, epoch, sequence } = offer;
-    const held = this.#hold(agent);
+    const replica = this.#replicaOf(agent);
     const done = (state: StateBytes, ahead: ResultsAhead | undefined): void => {
       // Other steps or seals may have arrived since the copy began.
-      if (this.#replicas.get(agent) !== held || this.#isAnswered(offer, answer)) {
+      if (this.#replicas.get(agent) !== replica || this.#isAnswered(offer, answer)) {
         if (ahead !== undefined) this.#context.out.persist(this.#sweep.begin(agent, ahead.keys()));
         return;
       }
-      const writes = ahead === undefined ? held.results.replace(offer.results) : this.#take(agent, held, ahead);
-      writes.push(...this.#replace(agent, held, state, offer.created));
+      const writes = ahead === undefined ? replica.results.replace(offer.results) : this.#take(agent, replica, ahead);
+      writes.push(...this.#replace(agent, replica, state, offer.created));
       const reply = { agent, epoch, sequence, accepted: true, needsFull: false, sealedEpoch: epoch };
-      this.#keep(held, writes, offer, () => answer(reply));
+      this.#commitStep(replica, writes, offer, () => answer(reply));
     };
     const begin = (): void => {
       if (this.#isAnswered(offer, answer)) return;
-      this.#copies.begin(from, offer, held, { done, repeat: begin }, local);
-      const { sealedEpoch } = held;
+      this.#copies.begin(from, offer, replica, { done, repeat: begin }, local);
+      const { sealedEpoch } = replica;
       const full = { agent, epoch, sequence, accepted: false, needsFull: true, sealedEpoch, isFull: true };
-      if (this.#copies.isTurnedAway(agent)) answer(full);
+      if (this.#copies.isRefusedAsFull(agent)) answer(full);
     };
     this.#copies.onOffer(from, offer, begin);
   }
@@ -242,25 +243,26 @@ export class Holder {
     { agent, epoch, sequence }: { agent: string; epoch: number; sequence: number },
     answer: (replicated: MessageOf<'replicated'>) => void,
   ): boolean {
-    const held = this.#replicas.get(agent);
+    const replica = this.#replicas.get(agent);
     // A branch is sealed here before it begins. If nothing is known of a branch, it has ended, and its host does not
     // know that yet.
-    const isEnded = held === undefined && isBranch(agent);
+    const isEnded = replica === undefined && isBranch(agent);
     const sealedEpoch = isEnded ? epoch + 1 : this.#refusedBelow(agent, epoch);
     const reply = { agent, epoch, sequence, accepted: false, needsFull: false, sealedEpoch };
     if (epoch < sealedEpoch) {
       answer(reply);
       return true;
     }
-    if (held?.epoch !== epoch || held.sequence < sequence) return false;
-    this.#confirmKept(held, reply, answer);
+    if (replica?.epoch !== epoch || replica.sequence < sequence) return false;
+    this.#confirmStored(replica, reply, answer);
     return true;
   }
 
   /**
-   * Confirms the step that is stored here. Its write may still be under way, so the answer waits for all writes so far.
+   * Confirms the step that is stored here. Its write may still be in progress, so the answer waits for all writes so
+   * far.
    */
-  #confirmKept(
+  #confirmStored(
     { sequence }: StoredReplica,
     reply: MessageOf<'replicated'>,
     answer: (replicated: MessageOf<'replicated'>) => void,
@@ -273,17 +275,17 @@ export class Holder {
    * agent's state is on its way here.
    */
   letGo(agent: string, below: number): void {
-    const held = this.#replicas.get(agent);
-    if (held === undefined || held.epoch === 0 || this.#copies.isUnderWay(agent)) return;
-    held.sealedEpoch = Math.max(held.sealedEpoch, below);
-    held.epoch = 0;
-    held.sequence = 0;
-    const writes = this.#sweep.begin(agent, held.results.clear());
-    writes.push(...this.#replace(agent, held, StateBytes.of(noBytes, this.#context.settings.statePartBytes)));
-    this.#context.out.persist([...writes, this.#write(agent, held)]);
+    const replica = this.#replicas.get(agent);
+    if (replica === undefined || replica.epoch === 0 || this.#copies.isInProgress(agent)) return;
+    replica.sealedEpoch = Math.max(replica.sealedEpoch, below);
+    replica.epoch = 0;
+    replica.sequence = 0;
+    const writes = this.#sweep.begin(agent, replica.results.clear());
+    writes.push(...this.#replace(agent, replica, StateBytes.of(noBytes, this.#context.settings.statePartBytes)));
+    this.#context.out.persist([...writes, this.#write(agent, replica)]);
   }
 
-  /** See `HolderCopies.later`. */
+  /** See `IncomingCopies.later`. */
   later(key: string, parts: number, run: () => void): void {
     this.#copies.later(key, parts, run);
   }
@@ -302,10 +304,10 @@ export class Holder {
 
   /** The requested parts, if they belong to the step that is stored here. */
   pieces(request: MessageOf<'stateFetch'>): MessageOf<'statePieces'> {
-    const held = this.#replicas.get(request.agent);
-    const { state } = held?.stored ?? {};
+    const replica = this.#replicas.get(request.agent);
+    const { state } = replica?.stored ?? {};
     const has =
-      held?.epoch === request.epoch && held.sequence === request.sequence && state?.checksum === request.checksum;
+      replica?.epoch === request.epoch && replica.sequence === request.sequence && state?.checksum === request.checksum;
     return piecesFor(request, has ? state : undefined, this.#context.settings.stateChunkBytes);
   }
 
@@ -333,10 +335,13 @@ export class Holder {
   /**
    * The state after a step; undefined when the message is invalid, or its changes do not fit the state that is here.
    */
-  #stateAfter(held: StoredReplica, { full, state, changes, checksum }: MessageOf<'replicate'>): StateBytes | undefined {
+  #stateAfter(
+    replica: StoredReplica,
+    { full, state, changes, checksum }: MessageOf<'replicate'>,
+  ): StateBytes | undefined {
     const bytes = full ? state.byteLength : changes.reduce((sum, { inserted }) => sum + inserted.byteLength, 0);
     if (bytes > limits.stateMessageBytesMax) return undefined;
-    let after = full ? StateBytes.of(state, this.#context.settings.statePartBytes) : held.stored.state;
+    let after = full ? StateBytes.of(state, this.#context.settings.statePartBytes) : replica.stored.state;
     for (const change of full ? [] : changes) {
       if (!fits(change, after.length, replicatedBytesMax)) return undefined;
       after = after.splice(change);
@@ -369,16 +374,16 @@ export class Holder {
 
   /** Removes the agent that was deleted at that log index. Records of a later agent of the same name stay. */
   onGone(agent: string, index: number): void {
-    const held = this.#replicas.get(agent);
-    if (held === undefined || held.sealedEpoch > index) return;
+    const replica = this.#replicas.get(agent);
+    if (replica === undefined || replica.sealedEpoch > index) return;
     this.#replicas.delete(agent);
     this.#copies.forget(agent);
-    const { writes, stale } = held.stored.remove();
-    const swept = [stale, held.results.keys()].flatMap((each) => this.#sweep.begin(agent, each));
+    const { writes, stale } = replica.stored.remove();
+    const swept = [stale, replica.results.keys()].flatMap((each) => this.#sweep.begin(agent, each));
     this.#context.out.persist([{ key: keys.holder(agent), value: undefined }, ...writes, ...swept]);
   }
 
-  #hold(agent: string): StoredReplica {
+  #replicaOf(agent: string): StoredReplica {
     const known = this.#replicas.get(agent);
     if (known !== undefined) return known;
     // A deleted agent of the same name used the same keys.
@@ -386,14 +391,14 @@ export class Holder {
     if (swept.length > 0) this.#context.out.persist(swept);
     const stored = new StoredState(agent, this.#context.settings);
     const results = new StoredResults(agent, this.#context.settings);
-    const held: StoredReplica = { sealedEpoch: 0, epoch: 0, sequence: 0, stored, results };
-    this.#replicas.set(agent, held);
-    return held;
+    const replica: StoredReplica = { sealedEpoch: 0, epoch: 0, sequence: 0, stored, results };
+    this.#replicas.set(agent, replica);
+    return replica;
   }
 
-  #replace(agent: string, held: StoredReplica, state: StateBytes, created?: number): Write[] {
-    held.created = created;
-    const { writes, stale } = held.stored.replace(state);
+  #replace(agent: string, replica: StoredReplica, state: StateBytes, created?: number): Write[] {
+    replica.created = created;
+    const { writes, stale } = replica.stored.replace(state);
     return [...writes, ...this.#sweep.begin(agent, stale, writes.length)];
   }
 

@@ -14,7 +14,7 @@ import { bytesOfOffer, bytesOfResults, isSameVersion, piecesFor } from './state-
 export const all: Quorum = (n) => n;
 
 interface Progress {
-  /** Whether this holder counts for durability. A node that is only being prepared does not. */
+  /** Whether this replica counts towards the quorum. The target of a move does not, like a learner in Raft. */
   counts: boolean;
   /** Highest sequence that this holder has on disk; -1 when it has nothing of this epoch. */
   acked: number;
@@ -26,7 +26,7 @@ interface Progress {
   inFlight: InFlight | undefined;
   /** When the holder last answered; undefined: never. */
   heardMs: number | undefined;
-  /** The holder has no room for the state. */
+  /** The holder has no capacity for the state. */
   isFull: boolean;
 }
 
@@ -81,8 +81,8 @@ const newProgress = (counts: boolean): Progress => ({
 const ageMsMax = 0xffffffff;
 
 /**
- * Copies an agent's state to its holders. Each holder has one message in flight, and the next message carries
- * everything that has changed meanwhile: a slow holder gets fewer, larger steps and slows nobody down.
+ * The host's side of replication. Each replica has at most one message in flight, and the next one carries everything
+ * that has changed meanwhile: a slow replica gets fewer, larger messages and delays nobody.
  */
 export class Replication {
   readonly #context: Context;
@@ -162,7 +162,7 @@ export class Replication {
     return this.#progress.get(node)?.acked ?? -1;
   }
 
-  /** Whether a node has answered last that it has no room for the state. */
+  /** Whether a node has answered last that it has no capacity for the state. */
   isRefusedBy(node: NodeId): boolean {
     return this.#progress.get(node)?.isFull === true;
   }
@@ -202,8 +202,8 @@ export class Replication {
     const { sequence } = this.#source.newest();
     const holders = [...this.#progress].filter(([, { counts }]) => counts);
     return holders.map(([node, { acked, inFlight, heardMs, isFull }]) => {
-      const isOnItsWay = inFlight !== undefined && nowMs - inFlight.sinceMs < settings.holderRetryMs;
-      const keepsPace = acked >= sequence || (acked >= 0 && isOnItsWay && inFlight.offered === undefined);
+      const isInFlight = inFlight !== undefined && nowMs - inFlight.sinceMs < settings.holderRetryMs;
+      const keepsPace = acked >= sequence || (acked >= 0 && isInFlight && inFlight.offered === undefined);
       const ageMs = Math.min(heardMs === undefined ? ageMsMax : nowMs - heardMs, ageMsMax);
       const step = { known: acked >= 0, epoch: this.#epoch, sequence: Math.max(0, acked) };
       return { node, ...step, ageMs, keepsPace, ...(isFull && !keepsPace && { isFull }) };
@@ -237,7 +237,7 @@ export class Replication {
     const step = base === undefined ? undefined : this.#source.after(base.sequence);
     const isLarge = state.length > this.#context.settings.stateChunkBytes;
     const { inFlight, isFull } = progress;
-    // A holder without room for the offered state may have room for the present one.
+    // A holder without capacity for the offered state may have capacity for the current one.
     if (isFull && inFlight?.offered !== undefined && state.length < inFlight.offered.state.length)
       delete inFlight.offered;
     if (inFlight?.offered !== undefined) return this.#offer(node, progress);
@@ -245,9 +245,9 @@ export class Replication {
     const { nowMs, self } = this.#context;
     const results = step?.results ?? this.#source.all();
     const bytes = bytesOf(step?.changes ?? state, results);
-    // A step that waits for room is on its way, too.
+    // A step that waits for the send window counts as in flight.
     progress.inFlight = { sequence, bytes, sentMs: nowMs, sinceMs: inFlight?.sinceMs ?? nowMs };
-    if (!this.#takeRoom(this.#holder.stepWindows, node, progress, bytes)) return;
+    if (!this.#enterWindow(this.#holder.stepWindows, node, progress, bytes)) return;
     const body: MessageOf<'replicate'> = {
       agent: this.#agent,
       epoch: this.#epoch,
@@ -267,7 +267,7 @@ export class Replication {
     else this.#context.out.sendUrgent(node, { type: 'replicate', body });
   }
 
-  #takeRoom(windows: SendWindows, node: NodeId, progress: Progress, bytes: number): boolean {
+  #enterWindow(windows: SendWindows, node: NodeId, progress: Progress, bytes: number): boolean {
     // In a minority, a holder may answer only for branches. They must not wait behind the steps that it ignores.
     if (node === this.#context.self || isBranch(this.#agent)) return true;
     return windows.take(node, progress, bytes, () => {
@@ -294,7 +294,7 @@ export class Replication {
     const { sinceMs = nowMs } = progress.inFlight ?? {};
     const bytes = bytesOfOffer(offer);
     progress.inFlight = { sequence: offer.sequence, bytes, sentMs: nowMs, sinceMs, offered };
-    if (!this.#takeRoom(this.#holder.offerWindows, node, progress, bytes)) return;
+    if (!this.#enterWindow(this.#holder.offerWindows, node, progress, bytes)) return;
     const { self, out } = this.#context;
     if (node !== self) out.sendUrgent(node, { type: 'stateOffer', body: offer });
     else this.#holder.offer(self, offer, this.#onLocalAnswer, state);
@@ -353,7 +353,7 @@ export class Replication {
     if (progress.isFull) return this.#holder.offerWindows.answered(from, progress);
     this.#durable = undefined;
     const offered = progress.inFlight?.offered?.offer;
-    if (offered === undefined && isSecond(answer, progress)) return;
+    if (offered === undefined && isDuplicate(answer, progress)) return;
     if (answer.accepted) progress.acked = Math.max(progress.acked, answer.sequence);
     else if (offered === undefined) {
       progress.acked = -1;
@@ -377,9 +377,9 @@ function bytesOf(content: readonly StateChange[] | StateBytes, results: readonly
 }
 
 /**
- * Whether this is the answer to a message that was sent twice: the next step, or the full state that the holder asked
- * for, is in flight by now.
+ * Whether this is a duplicate answer, to a retransmission: the next step, or the full state that the holder asked for,
+ * is in flight by now.
  */
-function isSecond({ accepted, sequence }: MessageOf<'replicated'>, { acked, base, inFlight }: Progress): boolean {
+function isDuplicate({ accepted, sequence }: MessageOf<'replicated'>, { acked, base, inFlight }: Progress): boolean {
   return accepted ? sequence <= acked : inFlight !== undefined && acked < 0 && base === undefined;
 }

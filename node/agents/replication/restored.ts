@@ -13,7 +13,7 @@ import {
 import { fromBytes, fromJson } from '../../lib/text.ts';
 import { type StoredParts, StoredState } from './stored-state.ts';
 
-/** The records of one agent on a holder's disk. */
+/** The records of one replica on disk. */
 export interface RestoredHolder {
   record: HolderRecord;
   results: TaskResult[];
@@ -119,8 +119,8 @@ function strayParts(records: ReadonlyMap<string, Uint8Array>): string[] {
 }
 
 /**
- * Whether a result is part of the holder's step. One beyond it is left from a deleted agent of the same name: an older
- * program stores the result of the last merge, but does not know to delete it.
+ * Whether a result is part of the holder's step. One beyond it is left from a deleted agent of the same name: an
+ * earlier release stored the result of the last merge, and did not delete it.
  */
 const isNamed = ({ record }: RestoredHolder, key: string): boolean =>
   tableOf(key) === (record.table ?? 0) && sequenceOf(key) <= record.sequence;

@@ -32,9 +32,9 @@ export class FetchWindow {
   #bytes = 0;
   #slowAnswers = 0;
   readonly #bytesMax: number;
-  /** Copies that found no room, the one that has waited longest first. */
+  /** Copies that found the window full, in FIFO order. */
   #waitingCopies = new Set<Pick<StateCopy, 'pump'>>();
-  /** Copies whose sources are all silent. An answer may end that, so they try again whenever room is given out. */
+  /** Copies whose sources are all silent. An answer may end that, so they retry whenever the window opens. */
   readonly #parkedCopies = new Set<Pick<StateCopy, 'pump'>>();
   readonly silent = new SilentSources();
 
@@ -43,8 +43,8 @@ export class FetchWindow {
   }
 
   /**
-   * Reserves room for a part; false when there is none. A part larger than the whole limit has room when nothing else
-   * is requested.
+   * Reserves the bytes of a part; false when the window is full. A part larger than the whole window fits when nothing
+   * else is requested.
    */
   take(bytes: number): boolean {
     const bytesMax = this.#slowAnswers < far.answers ? this.#bytesMax : 2 * this.#bytesMax;
@@ -69,7 +69,7 @@ export class FetchWindow {
     this.#parkedCopies.add(copy);
   }
 
-  /** Gives free room to the waiting copies in turn, so that a small state does not wait for all of a large one. */
+  /** Serves the waiting copies round-robin, so that a small state does not wait for all of a large one. */
   serve(): void {
     for (const copy of this.#parkedCopies) this.#waitingCopies.add(copy);
     this.#parkedCopies.clear();
@@ -84,7 +84,7 @@ export class FetchWindow {
     }
   }
 
-  /** Takes room for a part that has come after its timeout. */
+  /** Counts a part that arrived after its timeout against the window. */
   charge(bytes: number): void {
     this.#bytes += bytes;
   }
@@ -199,7 +199,7 @@ export class StateCopy {
     return this.#manifest[place]?.length ?? 0;
   }
 
-  /** Requests the missing parts, as far as there is room. */
+  /** Requests as many missing parts as the window allows. */
   pump(): void {
     // A mismatch is reported when the host repeats its offer, and each request resets the host's retry timer.
     if (this.#isOver || this.#unrequestedParts.length === 0 || this.#mismatch !== undefined) return;
@@ -214,11 +214,11 @@ export class StateCopy {
     this.#sources = [source, ...this.#sources.filter((other) => other !== source)];
     if (isHeard(source)) while (this.#request(source, settings.stateChunkBytes));
     else if (this.#request(source, 1)) silent.probed(source, nowMs);
-    // A copy that only waits for room is not idle.
+    // A copy that only waits for the window is not idle.
     if (isHeard(source) && this.#requestedParts.size === 0) this.#heardMs = nowMs;
   }
 
-  /** Requests parts until they have that many bytes. False if none is missing, or there is no room. */
+  /** Requests parts until they have that many bytes. False if none is missing, or the window is full. */
   #request(source: NodeId, bytesWanted: number): boolean {
     const { nowMs, out } = this.#context;
     const places: number[] = [];
@@ -241,8 +241,8 @@ export class StateCopy {
   }
 
   /**
-   * Accepts parts from another node and returns those that are new here. They take room in the window until `kept` is
-   * called. A part that does not match the manifest is requested again.
+   * Accepts parts from another node and returns those that are new here. They count against the window until `onStored`
+   * is called. A part that does not match the manifest is requested again.
    */
   take(from: NodeId, { places, pieces }: MessageOf<'statePieces'>): StatePart[] {
     const { nowMs } = this.#context;
@@ -300,7 +300,7 @@ export class StateCopy {
     reportLocally(this.#context, 'stateMismatch', text, { agent, node, epoch, sequence });
   }
 
-  /** The accepted parts are stored where they belong, which makes room for others. */
+  /** Releases the window of accepted parts once the caller has stored them. */
   kept(parts: readonly StatePart[]): void {
     for (const { bytes } of parts) this.#window.give(bytes.byteLength);
     this.#window.serve();

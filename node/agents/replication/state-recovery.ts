@@ -16,7 +16,7 @@ export interface RunningState extends Kept {
   checksumAt(sequence: number): number | undefined;
 }
 
-interface KeptStep {
+interface ReportedStep {
   epoch: number;
   sequence: number;
   checksum?: number;
@@ -38,11 +38,11 @@ export interface StateRecoveryInit {
   /** Holders that an operator gave up. They are asked what they have, but do not count as sealed. */
   givenUpHolders?: readonly NodeId[] | undefined;
   /**
-   * An operator's last decision to continue from an older step. Newer steps on this node are ignored, unless it has
-   * them as a holder.
+   * An operator's last decision to continue from an older step. Newer steps on this node are ignored, unless it is one
+   * of the previous replicas.
    */
   loss?: AgentLoss | undefined;
-  /** Number of previous holders that must be sealed. Default: as many as have a member in every majority. */
+  /** Number of previous replicas that must be sealed. Default: enough to intersect every majority. */
   quorum?: Quorum | undefined;
   /** The state of an instance on this node that ran in an earlier epoch and is to continue. */
   runningState?: (() => RunningState) | undefined;
@@ -56,18 +56,18 @@ export interface StateRecoveryInit {
 }
 
 /**
- * Seals enough of an agent's previous holders at a new epoch that the rest are no majority, and finds the newest step
- * of the agent's state. A state that this node has itself, as a holder or because it was prepared for the agent, counts
- * as a step and not as a sealed holder. A step newer than those of the sealed holders was never acknowledged, but is as
- * good: it includes everything that was acknowledged.
+ * Phase 1 of an epoch: seals enough of the previous replicas that the rest are no majority, and finds the newest step
+ * among them. A state that this node has locally, as a replica or as the target of a move, is a candidate but does not
+ * count as a seal. If it is newer than all sealed replicas it was never acknowledged, but it is safe to adopt: it
+ * includes every acknowledged step.
  */
 export class StateRecovery {
   readonly #init: StateRecoveryInit;
   readonly #sealedCheckpoints = new Map<NodeId, Checkpoint | undefined>();
   /** The steps that the sealed holders have; epoch 0: none. */
-  readonly #keptSteps = new Map<NodeId, KeptStep>();
+  readonly #reportedSteps = new Map<NodeId, ReportedStep>();
   /** The steps of holders that an operator gave up. */
-  readonly #givenUp = new Map<NodeId, KeptStep>();
+  readonly #givenUp = new Map<NodeId, ReportedStep>();
   /** The last request to each holder whose answer is awaited. A probe is a seal that asks for no state. */
   readonly #requests = new Map<NodeId, 'state' | 'probe'>();
   /** The last offer of each holder that the holder's own parts did not match. */
@@ -93,7 +93,7 @@ export class StateRecovery {
   }
 
   /** Whether the recovery still waits for holders or for their state. */
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return !this.#isOver;
   }
 
@@ -102,7 +102,7 @@ export class StateRecovery {
     const { context, previousHolders } = this.#init;
     const { self, nowMs } = context;
     const steps = [...previousHolders, ...this.#givenUp.keys()].map((node) => {
-      const kept = this.#keptSteps.get(node) ?? this.#givenUp.get(node);
+      const kept = this.#reportedSteps.get(node) ?? this.#givenUp.get(node);
       const { epoch = 0, sequence = 0, atMs = 0 } = kept ?? {};
       const ageMs = Math.min(nowMs - atMs, ageMsMax);
       return { node, known: kept !== undefined, epoch, sequence, ageMs, keepsPace: false };
@@ -116,21 +116,21 @@ export class StateRecovery {
     if (this.#currentFetch === undefined) return this.seal();
     const { best, copy } = this.#currentFetch;
     copy.tick();
-    if (copy.isStalled && !this.#isOver) this.#goOnWithout(copy, best);
+    if (copy.isStalled && !this.#isOver) this.#abandonCopy(copy, best);
   }
 
   /**
-   * Gives up a copy whose sources have fallen silent. The step is fetched from a holder that has it in other parts. If
-   * there is none, the step is given up once enough others are sealed: none of those has it, so it was never
-   * acknowledged.
+   * Abandons a copy whose sources have gone silent, and fetches the step from a replica that has split it into other
+   * parts. If there is none, the step itself is abandoned once a quorum of other replicas is sealed: none of them has
+   * it, so it was never acknowledged.
    */
-  #goOnWithout(copy: StateCopy, best: Checkpoint): void {
+  #abandonCopy(copy: StateCopy, best: Checkpoint): void {
     const isOtherCut = (step: Checkpoint | undefined): boolean =>
       step?.parts !== undefined && isSameStep(step, best) && !hasSameParts(step, best);
     const otherCut = this.#sealedCheckpoints.values().find(isOtherCut);
     if (otherCut === undefined && this.#sealedCheckpoints.size - copy.sources.length < this.#quorum) return this.seal();
     if (otherCut !== undefined) {
-      // Each switch restarts the copy. Without a growing timeout, it would alternate between slow holders for ever.
+      // Each switch restarts the copy. Without a growing timeout, it would alternate between slow holders forever.
       const silentMs = this.#init.context.nowMs - copy.heardMs;
       if (silentMs < this.#switchTimeoutMs) return this.seal();
       this.#switchTimeoutMs = 2 * (this.#switchTimeoutMs || this.#init.context.settings.holderRetryMs);
@@ -139,7 +139,7 @@ export class StateRecovery {
     this.#currentFetch = undefined;
     for (const node of copy.sources) {
       this.#sealedCheckpoints.delete(node);
-      this.#keptSteps.delete(node);
+      this.#reportedSteps.delete(node);
     }
     if (otherCut === undefined) this.#choose();
     else this.#fetch(otherCut);
@@ -150,8 +150,9 @@ export class StateRecovery {
   }
 
   /**
-   * Asks the holders that have not answered. A repetition is only a probe, since a large answer may still be on a slow
-   * line. A connection keeps the order, so the state is lost if the answer to the probe comes first.
+   * Sends `seal` to the replicas that have not answered. A retransmission is only a probe, since a large answer may
+   * still be in transit on a slow connection. Connections are FIFO, so if the probe's answer arrives first, the state
+   * was lost.
    */
   seal(): void {
     const { context, previousHolders, givenUpHolders = [] } = this.#init;
@@ -201,7 +202,7 @@ export class StateRecovery {
     }
     this.#requests.delete(from);
     this.#sealedCheckpoints.set(from, checkpoint);
-    this.#keptSteps.set(from, step);
+    this.#reportedSteps.set(from, step);
     if (this.#currentFetch !== undefined) {
       const { best, copy } = this.#currentFetch;
       if (hasSameParts(checkpoint, best)) copy.addSource(from);
@@ -235,7 +236,7 @@ export class StateRecovery {
 
   /** Whether a holder has a step of the same epoch that led to another state. */
   #isContradicted({ epoch, sequence, checksumAt }: RunningState): boolean {
-    for (const kept of this.#keptSteps.values()) {
+    for (const kept of this.#reportedSteps.values()) {
       if (kept.epoch !== epoch || kept.checksum === undefined) continue;
       const checksum = checksumAt(kept.sequence);
       if (kept.sequence > sequence || (checksum !== undefined && checksum !== kept.checksum)) return true;
@@ -244,8 +245,8 @@ export class StateRecovery {
   }
 
   /** The step of this epoch that a holder has; undefined when its step is of another epoch, or it did not say. */
-  keptOf(epoch: number, node: NodeId): { epoch: number; sequence: number } | undefined {
-    const kept = this.#keptSteps.get(node);
+  reportedStepOf(epoch: number, node: NodeId): { epoch: number; sequence: number } | undefined {
+    const kept = this.#reportedSteps.get(node);
     return kept?.epoch === epoch ? kept : undefined;
   }
 

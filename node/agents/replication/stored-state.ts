@@ -9,7 +9,7 @@ import type { TaskLimits } from '../model/task.ts';
 import { ResultTable } from '../tasks/result-table.ts';
 import { partOf, StateBytes, type StatePart } from './state-bytes.ts';
 
-/** Records to write, and stale keys that nothing names after that. These are deleted with the same write or later. */
+/** Records to write, and the keys that they leave unreferenced. These are deleted with the same write or later. */
 export interface Replaced {
   writes: Write[];
   stale: Iterable<string>;
@@ -29,7 +29,7 @@ type StoredStateSettings = Pick<
 >;
 
 /**
- * An agent's state in memory and on disk. A small state is written whole with every step, in its holder's record. A
+ * An agent's state in memory and on disk. A small state is written whole with every step, in its replica's record. A
  * large state is stored as parts, followed by one record of changes for each step. When there are too many changes, the
  * parts that they touched are written anew, and the change records are deleted.
  */
@@ -375,14 +375,14 @@ function isAlike(one: TaskResult[keyof TaskResult], other: TaskResult[keyof Task
 const turnMax = 256;
 
 /**
- * Deletes records that nothing names any more, a limited number in each turn. After a crash the node finds the rest as
- * strays when it starts.
+ * Garbage-collects unreferenced records, a limited number in each turn. After a crash the node finds the rest as strays
+ * when it starts.
  */
 export class Sweep {
   readonly #rest = new Map<string, Iterator<string>[]>();
 
   /**
-   * Begins to delete an agent's stale records, in the write after which nothing names them. `written`: number of
+   * Begins to delete an agent's stale records, in the write that drops the last reference to them. `written`: number of
    * records in that write. At least as many are deleted, the oldest first, so that stale records do not pile up.
    */
   begin(agent: string, stale: Iterable<string>, written = 0): Write[] {

@@ -151,8 +151,8 @@ function whatIsWrongWithTimer(value: unknown): string | undefined {
 }
 
 /**
- * The longest time for which a sender's host asks an agent to accept a message, ms; after it, the host asks again. So
- * only a message with a later deadline got its time from the sender.
+ * The default timeout of one attempt to deliver a message, ms. So only a message with a later deadline has a time limit
+ * that its sender chose.
  */
 export const messageAskMs = 30_000;
 

@@ -23,10 +23,10 @@ import {
 } from './task-queue.ts';
 
 /**
- * Number of tasks that start with a durable record after a takeover: the task that ended the last instance may come
- * again.
+ * After an unclean takeover, this many tasks write a durable start record first: the task that killed the last instance
+ * may be retried.
  */
-const carefulTasks = 16;
+const probationTasks = 16;
 /** Most pending requests to cancel one task. */
 const cancelsMax = 64;
 const retryMsMin = 100;
@@ -42,9 +42,10 @@ export interface AgentTasksInit {
 }
 
 /**
- * The tasks of one agent at its host, from arrival to answer. Each task takes effect once, identified by its id. After
- * an instance has ended in the middle of a task, the start of each of the next tasks is made durable before the code
- * gets it. This finds a task that ends instance after instance, or host after host, so that it can be dead-lettered.
+ * The tasks of one agent at its host, from arrival to answer. Tasks are deduplicated by id, so each takes effect once.
+ * After an instance has ended in the middle of a task, each of the next `probationTasks` tasks starts only when a
+ * record of its attempt is durable. That counts the attempts of a poison task across crashes and hosts, so that it can
+ * be dead-lettered.
  */
 export class AgentTasks {
   readonly #context: Context;
@@ -53,15 +54,15 @@ export class AgentTasks {
   readonly #runner: TaskRunner;
   #queue = new TaskQueue();
   readonly #answers: TaskAnswers;
-  readonly #confirmation: SharedConfirmation;
+  readonly #confirmation: ConfirmationBatcher;
   #results: ResultTable;
   readonly #ages: ResultAges;
-  #recent: RecentSteps;
+  #recent: DeduplicationWindow;
   readonly #runningTasks = new RunningTasks();
   /** The task whose start is recorded but not durable yet. */
   #heldTask: { task: QueuedTask; sequence: number; tries: number } | undefined;
-  /** Number of tasks that are still to start with a durable record, see `carefulTasks`. */
-  #carefulCount = 0;
+  /** Number of tasks that are still to start with a durable record, see `probationTasks`. */
+  #probationCount = 0;
 
   constructor({ context, agent, ages, instance, runner, clients }: AgentTasksInit) {
     this.#context = context;
@@ -69,10 +70,10 @@ export class AgentTasks {
     this.#instance = instance;
     this.#runner = runner;
     this.#answers = new TaskAnswers(context, agent, clients);
-    this.#confirmation = new SharedConfirmation(instance);
+    this.#confirmation = new ConfirmationBatcher(instance);
     this.#ages = ages;
     this.#results = new ResultTable([], context.settings);
-    this.#recent = new RecentSteps(context);
+    this.#recent = new DeduplicationWindow(context);
   }
 
   get results(): ResultTable {
@@ -81,7 +82,7 @@ export class AgentTasks {
 
   /** Results of steps below this one are too old to be kept. */
   get resultsFrom(): number {
-    return this.#ages.keptFrom;
+    return this.#ages.retainedFrom;
   }
 
   get length(): number {
@@ -95,14 +96,14 @@ export class AgentTasks {
   }
 
   /**
-   * Continues from the results that the holders kept. `rested`: the previous instance ended between tasks; otherwise
-   * nobody knows how it ended.
+   * Continues from the results that the replicas stored. `wasIdle`: the previous instance is known to have ended
+   * between tasks.
    */
-  restore(results: readonly TaskResult[], rested: boolean): void {
+  restore(results: readonly TaskResult[], wasIdle: boolean): void {
     this.#results = new ResultTable(results, this.#context.settings);
     this.#ages.restart();
-    this.#recent = new RecentSteps(this.#context, this.#results.span.newest);
-    this.#carefulCount = rested ? 0 : carefulTasks;
+    this.#recent = new DeduplicationWindow(this.#context, this.#results.span.newest);
+    this.#probationCount = wasIdle ? 0 : probationTasks;
   }
 
   // ---- from arrival to begin ----
@@ -122,7 +123,7 @@ export class AgentTasks {
     if (known === undefined && this.#mayBeForgotten(task)) return this.#answers.refuse(task, 'outcomeUnknown');
     const payload = task.retry === '' ? task.payload : known?.aside?.payload;
     if (payload === undefined && !isDone) {
-      // A host that was replaced may not know the task, so a majority of the holders first confirms that this is the
+      // A deposed host may not know the task, so a quorum of the replicas first confirms that this node is still the
       // host.
       this.#instance.confirm(
         () => this.#answers.refuse(task, 'taskUnknown'),
@@ -139,9 +140,9 @@ export class AgentTasks {
   }
 
   /**
-   * Answers a task with its remembered result. This agent may have been deleted or replaced by now, and a client may use
-   * the id again for the next agent of that name. So the holders confirm the host first, unless they still have to
-   * confirm the step. No client can choose an id with `~`.
+   * Answers a duplicate task with its stored result. This agent may have been deleted or replaced by now, and a client
+   * may reuse the id for the next agent of that name. So a quorum first confirms the host, unless the answer waits for
+   * the step to become durable anyway. No client can choose an id with `~`.
    */
   #answerAgain(task: QueuedTask, known: TaskResult): void {
     const sequence = this.#results.stepToAwait(known);
@@ -152,7 +153,7 @@ export class AgentTasks {
     );
   }
 
-  /** Whether this retry is under way for another node. Its record looks like that of a retry that has failed. */
+  /** Whether this retry is in progress for another node. Its record looks like that of a retry that has failed. */
   #isRetrying({ task, retry }: QueuedTask): boolean {
     if (retry === '') return false;
     const open = [this.#heldTask?.task, this.running(task), ...this.#queue.all()];
@@ -172,13 +173,13 @@ export class AgentTasks {
   }
 
   /**
-   * Whether the task may have been done and its result forgotten since: its answer may have been lost on the way.
-   * Results of messages are known for longer.
+   * Whether a resent task may have run and left the deduplication window since. The results of messages are retained
+   * until they are settled.
    */
   #mayBeForgotten({ firstSentMs, settledBelow }: QueuedTask): boolean {
     if (firstSentMs === undefined || settledBelow !== undefined) return false;
     this.#recent.note(this.#context.nowMs, this.#results.span);
-    return !this.#recent.reachBackTo(firstSentMs);
+    return !this.#recent.reachesBackTo(firstSentMs);
   }
 
   /** Starts all tasks that can start now. */
@@ -195,8 +196,8 @@ export class AgentTasks {
   }
 
   /**
-   * Starts a task. `over`: it has its answer, or needs none any more; `held`: its start is being made durable; `waits`:
-   * the tasks before it have to end first.
+   * Starts a task. `over`: it has its answer, or no longer needs one; `held`: its start record is not durable yet;
+   * `waits`: the running tasks have to end first.
    */
   #begin(task: QueuedTask): 'over' | 'begun' | 'held' | 'waits' {
     const known = this.#results.known(task);
@@ -210,20 +211,20 @@ export class AgentTasks {
     }
     // Two nodes may have asked for the same task.
     if (this.running(task.task) !== undefined) return 'waits';
-    const isAlone = this.#carefulCount > 0 || known !== undefined || !this.#runner.joins(task);
+    const isAlone = this.#probationCount > 0 || known !== undefined || !this.#runner.joins(task);
     if (isAlone && this.#runningTasks.count > 0) return 'waits';
-    if (this.#carefulCount === 0 && known === undefined) {
+    if (this.#probationCount === 0 && known === undefined) {
       this.#run(task, 0, isAlone);
       return 'begun';
     }
     const recorded = known?.tries ?? 0;
-    const tries = recorded > 0 && recorded === task.wasCutShort?.tries ? recorded - 1 : recorded;
+    const tries = recorded > 0 && recorded === task.wasInterrupted?.tries ? recorded - 1 : recorded;
     if (task.retry !== '' && known?.aside !== undefined) {
-      // The record names the retry request: even if this host fails, no other one repeats the try for the same request.
+      // The record names the retry request: even if this host fails, no other one makes a second attempt for it.
       this.#hold(task, 0, { ...known.aside, retriedBy: task.retry });
     } else if (tries < limits.taskTriesMax) this.#hold(task, tries + 1);
     else {
-      this.#setAside(task, tries, 'the process or thread of the agent ended each time before the task was done');
+      this.#deadLetter(task, tries, 'the process or thread of the agent ended each time before the task was done');
       return 'over';
     }
     return 'held';
@@ -231,7 +232,7 @@ export class AgentTasks {
 
   /** Records that the task is about to start. It starts once that record is durable. */
   #hold(task: QueuedTask, tries: number, aside?: TaskAside): void {
-    task.wasCutShort = undefined;
+    task.wasInterrupted = undefined;
     const begun = aside === undefined ? { tries } : { aside, ...this.#contentOf(task) };
     const { sequence } = this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, ...begun });
     this.#heldTask = { task, sequence, tries };
@@ -248,7 +249,7 @@ export class AgentTasks {
       this.#run(task, tries, true);
       return false;
     }
-    // The task never started, so the recorded try is taken back.
+    // The task never started, so the recorded attempt is revoked.
     if (task.retry === '') this.#instance.recordTask({ task: task.task, ok: false, value: noBytes, tries: tries - 1 });
     this.#answers.drop(task);
     this.#queue.done(task);
@@ -272,14 +273,17 @@ export class AgentTasks {
     const { first } = this.#runningTasks;
     const ran = this.#runningTasks.end(id, this.#context.nowMs);
     if (ran === undefined) return;
-    this.#carefulCount = Math.max(0, this.#carefulCount - 1);
+    this.#probationCount = Math.max(0, this.#probationCount - 1);
     const cancelled = !ok && ran.cancels.length > 0;
     this.#end(ran, { task: id, ok, value, ...(cancelled && { cancelled }) }, changes);
     this.#cancelFirst(first);
     this.#recall(false);
   }
 
-  /** Whether a refusal is no answer to the task: the code gave up because the default time of a task was over. */
+  /**
+   * True if the code refused the task only because the default time limit had passed. That counts as a failed attempt,
+   * not as the task's answer.
+   */
   isGivenUp(id: string, value: Uint8Array): boolean {
     const running = this.#runningTasks.get(id);
     return running !== undefined && !running.hasOwnTime && whyIn(value).late;
@@ -296,7 +300,7 @@ export class AgentTasks {
     } else if (this.running(id)?.retry) this.onFailed(why.why);
     else {
       this.#takeBackAll();
-      this.#turnAway(id, why);
+      this.#rejectAsFull(id, why);
       // A message stays in the mailbox until its reply has run, so clients' tasks ahead of the reply would be refused too.
       this.#queue.expedite(({ kind }) => kind.type === 'reply');
     }
@@ -304,40 +308,40 @@ export class AgentTasks {
   }
 
   /** Refuses the task without a record, so that it runs when it is sent again. */
-  #turnAway(id: string, { why, full, cause }: NoRoom): void {
+  #rejectAsFull(id: string, { why, full, cause }: NoRoom): void {
     const waiting = this.#takeWaiting(id);
     // A node that sent the task more than once does not trust a refusal without a record, since an earlier copy may
-    // still run. It would send the task until its deadline, and each try would run and restart the code. So the refusal
-    // is recorded as the task's result.
+    // still run. It would send the task until its deadline, and each attempt would run and restart the code. So the
+    // refusal is recorded as the task's result.
     const isOnRecord = waiting.some(({ firstSentMs }) => firstSentMs !== undefined);
     if (isOnRecord) this.#record({ task: id, ok: false, value: reasonBytes(why, { cause }) }, waiting);
     else for (const task of waiting) this.#answers.turnAway(task, full);
   }
 
   /**
-   * The code has crashed during a task. The task is tried again, unless that has happened too often. `innocent`: the
-   * task did not cause the crash, so the try does not count. The tasks behind it had not started.
+   * The code has crashed during a task. The task is retried, unless that has happened too often. `innocent`: the
+   * task did not cause the crash, so the attempt does not count. The tasks behind it had not started.
    */
   onFailed(reason: string, innocent = false): void {
     const [failed, ...behind] = this.#runningTasks.takeAll();
     if (failed === undefined) return;
-    const isTried = !innocent || failed.cancels.length > 0;
-    const returned = isTried ? behind : [failed, ...behind];
+    const countsAsAttempt = !innocent || failed.cancels.length > 0;
+    const returned = countsAsAttempt ? behind : [failed, ...behind];
     this.#putBack(returned);
-    if (isTried) this.#endTry(failed, reason);
+    if (countsAsAttempt) this.#endAttempt(failed, reason);
     this.#cancelReturned(returned);
   }
 
-  #endTry(failed: RunningTask, reason: string): void {
+  #endAttempt(failed: RunningTask, reason: string): void {
     const { task } = failed;
     const id = task.task;
     task.failures = (task.failures ?? 0) + 1;
-    // The record that was made before the start counts this try already.
+    // The record that was made before the start counts this attempt already.
     const tries = failed.tries === 0 ? (this.#results.get(id)?.tries ?? 0) + 1 : failed.tries;
     if (failed.cancels.length > 0) {
       this.#end(failed, { task: id, ok: false, value: reasonBytes(reason), cancelled: true });
     } else if (task.retry !== '' || task.failures >= limits.taskFailuresMax) {
-      this.#setAside(task, (this.#results.get(id)?.aside?.tries ?? tries - 1) + 1, reason);
+      this.#deadLetter(task, (this.#results.get(id)?.aside?.tries ?? tries - 1) + 1, reason);
       this.#queue.done(task);
     } else {
       this.#queue.putBack(task);
@@ -385,7 +389,7 @@ export class AgentTasks {
     return contentHash === undefined ? {} : { contentHash };
   }
 
-  #setAside(task: QueuedTask, tries: number, reason: string): void {
+  #deadLetter(task: QueuedTask, tries: number, reason: string): void {
     const { key, priority, payload } = task;
     const shortReason = reason.slice(0, limits.reasonLengthMax);
     const before = this.#results.aside();
@@ -398,11 +402,11 @@ export class AgentTasks {
     const answered = task.retry === '' ? [task] : [task, ...this.#queue.remove(isSame)];
     const step = { task: task.task, ok: false, value: noBytes, aside, ...this.#contentOf(task) };
     this.#record(step, answered);
-    this.reportSetAside(task.task, tries, shortReason, before);
+    this.reportDeadLetter(task.task, tries, shortReason, before);
   }
 
-  /** Reports that a task was dead-lettered, and which of those `before` were cancelled to make room for it. */
-  reportSetAside(task: string, tries: number, reason: string, before: readonly TaskResult[]): void {
+  /** Reports that a task was dead-lettered, and which of those `before` were cancelled to free capacity for it. */
+  reportDeadLetter(task: string, tries: number, reason: string, before: readonly TaskResult[]): void {
     const agent = this.#agent;
     const text = `task ${task} of ${agent} was dead-lettered after ${tries} tries: ${reason}`;
     reportLocally(this.#context, 'taskSetAside', text, { agent, task, tries, reason });
@@ -473,9 +477,9 @@ export class AgentTasks {
     else this.#recall(true);
   }
 
-  #cancelWaiting(id: string, isAside: boolean, done: CancelDone, waitsElsewhere: boolean): void {
+  #cancelWaiting(id: string, isDeadLetter: boolean, done: CancelDone, waitsElsewhere: boolean): void {
     const waiting = this.#takeWaiting(id);
-    if (waiting.length === 0 && !isAside && !waitsElsewhere) {
+    if (waiting.length === 0 && !isDeadLetter && !waitsElsewhere) {
       const error = errors.taskUnknown({ agent: this.#agent, task: id });
       return this.#instance.confirm(
         () => done({ ok: false, error }),
@@ -484,7 +488,7 @@ export class AgentTasks {
     }
     const step = { task: id, ok: false, value: reasonBytes('it was cancelled'), cancelled: true };
     const result = this.#record(step, waiting);
-    this.#answerCancel(result, done, { ok: true, was: isAside ? 'setAside' : 'waiting' });
+    this.#answerCancel(result, done, { ok: true, was: isDeadLetter ? 'setAside' : 'waiting' });
   }
 
   /** Tells the code to cancel the task that is first now: it could not be told before the task had started. */
@@ -512,10 +516,10 @@ export class AgentTasks {
     this.#answers.afterStep(this.#results.stepToAwait(result), () => done(answer), refuse);
   }
 
-  #refuseCancels(wishes: readonly CancelDone[]): void {
-    if (wishes.length === 0) return;
+  #refuseCancels(cancels: readonly CancelDone[]): void {
+    if (cancels.length === 0) return;
     const error = errors.agentNotReady({ agent: this.#agent });
-    for (const done of wishes) done({ ok: false, error });
+    for (const done of cancels) done({ ok: false, error });
   }
 
   #recall(isWanted: boolean): void {
@@ -554,8 +558,8 @@ export class AgentTasks {
   // ---- time and end ----
 
   /**
-   * Called often: notes which steps are known, and recalls the tasks behind one that takes long or before a more urgent
-   * one.
+   * Called often: records which steps are known, and recalls the tasks behind one that takes long or before a more
+   * urgent one.
    */
   look(): void {
     this.#recent.note(this.#context.nowMs, this.#results.span);
@@ -564,7 +568,7 @@ export class AgentTasks {
 
   tick(newestSequence: number): void {
     this.#ages.note(this.#context.nowMs, newestSequence);
-    this.#results.forgetBelow(this.#ages.keptFrom);
+    this.#results.forgetBelow(this.#ages.retainedFrom);
     for (const task of this.#queue.removeExpired(this.#context.nowMs)) this.#answers.drop(task);
   }
 
@@ -572,9 +576,9 @@ export class AgentTasks {
   end(): QueuedTask[] {
     const running = this.#runningTasks.takeAll();
     const begun = [...running, ...(this.#heldTask === undefined ? [] : [this.#heldTask])];
-    for (const { task, tries } of begun) task.wasCutShort = { tries };
+    for (const { task, tries } of begun) task.wasInterrupted = { tries };
     const tasks = [...this.#answers.end(), ...begun.map(({ task }) => task), ...this.#queue.all()];
-    for (const task of tasks) task.wasTaken = true;
+    for (const task of tasks) task.wasAdmitted = true;
     this.#heldTask = undefined;
     // The instance may continue later. In a new queue no key is blocked by a task that nobody runs.
     this.#queue = new TaskQueue();
@@ -593,13 +597,14 @@ function retryAfterMs(count: number, meanTaskMs: number): number {
 }
 
 /**
- * Lets many answers share a round trip in which the holders confirm the host. An answer needs a confirmation that began
- * after its task arrived, so those that arrive during one wait together for the next. The caller limits their number.
+ * Batches the quorum round trips that confirm the host, as Raft batches ReadIndex requests. An answer needs a round
+ * that began after its task arrived, so tasks that arrive during one round share the next. The caller limits their
+ * number.
  */
-export class SharedConfirmation {
+export class ConfirmationBatcher {
   readonly #host: Pick<TaskHost, 'confirm'>;
   #waiting: ((isConfirmed: boolean) => void)[] = [];
-  #isUnderWay = false;
+  #isInFlight = false;
 
   constructor(host: Pick<TaskHost, 'confirm'>) {
     this.#host = host;
@@ -607,14 +612,14 @@ export class SharedConfirmation {
 
   await(done: (isConfirmed: boolean) => void): void {
     this.#waiting.push(done);
-    if (!this.#isUnderWay) this.#begin();
+    if (!this.#isInFlight) this.#begin();
   }
 
   #begin(): void {
     const batch = this.#waiting;
     this.#waiting = [];
-    this.#isUnderWay = batch.length > 0;
-    if (!this.#isUnderWay) return;
+    this.#isInFlight = batch.length > 0;
+    if (!this.#isInFlight) return;
     const end = (isConfirmed: boolean): void => {
       for (const done of batch) done(isConfirmed);
       this.#begin();
@@ -626,17 +631,17 @@ export class SharedConfirmation {
   }
 }
 
-/** Approximate number of time marks for all known steps. */
+/** Approximate number of (sequence, time) samples across the deduplication window. */
 const marksMax = 64;
 /** Allowance for network delay, ms: a repeated request may have travelled that much longer than the first one. */
 const slackMs = 1_000;
 
 /**
- * The time since which an agent's host knows every step. A task that was first sent after it and is not among the known
- * steps was not done; an older task may have been done and forgotten. The time is this host's own clock and says
- * nothing about what another host did before.
+ * Tracks how far back in time the deduplication window reaches. A task that was first sent inside the window and has no
+ * result did not run; an older one may have run and been forgotten. Times are on this host's clock and say nothing
+ * about earlier hosts.
  */
-export class RecentSteps {
+export class DeduplicationWindow {
   /** `sequence` was the newest step at the time `atMs`. */
   readonly #marks: { sequence: number; atMs: number }[];
   readonly #stepsBetweenMarks: number;
@@ -648,7 +653,7 @@ export class RecentSteps {
     this.#marks = [{ sequence: newest, atMs: nowMs }];
   }
 
-  /** Notes that all steps from `oldest` to `newest` are known now. To be called often. */
+  /** Records that all steps from `oldest` to `newest` are known now. To be called often. */
   note(nowMs: number, { oldest, newest }: { oldest: number; newest: number }): void {
     const last = this.#marks.at(-1);
     if (last === undefined || newest - last.sequence >= this.#stepsBetweenMarks) {
@@ -661,7 +666,7 @@ export class RecentSteps {
   }
 
   /** Whether every step since the time `ms` is known. */
-  reachBackTo(ms: number): boolean {
+  reachesBackTo(ms: number): boolean {
     return !this.#isCut || (this.#marks[0]?.atMs ?? Number.POSITIVE_INFINITY) <= ms - slackMs;
   }
 }

@@ -12,7 +12,7 @@ const spanMs = 60_000;
 
 /** A message that no agent will handle, and for whose answer nobody waits. */
 export interface Dropped {
-  /** Id of the message, if it was already under way. */
+  /** Id of the message, if it was already in progress. */
   task?: string;
   to: Address;
   /** Error code, as in `errors`. */
@@ -74,11 +74,11 @@ interface Marks {
 }
 
 /**
- * How far an agent's messages have settled. Receivers are told, since they keep the result of a message until it has
- * settled. They are told only once the step that settled the messages is durable: so a host that takes over never sends
- * a message again that was called settled.
+ * The low-water marks of an agent's unsettled messages. Each message carries the mark to its receiver, which retains
+ * results until they are below it. A mark advances only once the settling step is durable, so a new host never resends
+ * a message that was declared settled.
  */
-export class MessageMarks {
+export class LowWaterMarks {
   readonly #sender: string;
   readonly #receiverOf: (name: string) => string;
   #currentMarks: Marks = { sequence: 0, lowest: new Map() };
@@ -90,7 +90,7 @@ export class MessageMarks {
     this.#receiverOf = receiverOf;
   }
 
-  /** Notes the messages that are under way after the step `sequence`. */
+  /** Records the unsettled messages as of step `sequence`. */
   look(messages: readonly AgentMessage[], sequence: number, durableSequence: number): void {
     if (this.#nextMarks === undefined) this.#nextMarks = { sequence, lowest: this.#lowestOf(messages) };
     if (this.#nextMarks.sequence > durableSequence) return;
@@ -108,7 +108,7 @@ export class MessageMarks {
     for (const [to, first] of lowest.get(sender) ?? []) {
       if (this.#receiverOf(to) === receiver) known = Math.min(first, known ?? first);
     }
-    // A branch sent its messages in its own steps, of which this history knows only the messages still under way.
+    // A branch sent its messages in its own steps, of which this history knows only the unsettled messages.
     return Math.min(step, known ?? (sender === this.#sender ? sequence + 1 : 0));
   }
 
@@ -152,7 +152,7 @@ export class UndeliveredMessages {
     this.#lanes.add(this.#laneOf(message));
   }
 
-  /** Notes the messages that are in the mailbox after the step `sequence`. */
+  /** Records the messages that are in the mailbox after the step `sequence`. */
   look(messages: readonly AgentMessage[], sequence: number, durableSequence: number): void {
     if (this.#messages.size === 0) return;
     const addressed = new Set(messages.flatMap(({ id, to }) => (to === '' ? [] : id)));

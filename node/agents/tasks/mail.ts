@@ -31,8 +31,8 @@ import {
   type Sending,
   type TimerSetting,
 } from './agent-outputs.ts';
-import { type MailWakeups, MessageDrops, MessageMarks, UndeliveredMessages } from './delivery.ts';
-import { type NoRoom, whyNoRoom } from './mailbox-room.ts';
+import { LowWaterMarks, type MailWakeups, MessageDrops, UndeliveredMessages } from './delivery.ts';
+import { type NoRoom, whyMailboxFull } from './mailbox-room.ts';
 import { lateAnswer, outcomeOfRetry, withAwaited } from './task-answers.ts';
 import type { QueuedTask, StepDraft } from './task-queue.ts';
 
@@ -54,7 +54,7 @@ export interface MailHost {
   sendMail(): void;
 }
 
-/** The way to other agents. */
+/** How `Mail` reaches other agents. */
 export interface MailCarrier {
   readonly wakeups: MailWakeups;
   /** The agents that an address stands for now; empty if there are none. */
@@ -65,7 +65,7 @@ export interface MailCarrier {
   ask(operation: TaskOperation, done: (outcome: Outcome<'task'>) => void, trace?: TraceContext): void;
   /**
    * Whether this host may acknowledge steps. If another host may have taken over, nothing is sent: the messages may
-   * come from steps that were given up.
+   * come from steps that were lost.
    */
   mayAcknowledge(): boolean;
   /** Whether this cluster is a site of a home. */
@@ -88,7 +88,7 @@ const final: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'siteAnswerInvalid',
 ]);
 
-/** Errors which say that a try had no effect. */
+/** Errors that guarantee that the attempt had no effect. */
 const refusals: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'agentUnknown',
   'agentNotReady',
@@ -132,13 +132,15 @@ const none: ErrorBody = {
   details: {},
 };
 
-/** Times of a message, ms: when it could first be sent, its deadline, its first try, and the earliest next try. */
-interface Tries {
+/**
+ * Times of a message, ms: when it could first be sent, its deadline, its first attempt, and the earliest next attempt.
+ */
+interface Attempts {
   seenMs: number;
   endMs: number | undefined;
   sinceMs: number | undefined;
   notBeforeMs: number;
-  /** Whether an earlier try, of this instance or of another one, may have reached the receiver. */
+  /** Whether an earlier attempt, of this instance or of another one, may have reached the receiver. */
   mayHaveArrived: boolean;
 }
 
@@ -157,17 +159,17 @@ export class Mail {
   readonly #inFlight = new Set<string>();
   /** Number of messages in flight, by receiver. */
   readonly #inFlightTo = new Map<string, number>();
-  readonly #tries = new Map<string, Tries>();
+  readonly #attempts = new Map<string, Attempts>();
   /** When each timer is due, by this host's monotonic clock. */
   readonly #dueMs = new Map<string, number>();
   /** Outcomes of messages that are still in the mailbox. */
   readonly #answers = new Map<string, Outcome<'task'>>();
-  readonly #deliveryState = [this.#inFlight, this.#inFlightTo, this.#tries, this.#dueMs, this.#answers];
+  readonly #deliveryState = [this.#inFlight, this.#inFlightTo, this.#attempts, this.#dueMs, this.#answers];
   readonly #undelivered = new UndeliveredMessages((message) => this.#laneOf(message));
-  readonly #marks: MessageMarks;
+  readonly #marks: LowWaterMarks;
   readonly #drops: MessageDrops;
   #evicted: readonly string[] = noIds;
-  /** The first step in which this instance has made messages. Another instance may have sent those of earlier steps. */
+  /** The first step in which this instance created messages. Another instance may have sent those of earlier steps. */
   #ownFrom: number | undefined;
 
   /** `sender`: the name from `senderOf`. */
@@ -182,13 +184,13 @@ export class Mail {
     this.#sender = sender;
     this.#instance = instance;
     this.#carrier = carrier;
-    this.#marks = new MessageMarks(sender, (name) => carrier.receiverOf(name));
+    this.#marks = new LowWaterMarks(sender, (name) => carrier.receiverOf(name));
     this.#drops = new MessageDrops(context, agent);
   }
 
   /**
-   * The dead-lettered messages whose answers this instance has stopped awaiting, to make room for newer ones. They are
-   * known for as long as the results of their first answers may be.
+   * The dead-lettered messages whose answers this instance has stopped awaiting, to admit newer ones. They are known
+   * for as long as the results of their first answers may be.
    */
   get evicted(): readonly string[] {
     return this.#evicted;
@@ -198,8 +200,8 @@ export class Mail {
 
   /**
    * The mailbox after a step. `over`: the task that ended with the step, if any; `outputs`: the messages and timers
-   * that it produced; `leftMs`: time until the deadline of that task. A string or `NoRoom` says why there cannot be
-   * that much under way. `trace` is stored with the new messages and timers, if there is room for it.
+   * that it produced; `leftMs`: time until the deadline of that task. A string or `MailboxFull` says which limit the
+   * mailbox would exceed. `trace` is stored with the new messages and timers if it fits.
    */
   after(
     sequence: number,
@@ -238,7 +240,7 @@ export class Mail {
       const isClients = type === 'client' || type === 'command';
       // A relay asks for a reply to each message but its receiver's answers.
       const isAnswer = this.#isRelay(this.#agent) && outputs.send.every(({ reply }) => reply === undefined);
-      return whyNoRoom({ left: before, own, after, isClients, isAnswer }, this.#context.settings);
+      return whyMailboxFull({ left: before, own, after, isClients, isAnswer }, this.#context.settings);
     };
     const traced = mailboxOf({ ...left, letters: messages, timers });
     const whyTraced = judge(left, traced);
@@ -304,8 +306,8 @@ export class Mail {
   #awaitedAfter({ awaited }: Mailbox, settled: ReadonlySet<AgentMessage>, task: string): Mailbox['awaited'] {
     const deadLettered = [...settled].flatMap(({ id, reply }) => {
       const answer = this.#answers.get(id);
-      const isAside = answer?.ok === false && answer.error.code === 'taskSetAside';
-      return isAside && reply !== undefined ? [{ id, reply }] : [];
+      const isDeadLetter = answer?.ok === false && answer.error.code === 'taskSetAside';
+      return isDeadLetter && reply !== undefined ? [{ id, reply }] : [];
     });
     if (deadLettered.length > 0) return this.#await(awaited ?? [], deadLettered);
     if (awaited === undefined) return undefined;
@@ -405,7 +407,7 @@ export class Mail {
     if (kind.type === 'timer') return 0;
     if (kind.type !== 'reply') return leftMs;
     const question = this.#messages.find(({ id }) => id === kind.message);
-    const { endMs } = (question && this.#tries.get(question.id)) ?? {};
+    const { endMs } = (question && this.#attempts.get(question.id)) ?? {};
     return endMs === undefined ? 0 : endMs - this.#context.nowMs;
   }
 
@@ -496,7 +498,7 @@ export class Mail {
     for (const timer of timers) {
       const dueMs = this.#dueMsOf(timer);
       if (dueMs > this.#context.nowMs) this.#carrier.wakeups.onTimer(dueMs);
-      else this.#give(timer.id, () => timer.task, timer.trace);
+      else this.#submitToSelf(timer.id, () => timer.task, timer.trace);
     }
     const needsStep = (message: AgentMessage): boolean =>
       this.#answers.has(message.id) && (!this.#bringsReply(message) || this.#foundNoReceiver(message));
@@ -509,16 +511,15 @@ export class Mail {
     const messages = this.#messages;
     if (messages.length > 0) this.#marks.look(messages, this.#instance.sequence, durableSequence);
     this.#undelivered.look(messages, this.#instance.sequence, durableSequence);
-    // Of the messages with one key to one agent only the first unanswered one is in flight, so that none overtakes
-    // another.
+    // Only the first unanswered message of each lane is in flight, which preserves their order.
     const lanes = new Set<string>();
     for (const message of messages) {
       const lane = this.#laneOf(message);
       const isFirst = !lanes.has(lane) || this.#answers.has(message.id);
       if (message.sequence <= durableSequence) {
-        const tries = this.#triesOf(message);
-        if (this.#isExpired(message, tries) && !this.#inFlight.has(message.id)) this.#end(message, expired(message));
-        if (isFirst && !this.#inFlight.has(message.id)) this.#take(message, tries);
+        const attempts = this.#attemptsOf(message);
+        if (this.#isExpired(message, attempts) && !this.#inFlight.has(message.id)) this.#end(message, expired(message));
+        if (isFirst && !this.#inFlight.has(message.id)) this.#take(message, attempts);
       }
       if (!this.#answers.has(message.id)) lanes.add(lane);
     }
@@ -529,60 +530,60 @@ export class Mail {
     return `${this.#carrier.receiverOf(to)} ${key}`;
   }
 
-  #triesOf({ id, sequence, time }: AgentMessage): Tries {
+  #attemptsOf({ id, sequence, time }: AgentMessage): Attempts {
     const { nowMs, wallMs } = this.#context;
-    let tries = this.#tries.get(id);
-    if (tries === undefined) {
+    let attempts = this.#attempts.get(id);
+    if (attempts === undefined) {
       // As for timers: the wall clock tells a new host how much time was left, and no host waits longer than the full
       // time.
       const endMs = time && nowMs + Math.min(time.ttlMs, Math.max(0, time.untilMs - wallMs));
-      const isOwn = !this.#isOfAnother(id) && sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY);
-      tries = { seenMs: nowMs, endMs, sinceMs: undefined, notBeforeMs: nowMs, mayHaveArrived: !isOwn };
-      this.#tries.set(id, tries);
+      const isOwn = !this.#isInherited(id) && sequence >= (this.#ownFrom ?? Number.POSITIVE_INFINITY);
+      attempts = { seenMs: nowMs, endMs, sinceMs: undefined, notBeforeMs: nowMs, mayHaveArrived: !isOwn };
+      this.#attempts.set(id, attempts);
     }
-    return tries;
+    return attempts;
   }
 
   /** Whether the deadline that the sender chose has passed without an answer. */
-  #isExpired({ id, time }: AgentMessage, { endMs }: Tries): boolean {
+  #isExpired({ id, time }: AgentMessage, { endMs }: Attempts): boolean {
     return time?.isChosen === true && endMs !== undefined && this.#context.nowMs >= endMs && !this.#answers.has(id);
   }
 
   /** The time that the receiver is given, ms. */
-  #askMsOf({ time }: AgentMessage, { endMs = 0 }: Tries): number {
+  #askMsOf({ time }: AgentMessage, { endMs = 0 }: Attempts): number {
     const leftMs = Math.ceil(endMs - this.#context.nowMs);
     return time?.isChosen === true ? Math.max(1, leftMs) : Math.max(this.#context.settings.messageTryMs, leftMs);
   }
 
-  #take(message: AgentMessage, tries: Tries): void {
+  #take(message: AgentMessage, attempts: Attempts): void {
     const { id, to, reply } = message;
     const { nowMs } = this.#context;
     const answer = this.#answers.get(id);
     if (answer !== undefined) {
       if (!this.#bringsReply(message)) return;
-      // The task that brings the answer continues the request, so it has the rest of the request's time. The
-      // least deadline gives it no time of its own, and is renewed while the task waits.
-      const ttlMs = Math.max(messageAskMs - 1, (tries.endMs ?? nowMs) - nowMs);
-      this.#give(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace, ttlMs);
+      // The task that brings the answer continues the request, so it has the rest of the request's time. The minimum
+      // stays below `messageAskMs`, so that `hasOwnTime` is false, and is renewed while the task waits.
+      const ttlMs = Math.max(messageAskMs - 1, (attempts.endMs ?? nowMs) - nowMs);
+      this.#submitToSelf(replyIdOf(id), () => ({ reply, ...replyOf(answer) }), message.trace, ttlMs);
       return;
     }
     if (to === '') this.#answers.set(id, { ok: false, error: none });
-    else if (nowMs >= tries.notBeforeMs && this.#maySend(to)) this.#send(message, tries);
+    else if (nowMs >= attempts.notBeforeMs && this.#maySend(to)) this.#send(message, attempts);
   }
 
   /**
    * A message may have moved to a site with its sender. It must not reach an agent of the site's owner there, and its
    * receiver's name may begin with that of the site.
    */
-  #send(message: AgentMessage, tries: Tries): void {
+  #send(message: AgentMessage, attempts: Attempts): void {
     const [agent] = this.#carrier.resolve(message.to, () => 0, this.#agent);
     if (agent === undefined) this.#end(message, { ok: false, error: none });
-    else if (!this.#undelivered.holdsUp(message)) this.#ask(message, agent, tries);
+    else if (!this.#undelivered.holdsUp(message)) this.#attempt(message, agent, attempts);
   }
 
   #maySend(to: string): boolean {
-    const isRoom = this.#inFlight.size < inFlightMax && (this.#inFlightTo.get(to) ?? 0) < inFlightToMax;
-    return isRoom && this.#carrier.mayAcknowledge();
+    const hasCapacity = this.#inFlight.size < inFlightMax && (this.#inFlightTo.get(to) ?? 0) < inFlightToMax;
+    return hasCapacity && this.#carrier.mayAcknowledge();
   }
 
   #count(to: string, change: number): void {
@@ -591,14 +592,14 @@ export class Mail {
     else this.#inFlightTo.delete(to);
   }
 
-  #ask(message: AgentMessage, agent: string, tries: Tries): void {
+  #attempt(message: AgentMessage, agent: string, attempts: Attempts): void {
     const { id, to, task, priority, key, reply, trace } = message;
     const settledBelow = this.#marks.below(message);
     this.#inFlight.add(id);
     this.#count(to, 1);
-    const sinceMs = (tries.sinceMs ??= this.#context.nowMs);
+    const sinceMs = (attempts.sinceMs ??= this.#context.nowMs);
     const payload = toBytes(JSON.stringify(task));
-    const body = { agent, task: id, payload, ttlMs: this.#askMsOf(message, tries), priority, key, settledBelow };
+    const body = { agent, task: id, payload, ttlMs: this.#askMsOf(message, attempts), priority, key, settledBelow };
     const answerTo = reply === undefined ? {} : { answerTo: this.#agent };
     const { out } = this.#context;
     const span = trace && out.startSpan(trace, { kind: 'send', agent, task: id });
@@ -607,11 +608,11 @@ export class Mail {
       if (!this.#inFlight.delete(id)) return;
       this.#count(to, -1);
       const { nowMs, settings } = this.#context;
-      if (!outcome.ok && mayHaveArrived(outcome.error)) tries.mayHaveArrived = true;
-      if (outcome.ok || this.#isFinal(message, outcome.error, nowMs - tries.seenMs)) this.#end(message, outcome);
-      else if (this.#isExpired(message, tries)) this.#end(message, expired(message));
+      if (!outcome.ok && mayHaveArrived(outcome.error)) attempts.mayHaveArrived = true;
+      if (outcome.ok || this.#isFinal(message, outcome.error, nowMs - attempts.seenMs)) this.#end(message, outcome);
+      else if (this.#isExpired(message, attempts)) this.#end(message, expired(message));
       else if (nowMs - sinceMs >= limits.taskTtlMsMax) this.#endLate(message, outcome);
-      else tries.notBeforeMs = nowMs + settings.retryIntervalMs;
+      else attempts.notBeforeMs = nowMs + settings.retryIntervalMs;
       this.#carrier.wakeups.onAnswer(this.#instance);
     };
     this.#carrier.ask({ type: 'task', ...body, ...answerTo }, done, trace);
@@ -620,11 +621,11 @@ export class Mail {
   /** A restored agent starts before its cluster can take over the sites, where a receiver of the backup may be. */
   #isFinal({ id }: AgentMessage, { code }: ErrorBody, waitedMs: number): boolean {
     const isEarly = code === 'agentUnknown' && waitedMs < receiverWaitMs;
-    return final.has(code) && !(isEarly && this.#isOfAnother(id) && this.#carrier.isRestored(this.#agent));
+    return final.has(code) && !(isEarly && this.#isInherited(id) && this.#carrier.isRestored(this.#agent));
   }
 
   /** Whether the message was made before a restore or a move, or in a branch. A late answer has no sender in its id. */
-  #isOfAnother(id: string): boolean {
+  #isInherited(id: string): boolean {
     return (readMessageId(id)?.sender ?? this.#sender) !== this.#sender;
   }
 
@@ -637,7 +638,7 @@ export class Mail {
     const { nowMs } = this.#context;
     for (const message of this.#messages) {
       if (this.#laneOf(message) !== this.#laneOf(first) || this.#answers.has(message.id)) continue;
-      if (nowMs - (this.#tries.get(message.id)?.seenMs ?? nowMs) >= limits.taskTtlMsMax) this.#end(message, outcome);
+      if (nowMs - (this.#attempts.get(message.id)?.seenMs ?? nowMs) >= limits.taskTtlMsMax) this.#end(message, outcome);
     }
   }
 
@@ -657,21 +658,21 @@ export class Mail {
   }
 
   /**
-   * Whether a refusal would hide that an earlier try may have taken effect, so that the sender might have the work done
-   * twice. An unknown agent took its effects with it, unless it may live on elsewhere: the sender is at a site, or has
-   * named the site of an agent that may have left it.
+   * True if reporting this refusal would hide that an earlier attempt may have taken effect, so that the sender might
+   * have the work done twice. `agentUnknown` is safe, since the effects were deleted with the agent, unless the agent
+   * may have moved to another cluster: the sender is at a site, or has addressed the agent by its site.
    */
   #hidesArrival({ id, to }: AgentMessage, { code }: ErrorBody): boolean {
     const mayLiveOn = this.#carrier.isAtSite() || this.#carrier.receiverOf(to) !== to;
     if (!refusals.has(code) || (code === 'agentUnknown' && !mayLiveOn)) return false;
-    return this.#tries.get(id)?.mayHaveArrived === true;
+    return this.#attempts.get(id)?.mayHaveArrived === true;
   }
 
   /**
-   * Queues a task for the agent itself. This is called again and again until the task is done, so the payload is only
+   * Queues a task for the agent itself. This is called repeatedly until the task is done, so the payload is only
    * encoded if the task is not queued yet.
    */
-  #give(
+  #submitToSelf(
     task: string,
     content: () => unknown,
     trace: TraceContext | undefined,
@@ -712,16 +713,13 @@ export class Mail {
       const set = new Set(timers.map(({ id }) => id));
       for (const id of this.#dueMs.keys()) if (!set.has(id)) this.#dueMs.delete(id);
     }
-    if (this.#tries.size <= messages.length && this.#answers.size <= messages.length) return;
+    if (this.#attempts.size <= messages.length && this.#answers.size <= messages.length) return;
     const there = new Set(messages.map(({ id }) => id));
-    for (const id of this.#tries.keys()) if (!there.has(id)) this.#tries.delete(id);
+    for (const id of this.#attempts.keys()) if (!there.has(id)) this.#attempts.delete(id);
     for (const id of this.#answers.keys()) if (!there.has(id)) this.#answers.delete(id);
   }
 
-  /**
-   * Forgets all messages in flight and their outcomes: nothing is under way any more, or this node is no longer the
-   * host.
-   */
+  /** Forgets all messages in flight and their outcomes: the mailbox is empty, or this node is no longer the host. */
   clear(): void {
     this.#ownFrom = undefined;
     this.#marks.clear();
@@ -733,7 +731,7 @@ export class Mail {
 const errorCodeIn = (reply: Uint8Array): unknown =>
   (parseExactly(fromBytes(reply)) as { error?: { code?: unknown } }).error?.code;
 
-/** Whether the try that has this error may have reached the receiver. */
+/** Whether the attempt that has this error may have reached the receiver. */
 const mayHaveArrived = ({ code, details }: ErrorBody): boolean =>
   !refusals.has(code) || details['mayHaveHappened'] === true;
 

@@ -4,9 +4,7 @@ import { type AgentMessage, encodeMailbox, type Mailbox, whyTooMuch } from '../m
 
 const retryAfterMs = 1_000;
 
-/**
- * The temporary refusal of a client's task whose messages have no room now: some that are under way have to end first.
- */
+/** The retryable refusal of a client's task whose messages do not fit in the mailbox until others are settled. */
 export class NoRoom {
   /** The reason, for tasks whose sender cannot be told to retry. */
   readonly why: string;
@@ -30,8 +28,8 @@ interface Outgoing {
   own: Mailbox;
   after: Mailbox;
   /**
-   * Whether a client sent the task. A client can retry. Tasks from agents and timers cannot, and may be what makes
-   * room.
+   * Whether a client sent the task. A client can retry. Tasks from agents and timers cannot, and may be what drains the
+   * mailbox.
    */
   isClients: boolean;
   /** Whether the client is a container that sends no message of its own, but at most answers one. */
@@ -39,12 +37,12 @@ interface Outgoing {
 }
 
 /**
- * Why an agent cannot have that much under way; undefined if it can. A string is final, `NoRoom` is temporary. Clients'
- * tasks get half of the room. The rest is for messages between agents: an agent whose tasks wait for room at another
- * agent would hold up both. A container's answers may take half of that rest, so that its own messages to a stalled
- * receiver do not keep it from serving other senders.
+ * Which limit the mailbox would exceed; undefined if none. A string is terminal, `MailboxFull` is retryable. Clients'
+ * tasks get half of the capacity. The rest is reserved for messages between agents, which could otherwise deadlock on
+ * each other's full mailboxes. A container's answers may use half of that reserve, so that its own messages to a
+ * stalled receiver do not keep it from serving other senders.
  */
-export function whyNoRoom(
+export function whyMailboxFull(
   { left, own, after, isClients, isAnswer }: Outgoing,
   { messagesMax, quotas = limits }: Settings,
 ): string | NoRoom | undefined {
@@ -60,9 +58,9 @@ export function whyNoRoom(
   const bytesMax = isAnswer ? Math.floor((clientsMailboxBytesMax + mailboxBytesMax) / 2) : clientsMailboxBytesMax;
   const isCrowded = !isAnswer && count > 0 && left.letters.length >= messagesMax;
   if (bytes <= bytesMax && !isCrowded) return whyTooMuch(after, bytes, bytesMax);
-  // Cancelling or resetting a timer takes no more room than before, so only the number of timers counts.
+  // Cancelling or resetting a timer does not grow the mailbox, so only the number of timers counts.
   if (count === 0 && bytes <= bytesOf(left)) return whyTooMuch(after, bytes, bytes);
-  // Messages and timers that end make room. Repeating timers do not.
+  // Messages and one-shot timers free their capacity eventually. Repeating timers never do.
   const timers = after.timers.filter((timer) => timer.everyMs !== undefined || own.timers.includes(timer));
   const never = whyTooMuch(after, bytesOf({ letters: own.letters, timers }), bytesMax);
   if (never !== undefined) return never;

@@ -19,16 +19,16 @@ export interface Displaced {
 export const isOver = (result: TaskResult): boolean => result.tries === undefined && result.aside === undefined;
 
 /** Whether the task already has its answer. A dead-lettered task is tried once more for each retry request. */
-export function isAnswered({ retry, wasCutShort }: QueuedTask, known: TaskResult): boolean {
+export function isAnswered({ retry, wasInterrupted }: QueuedTask, known: TaskResult): boolean {
   if (isOver(known) || known.aside === undefined) return isOver(known);
-  return retry === '' || (known.aside.retriedBy === retry && wasCutShort === undefined);
+  return retry === '' || (known.aside.retriedBy === retry && wasInterrupted === undefined);
 }
 
 /**
- * Results of an agent's latest tasks, by task id: a task that is sent again gets the same answer and takes effect once.
- * The table knows the latest `resultsMax` steps, and the latest `resultsBytesMax` bytes of their values. Beyond that it
- * keeps the latest `asideMax` dead-lettered tasks, the latest merge of a branch, and results of messages from other
- * agents until these have settled. Every holder drops the same results.
+ * The deduplication table of an agent: results by task id, so that a resent task gets the same answer and takes effect
+ * once. It retains the latest `resultsMax` steps, and the latest `resultsBytesMax` bytes of their values. Beyond that
+ * window it retains the latest `asideMax` dead letters, the latest merge of a branch, and the results of messages until
+ * they are settled. Eviction is deterministic, so all replicas agree.
  */
 export class ResultTable {
   readonly #limits: TaskLimits;
@@ -47,8 +47,8 @@ export class ResultTable {
   /** Results of messages from other agents that have not settled. */
   readonly #messages: MessageResults;
   /** Dead-lettered tasks, oldest first. */
-  readonly #aside = new Map<string, TaskResult>();
-  #asideBytes = 0;
+  readonly #deadLetters = new Map<string, TaskResult>();
+  #deadLetterBytes = 0;
   /** Until the log has the end of a merged branch, only this result keeps the next host from merging it again. */
   #lastMerge: TaskResult | undefined;
 
@@ -98,7 +98,7 @@ export class ResultTable {
 
   /** Dead-lettered tasks, oldest first. */
   aside(): TaskResult[] {
-    return [...this.#aside.values()];
+    return [...this.#deadLetters.values()];
   }
 
   /** Adds the result of the newest step. */
@@ -106,12 +106,12 @@ export class ResultTable {
     const displaced: Displaced = { removed: [], stripped: [] };
     // After a gap, the steps before it are forgotten. Dead-lettered tasks and unsettled messages among them stay known.
     if (this.#newest !== undefined && result.sequence !== this.#newest.sequence + 1) this.#forgetSteps(displaced);
-    this.#takeBack(result.task, displaced);
+    this.#supersedeDeadLetter(result.task, displaced);
     this.#byTask.set(result.task, result);
     this.#resultsInOrder.push(result);
     this.#valuesFor(result).add(result);
-    for (const gone of this.#messages.add(result)) this.#letGoMessage(gone, displaced);
-    if (result.aside !== undefined) this.#setAside(result, displaced);
+    for (const gone of this.#messages.add(result)) this.#releaseMessage(gone, displaced);
+    if (result.aside !== undefined) this.#addDeadLetter(result, displaced);
     if (result.ok && kindOf(result.task).type === 'merge') this.#keepMerge(result, displaced);
     while (this.#resultsInOrder.length - this.#head > this.#limits.resultsMax) this.#removeOldest(displaced);
     for (const oldest of this.#valuesFor(result).dropOldest()) {
@@ -156,13 +156,13 @@ export class ResultTable {
       this.#resultsInOrder = this.#resultsInOrder.slice(this.#head);
       this.#head = 0;
     }
-    if (this.#isKept(oldest)) return;
+    if (this.#isRetained(oldest)) return;
     this.#remove(oldest, displaced);
   }
 
   /** Whether the result is kept however many steps follow: it is dead-lettered, the last merge, or an unsettled message's. */
-  #isKept(result: TaskResult): boolean {
-    return this.#aside.get(result.task) === result || result === this.#lastMerge || this.#messages.keeps(result);
+  #isRetained(result: TaskResult): boolean {
+    return this.#deadLetters.get(result.task) === result || result === this.#lastMerge || this.#messages.keeps(result);
   }
 
   #keepMerge(result: TaskResult, displaced: Displaced): void {
@@ -182,8 +182,8 @@ export class ResultTable {
   }
 
   /** Handles a result that is no longer kept for its sender. */
-  #letGoMessage({ result, isOver }: LetGo, displaced: Displaced): void {
-    if (this.#isKept(result)) return;
+  #releaseMessage({ result, isOver }: Released, displaced: Displaced): void {
+    if (this.#isRetained(result)) return;
     if (result.sequence < (this.#oldest?.sequence ?? 0)) {
       if (!displaced.removed.includes(result)) this.#remove(result, displaced);
     } else if (isOver && this.#byTask.get(result.task) === result) this.#byTask.delete(result.task);
@@ -211,13 +211,13 @@ export class ResultTable {
 
   // ---- dead-lettered tasks ----
 
-  #setAside(result: TaskResult, displaced: Displaced): void {
-    this.#aside.set(result.task, result);
-    this.#asideBytes += result.aside?.payload.byteLength ?? 0;
-    for (const oldest of this.#aside.values()) {
-      if (this.#aside.size <= this.#limits.asideMax && this.#asideBytes <= limits.asideBytesMax) break;
+  #addDeadLetter(result: TaskResult, displaced: Displaced): void {
+    this.#deadLetters.set(result.task, result);
+    this.#deadLetterBytes += result.aside?.payload.byteLength ?? 0;
+    for (const oldest of this.#deadLetters.values()) {
+      if (this.#deadLetters.size <= this.#limits.asideMax && this.#deadLetterBytes <= limits.asideBytesMax) break;
       if (oldest === result) break;
-      this.#letGo(oldest);
+      this.#removeDeadLetter(oldest);
       // A dead-lettered task that is displaced is over: it counts as cancelled and never takes effect.
       const { aside: _, ...rest } = oldest;
       this.#replace(oldest, { ...rest, cancelled: true }, displaced);
@@ -225,10 +225,10 @@ export class ResultTable {
   }
 
   /** A dead-lettered task has a newer step, so the older step is no longer kept for it. */
-  #takeBack(task: string, displaced: Displaced): void {
-    const older = this.#aside.get(task);
+  #supersedeDeadLetter(task: string, displaced: Displaced): void {
+    const older = this.#deadLetters.get(task);
     if (older === undefined) return;
-    this.#letGo(older);
+    this.#removeDeadLetter(older);
     if (this.#oldest === undefined || older.sequence < this.#oldest.sequence) displaced.removed.push(older);
     else
       this.#replace(
@@ -238,15 +238,15 @@ export class ResultTable {
       );
   }
 
-  #letGo(result: TaskResult): void {
-    this.#aside.delete(result.task);
-    this.#asideBytes -= result.aside?.payload.byteLength ?? 0;
+  #removeDeadLetter(result: TaskResult): void {
+    this.#deadLetters.delete(result.task);
+    this.#deadLetterBytes -= result.aside?.payload.byteLength ?? 0;
   }
 
   /** All known results, oldest first. */
   all(): TaskResult[] {
     const from = this.#oldest?.sequence ?? Number.POSITIVE_INFINITY;
-    const kept = new Set([...this.#aside.values(), ...this.#messages.values()]);
+    const kept = new Set([...this.#deadLetters.values(), ...this.#messages.values()]);
     if (this.#lastMerge !== undefined) kept.add(this.#lastMerge);
     const older = [...kept].filter(({ sequence }) => sequence < from).sort((a, b) => a.sequence - b.sequence);
     return [...older, ...this.#resultsInOrder.slice(this.#head)];
@@ -277,17 +277,16 @@ export interface MessageAsk {
 }
 
 /** A result that is no longer kept for its sender. */
-export interface LetGo {
+export interface Released {
   result: TaskResult;
   /** The sender said that the message has settled: if it arrives again, it counts as done. */
   isOver: boolean;
 }
 
 /**
- * Results of tasks that other agents sent. A result is kept until its sender no longer needs it: every message says
- * from which step on its sender still has messages under way here, and all messages from earlier steps have settled.
- * The newest result of each sender is always kept, with the step that it told, so that a node which reads the results
- * from disk comes to the same table.
+ * Results of messages from other agents, retained until their senders have settled them. Every message carries its
+ * sender's low-water mark, `settledBelow`. The newest result of each sender is always retained and stores that mark, so
+ * that reloading the results from disk yields the same table.
  */
 export class MessageResults {
   readonly #ofSenderMax: number;
@@ -301,7 +300,7 @@ export class MessageResults {
     this.#ofSenderMax = ofSenderMax;
   }
 
-  /** Notes the `settledBelow` of a message, for the step that the message leads to. */
+  /** Records the `settledBelow` of a message, for the step that the message leads to. */
   hear({ task, settledBelow }: MessageAsk): void {
     const message = settledBelow === undefined ? undefined : readMessageId(task);
     if (message === undefined || settledBelow === undefined) return;
@@ -323,8 +322,8 @@ export class MessageResults {
   }
 
   /**
-   * Whether the limit of unsettled results for this sender is reached. The sender's oldest unsettled message always
-   * passes, since the results of the others are kept until it has settled.
+   * Whether the sender has reached its limit of unsettled results. The sender's oldest unsettled message always passes,
+   * since the results of the others are kept until it has settled.
    */
   isFullFor(task: string): boolean {
     const message = readMessageId(task);
@@ -368,7 +367,7 @@ export class MessageResults {
   }
 
   /** Adds the result of the newest step. Returns the results that are no longer kept for a sender. */
-  add(result: TaskResult): LetGo[] {
+  add(result: TaskResult): Released[] {
     const { settledBelow, endedSender } = result;
     if (endedSender !== undefined) return this.#forget(endedSender);
     const message = settledBelow === undefined ? undefined : readMessageId(result.task);
@@ -376,8 +375,8 @@ export class MessageResults {
     return this.#keep(message, settledBelow, result);
   }
 
-  #keep({ sender: name, step }: MessageName, below: number, result: TaskResult): LetGo[] {
-    const gone: LetGo[] = [];
+  #keep({ sender: name, step }: MessageName, below: number, result: TaskResult): Released[] {
+    const gone: Released[] = [];
     const sender = this.#senders.get(name) ?? { below: 0, results: new Map() };
     this.#senders.set(name, sender);
     const before = sender.results.get(result.task);
@@ -394,11 +393,11 @@ export class MessageResults {
         gone.push({ result: other.result, isOver: true });
       }
     }
-    if (this.#all.size > limits.messageResultsMax) gone.push(...this.#letGoOldest());
+    if (this.#all.size > limits.messageResultsMax) gone.push(...this.#releaseOldest());
     return gone;
   }
 
-  #letGoOldest(): LetGo[] {
+  #releaseOldest(): Released[] {
     for (const [task, result] of this.#all) {
       this.#remove(readMessageId(task)?.sender ?? '', result);
       return [{ result, isOver: false }];
@@ -406,7 +405,7 @@ export class MessageResults {
     return [];
   }
 
-  #forget(name: string): LetGo[] {
+  #forget(name: string): Released[] {
     const results = [...(this.#senders.get(name)?.results.values() ?? [])].map(({ result }) => result);
     for (const result of results) this.#remove(name, result);
     this.#settledBelow.delete(name);
@@ -471,7 +470,7 @@ export class ResultValues {
   }
 }
 
-/** Number of time marks, so that ages are accurate to 1/64 of the maximum age. */
+/** Number of samples, so that ages are accurate to 1/64 of the maximum age. */
 const marksMax = 64;
 
 /**
@@ -494,11 +493,11 @@ export class ResultAges {
   }
 
   /** Steps below this one are older than the maximum age. */
-  get keptFrom(): number {
+  get retainedFrom(): number {
     return this.#keptFrom;
   }
 
-  /** Notes the newest step at this time. To be called from time to time. */
+  /** Records the newest step at this time. To be called from time to time. */
   note(nowMs: number, sequence: number): void {
     const last = this.#marks.at(-1);
     if (last === undefined || nowMs - last.atMs >= this.#ageMsMax / marksMax)

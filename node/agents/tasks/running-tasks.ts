@@ -11,8 +11,8 @@ const slowMs = 50;
 const newestShare = 0.1;
 
 /**
- * Tasks that an agent's code was given: the one that it is running, and short ones behind it, so that the code need not
- * wait for the next. A task behind the first is recalled before anything else happens to it, so no other node starts it
+ * The tasks dispatched to an agent's code: the running one, and short ones pipelined behind it so that the code never
+ * waits for the next. A pipelined task is recalled before anything else happens to it, so that no other node starts it
  * meanwhile.
  */
 export class RunningTasks {

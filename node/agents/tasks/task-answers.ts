@@ -53,12 +53,12 @@ export class TaskAnswers {
   }
 
   /**
-   * The limit that keeps one more task from being accepted; undefined if there is room. A task that is done gets twice
-   * the room, so that it is not reported as refused. The agent's own tasks always have room: they are few, and may be
-   * what makes room for others. So has a merge, which a lasting flood would otherwise put off for ever.
+   * The limit that one more task would exceed; undefined if none. A duplicate of a finished task gets twice the limit,
+   * so that it is not reported as refused. The agent's own tasks are exempt: they are few, and may be what drains the
+   * queue. So is a merge, which sustained load would otherwise starve.
    */
-  whatIsFull({ kind, payload, wasTaken, merge }: QueuedTask, isDone: boolean): Full | undefined {
-    if (wasTaken || isOwnTask(kind) || merge !== undefined) return undefined;
+  whatIsFull({ kind, payload, wasAdmitted, merge }: QueuedTask, isDone: boolean): Full | undefined {
+    if (wasAdmitted || isOwnTask(kind) || merge !== undefined) return undefined;
     const share = isDone ? 2 : 1;
     const what = `tasks of agent ${this.#agent}`;
     if (this.#unansweredTasks.size >= this.#queueMax * share) return { full: what, fullMax: this.#queueMax };
@@ -79,7 +79,7 @@ export class TaskAnswers {
     before.request = task.request;
     before.progress ||= task.progress;
     before.firstSentMs ??= task.firstSentMs;
-    // A message is sent again and again, with a short deadline each time: one that waits must not expire before its
+    // A message is sent repeatedly, with a short deadline each time: one that waits must not expire before its
     // turn.
     before.deadlineMs = Math.max(before.deadlineMs, task.deadlineMs);
     return true;
@@ -148,7 +148,7 @@ export class TaskAnswers {
     this.refuse(task, 'agentNotReady');
   }
 
-  /** Refuses a task for which there is no room now; it can be sent again. */
+  /** Refuses a task with `backlogFull`; it can be sent again. */
   turnAway(task: QueuedTask, full: Full & { retryAfterMs: number }): void {
     this.#remove(task, 'backlogFull');
     const answer = { task: task.task, agent: this.#agent, ok: false, value: noBytes, refusal: 'backlogFull' };

@@ -54,7 +54,9 @@ export interface RunningTask {
   task: QueuedTask;
   /** When the task started, as far as this node knows; for a task behind another one, when the code got it. */
   sinceMs: number;
-  /** Number of tries, this one included, as recorded before the start; 0 if the task started without such a record. */
+  /**
+   * Number of attempts, this one included, as recorded before the start; 0 if the task started without such a record.
+   */
   tries: number;
   /** Number of progress values so far. */
   progressCount: number;
@@ -119,12 +121,12 @@ export interface QueuedTask {
   /** Open spans of a traced task: from its arrival, and from its last step, until its answer. */
   span?: SpanNumber | undefined;
   replicationSpan?: SpanNumber | undefined;
-  /** The task was accepted at this node before and needs no new room. */
-  wasTaken?: boolean;
+  /** This node has admitted the task before, so the queue's limits do not apply again. */
+  wasAdmitted?: boolean;
   /** Number of crashes during this task that this node has seen. */
   failures?: number;
-  /** This node itself ended the last recorded try, which therefore does not count against the task. */
-  wasCutShort?: { tries: number } | undefined;
+  /** This node itself ended the last recorded attempt, which therefore does not count against the task. */
+  wasInterrupted?: { tries: number } | undefined;
 }
 
 /** A task that this or another node asks for, with its times by this node's clock. */
@@ -244,8 +246,8 @@ export class TaskQueue {
   }
 
   /**
-   * Removes tasks whose answer nobody waits for any more, since they take room from others. A task that may soon be
-   * asked for again keeps its place.
+   * Removes tasks whose answer nobody waits for any more, since they count against the queue's limits. A task that may
+   * soon be asked for again keeps its place.
    */
   removeExpired(nowMs: number): QueuedTask[] {
     return this.length === 0 ? [] : this.remove(({ deadlineMs }) => deadlineMs + expiredMs <= nowMs);

@@ -56,7 +56,7 @@ function changeForAudit(command: Command, news: News | undefined): Change | unde
   return command.by !== undefined || command.kind === 'clusterRecovered' ? news : undefined;
 }
 
-/** The group that a command declares or scales. At a site, an intent of home may do that. */
+/** The group that a command declares or scales. At a site, a directive of home may do that. */
 function groupChangedBy(draft: Draft): string | undefined {
   if (draft.kind === 'groupSet' || draft.kind === 'groupScale') return draft.group;
   const order = draft.kind === 'homeIntent' ? draft.intent.order : undefined;
@@ -83,8 +83,8 @@ export class Decisions {
   readonly #context: Context;
   readonly #events: DecisionEvents;
   readonly #proposals = new Proposals<{ draft: Draft; atMs: number; done: OnResult | undefined }>();
-  /** What `proposeOnce` proposed in this term and is not applied yet: names by topic. */
-  #underWay = { term: 0, topics: new Map<string, Set<string>>() };
+  /** The names that `proposeOnce` has in flight in this term, by topic. */
+  #inFlight = { term: 0, topics: new Map<string, Set<string>>() };
   readonly #records: LogRecords;
   /** Callbacks of the pending linearizable reads, by the id of the read. Bounded by Raft. */
   readonly #reads = new Map<number, (isLeader: boolean) => void>();
@@ -251,21 +251,23 @@ export class Decisions {
     return this.#proposals.proposers().map(({ draft }) => draft);
   }
 
-  /** The names of the commands about a topic that are on their way to the log. */
+  /** The names of the commands about a topic that are proposed and not applied yet. */
   proposed(topic: string): ReadonlySet<string> {
     return this.#namesOf(topic);
   }
 
-  /** Number of commands about a topic that are on their way to the log. */
+  /** Number of commands about a topic that are proposed and not applied yet. */
   countProposed(topic: string): number {
     return this.#namesOf(topic).size;
   }
 
-  /** A new term begins with none: an earlier command may never be applied, and another one may be needed by now. */
+  /**
+   * A new term starts with empty sets: an earlier proposal may never commit, and a different one may be needed by now.
+   */
   #namesOf(topic: string): Set<string> {
     const { term } = this.raft;
-    if (this.#underWay.term !== term) this.#underWay = { term, topics: new Map() };
-    const { topics } = this.#underWay;
+    if (this.#inFlight.term !== term) this.#inFlight = { term, topics: new Map() };
+    const { topics } = this.#inFlight;
     let names = topics.get(topic);
     if (names === undefined) topics.set(topic, (names = new Set()));
     return names;
@@ -304,7 +306,7 @@ export class Decisions {
     this.#compaction.step();
   }
 
-  /** Carries out the output of the Raft module, and goes on with a snapshot from the leader. */
+  /** Processes Raft's output, and advances the installation of a snapshot from the leader. */
   flush(): void {
     this.#takeOutput();
     if (this.raft.pendingSnapshot !== undefined) this.#compaction.giveUp();
@@ -314,7 +316,7 @@ export class Decisions {
     this.#noticeLeadership();
   }
 
-  /** Carries out Raft's output, in its order, until there is none left. `decoded`: a snapshot that was just installed. */
+  /** Processes Raft's output in order until there is none left. `decoded`: a snapshot that was just installed. */
   #takeOutput(decoded?: DecodedState): void {
     for (let rounds = 0; rounds < 10_000; rounds++) {
       const { early, persist, late, installed, committed, reads, readsLost, more } = this.raft.takeOutput();
@@ -322,7 +324,7 @@ export class Decisions {
       if (count === 0 && persist === undefined && installed === undefined && !more) break;
       if (persist !== undefined) this.#persist(persist);
       for (const { to, message } of late) this.#context.out.send(to, message);
-      if (installed !== undefined) this.#passOver(installed, decoded as DecodedState);
+      if (installed !== undefined) this.#installSnapshot(installed, decoded as DecodedState);
       for (const entry of committed) this.#apply(entry);
       for (const { id } of reads) this.#endRead(id, true);
       for (const id of readsLost) this.#endRead(id, false);
@@ -349,7 +351,7 @@ export class Decisions {
    * Replaces the state with a snapshot. Earlier proposals of this node may or may not be among the skipped entries, so
    * their outcome is reported as unknown.
    */
-  #passOver({ index }: Snapshot, decoded: DecodedState): void {
+  #installSnapshot({ index }: Snapshot, decoded: DecodedState): void {
     const { index: before, agents } = this.state;
     adoptState(this.state, decoded);
     this.timeouts.adopt(this.state.timeouts, this.raft);

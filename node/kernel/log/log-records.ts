@@ -55,8 +55,8 @@ export class LogRecords {
   }
 
   /**
-   * The batch for the next part of a snapshot that Raft does not have yet. The present snapshot stays whole. Part 0
-   * removes the parts of a snapshot that was given up.
+   * The writes for the next part of a snapshot that Raft has not adopted yet. They leave the current snapshot intact.
+   * Part 0 also deletes the parts of an aborted snapshot.
    */
   writesAhead(index: number, part: number, value: Uint8Array): Write[] {
     const key = keys.snapshotPartAhead(index, part);

@@ -47,8 +47,8 @@ export class Proposals<Waiter> {
   }
 
   /**
-   * Lets a retry wait for the entry of an earlier attempt in this term; false if it needs an entry of its own. Clients retry
-   * because the log is slow, and more entries would make it slower.
+   * Attaches a retry to the entry of an earlier attempt in this term; false if it needs its own entry. Clients retry
+   * because the log is slow, and more entries would slow it further.
    */
   join(term: number, waiter: Waiter, command: CommandId): boolean {
     const proposal = this.#byCommand.get(keyOf(command));

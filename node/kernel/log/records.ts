@@ -22,7 +22,7 @@ export const keys = {
   disk: (node: string) => `meta/disk/${node}`,
   /** Present from a start until enough voters have compared the disk with what they know of it. */
   unconfirmed: 'meta/unconfirmed',
-  /** Written each time after the process stood still. */
+  /** Written after each stall or suspension of the process. */
   woke: 'meta/woke',
   /** Written by disaster recovery: the cluster that this one was recovered from. */
   recovered: 'meta/recovered',

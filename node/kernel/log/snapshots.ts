@@ -18,7 +18,7 @@ const logShare = 1 / 4;
  * Replaces the applied entries of the log by a snapshot before the log gets too long to read or to send.
  *
  * A small state is encoded and written at once. A large one is encoded in steps, as it was at one log index, and written
- * part by part beside the previous snapshot, while the node goes on (ADR 48).
+ * part by part beside the previous snapshot, while the node continues (ADR 48).
  */
 export class Compaction {
   readonly #context: Context;
@@ -45,7 +45,7 @@ export class Compaction {
     this.#bytesBehind += bytes;
   }
 
-  /** Gives up the snapshot in progress: the leader's snapshot is newer. */
+  /** Aborts the snapshot in progress: the leader's snapshot is newer. */
   giveUp(): void {
     this.#work.end();
   }
@@ -123,7 +123,7 @@ export class Compaction {
 const installationPauseMs = 5;
 
 /**
- * Prepares a snapshot from the leader in steps: decodes it beside the present state, and writes it beside the present
+ * Prepares a snapshot from the leader in steps: decodes it beside the current state, and writes it beside the current
  * snapshot. Raft keeps its old log until then, so a crash or a newer snapshot in between only loses this work (ADR 48).
  */
 export class Installation {

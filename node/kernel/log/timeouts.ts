@@ -32,8 +32,8 @@ const scaled = {
 export const silenceFactor = ({ sharedPatience }: Raft): number => Math.max(1, sharedPatience / 2);
 
 /**
- * Keeps a node's timeouts in line with the cluster's timeout profile. Until the log has one, the node's own setting
- * counts, so that a cluster can be founded in a slow place (ADR 72).
+ * Derives a node's timeouts from the cluster's timeout profile. Until the log has one, the node's own setting counts,
+ * so that a cluster can be founded in a slow place (ADR 72).
  */
 export class Timeouts {
   readonly #settings: Settings;
@@ -86,8 +86,8 @@ export class Timeouts {
 const apartMs = 500;
 
 /**
- * Tells whether this node knows the latest decisions. A host that returns after a longer absence has to learn first
- * whether its agents were placed elsewhere. Only applied entries count, because a committed entry may say just that.
+ * Tracks how stale this node's applied state is. A host that returns after a long absence must first learn whether its
+ * agents were placed elsewhere. Only applied entries count: an entry that is merely committed may be that placement.
  */
 export class LogFreshness {
   readonly #context: Context;

@@ -60,7 +60,7 @@ export class AdmissionBatches {
     for (const join of joins) if (mayEnter(this.#deferred, join)) this.#deferred.set(join.node, join);
   }
 
-  /** Returns the deferred requests once a commit has made room in the backlog. */
+  /** Returns the deferred requests once a commit has shortened the backlog. */
   takeDeferred(commitIndex: number): Join[] {
     if (this.#deferred.size === 0 || commitIndex === this.#deferredAt) return [];
     const joins = [...this.#deferred.values()];
@@ -78,7 +78,7 @@ export class AdmissionBatches {
   }
 }
 
-/** Whether a request may be kept: there is room for its node, and no later start of that node has asked. */
+/** Whether a request may be queued: the limit allows its node, and no later start of that node has asked. */
 function mayEnter(requests: ReadonlyMap<NodeId, Join>, { node, boot }: Join): boolean {
   const earlier = requests.get(node);
   return earlier === undefined ? requests.size < limits.contactsMax : boot >= earlier.boot;

@@ -7,8 +7,8 @@ import type { Member } from '../state/cluster-state.ts';
 const textLengthMax = 64;
 
 /**
- * Raises the cluster version (`ClusterState.logVersion`) to the highest one that the programs of all members know, as
- * etcd does. Until the last node of a rolling upgrade has its new program, every node can go back to its previous one.
+ * Raises the cluster version (`ClusterState.logVersion`) to the highest one that all members' binaries support, as etcd
+ * does. Until the last node of a rolling upgrade runs the new binary, every node can be rolled back.
  */
 export class ClusterVersion {
   readonly #context: Context;
@@ -24,16 +24,16 @@ export class ClusterVersion {
     const decisions = this.#decisions;
     const { members, admissions, logVersion } = decisions.state;
     let version = logVersionOf(this.#context.settings);
-    // A proposed admission may bring a member with the previous program.
+    // A proposed admission may bring a member with the previous release.
     if (version <= logVersion || members.size === 0 || decisions.countProposed('memberJoin') > 0) return;
-    // A member that has died or left counts until it is removed or forgotten, since it may return with its program.
+    // A member that has died or left counts until it is removed or forgotten, since it may return with its old binary.
     for (const { node, profile } of members.values())
       if (!admissions.removals.has(node)) version = Math.min(version, profile.logVersion ?? logVersion);
     if (version > logVersion) decisions.proposeOnce('logVersion', '', { kind: 'logVersionRaise', version });
   }
 }
 
-/** The program with which a member last started; undefined if its profile names none. */
+/** The release with which a member last started; undefined if its profile names none. */
 export function programOf({ profile: { program, logVersion: log } }: Member): ProgramView | undefined {
   if (program === undefined || log === undefined) return undefined;
   const { version, build, wire, disk } = program;

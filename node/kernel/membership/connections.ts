@@ -99,14 +99,14 @@ export class Connections {
   /** Handles the request of a node to close the connection, or its refusal to do so. */
   onIdle(from: NodeId, { idle }: MessageOf<'connectionIdle'>): void {
     const { out, nowMs } = this.#context;
-    if (!idle) this.#goOn(from);
+    if (!idle) this.#keepOpen(from);
     else if (this.#isIdle(from, this.#context.settings.connectionIdleMs / 2)) {
       this.#closingSinceMs.set(from, nowMs);
       out.push({ type: 'hangUp', node: from });
     } else out.sendUrgent(from, { type: 'connectionIdle', body: { idle: false } });
   }
 
-  #goOn(node: NodeId): void {
+  #keepOpen(node: NodeId): void {
     if (!this.#closingSinceMs.delete(node)) return;
     this.#usedMs.set(node, this.#context.nowMs);
   }
@@ -125,7 +125,7 @@ export class Connections {
     const { nowMs, settings, out } = this.#context;
     if (nowMs - this.#lookedMs < lookIntervalMs) return;
     this.#lookedMs = nowMs;
-    for (const [node, askedMs] of this.#closingSinceMs) if (nowMs - askedMs >= answerWithinMs) this.#goOn(node);
+    for (const [node, askedMs] of this.#closingSinceMs) if (nowMs - askedMs >= answerWithinMs) this.#keepOpen(node);
     for (const node of this.#usedMs.keys()) {
       if (this.#closingSinceMs.has(node) || !this.#isIdle(node, settings.connectionIdleMs)) continue;
       if (this.#peers.peer(node) === undefined) continue;

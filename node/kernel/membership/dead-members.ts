@@ -46,8 +46,9 @@ export class DeadMembers {
   }
 
   /**
-   * Proposes to declare those members dead that enough living members suspect. A member that has answered this leader since
-   * then is alive: on a machine that is too busy, nodes suspect each other wrongly, and each death makes more work.
+   * Proposes to declare those members dead that enough living members suspect. A member that has answered this leader
+   * since the suspicion is alive: on a machine that is too busy, nodes suspect each other wrongly, and each death makes
+   * more work.
    */
   #declareDead(): void {
     const { self, settings } = this.#context;
@@ -74,7 +75,7 @@ export class DeadMembers {
   #answersLeader(node: NodeId): boolean {
     const { sharedPatience, learnerReplyDelayMs } = this.#decisions.raft;
     if (this.#detector.watchersOf(node).length === 0) return false;
-    // A timeout factor above its usual limit means that processes pause for seconds, and then connections fail, too.
+    // A timeout scale above its usual limit means that processes pause for seconds, and then connections fail, too.
     const stallsMs = answeredWithinMs * Math.max(0, sharedPatience - defaultOptions.patienceMax);
     if (this.#detector.hasClosed(node)) return this.silentForMs(node) < stallsMs;
     return this.silentForMs(node) < answeredWithinMs + 2 * learnerReplyDelayMs + stallsMs;
@@ -100,7 +101,7 @@ export class DeadMembers {
 
   /**
    * Whether a member does not answer this leader, even if others reach it: its link may be cut. Such a host knows of no
-   * majority and acknowledges nothing, so its agents go on elsewhere.
+   * majority and acknowledges nothing, so its agents continue elsewhere.
    */
   isSilent(node: NodeId): boolean {
     return this.silentForMs(node) >= this.silentAfterMs;
@@ -112,7 +113,7 @@ export class DeadMembers {
     return node !== this.#context.self && this.silentForMs(node) >= Math.min(ledMs, this.silentAfterMs);
   }
 
-  /** Whether a node is another living member that has answered this leader lately. */
+  /** Whether a node is another living member that has answered this leader recently. */
   isAnswering(node: NodeId): boolean {
     const { self, settings } = this.#context;
     if (node === self || !this.#decisions.state.isAlive(node)) return false;

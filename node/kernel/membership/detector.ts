@@ -10,10 +10,10 @@ const eagerWatchersMax = 4;
  * Factors by which followers probe less often: in a small cluster, where the leader hears from every member, and in a large
  * one, where several watchers probe each node in turn, and the first that gets no answer alerts the others.
  */
-const followerPatience = { small: 5, large: 4 };
+const followerProbeFactors = { small: 5, large: 4 };
 /** A node that is watched from now on and is not connected yet is first probed after this time, ms. */
 const connectingMs = 1_000;
-/** Time between the first probes of two such nodes for each step of patience: ms per member, and its limit. */
+/** Time between the first probes of two such nodes, per unit of timeout scale above 1: ms per member, and its limit. */
 const turnMsPerMember = 40;
 const turnMsMax = 4_000;
 /** Grace period for the next connection after a silent one was closed, ms: one large message may have blocked it. */
@@ -43,7 +43,7 @@ interface Watched {
   isPublished: boolean;
   incarnation: number;
   /** Nodes that sent an indirect probe for the member (`probeAsk`), each with its sequence number. */
-  askers: Map<NodeId, number>;
+  requesters: Map<NodeId, number>;
 }
 
 /** Whether a probe of the member has no answer yet, or the member is suspected. */
@@ -74,7 +74,9 @@ export interface DetectorEvents {
   leader(): NodeId;
   /** The name of a member in the log: this node may never have had a connection to it. */
   nameOf(node: NodeId): string;
-  /** Factor for the intervals and timeouts of probes: above 1 while a large cluster's leader, or this node, is late. */
+  /**
+   * Factor on the intervals and timeouts of probes: above 1 while this node, or the leader of a large cluster, lags.
+   */
   patience(): number;
 }
 
@@ -181,7 +183,7 @@ export class Detector {
         gossipMs: 0,
         isPublished: false,
         incarnation: previous?.boot === boot ? previous.incarnation : 0,
-        askers: new Map(),
+        requesters: new Map(),
       });
     }
     for (const [node, closedMs] of this.#closedConnections)
@@ -277,9 +279,9 @@ export class Detector {
     watched.heardMs = this.#context.nowMs;
     watched.probe = undefined;
     watched.indirectDeadlineMs = undefined;
-    for (const [asker, sequence] of watched.askers) this.#vouch(asker, sequence, node, true);
+    for (const [requester, sequence] of watched.requesters) this.#vouch(requester, sequence, node, true);
     // Clearing allocates a new table, and this runs for most messages.
-    if (watched.askers.size > 0) watched.askers.clear();
+    if (watched.requesters.size > 0) watched.requesters.clear();
     if (watched.suspect) this.#markAlive(watched);
   }
 
@@ -298,7 +300,7 @@ export class Detector {
   }
 
   /**
-   * Answers whether this node reaches the subject. If there was no message from it lately, this node probes it, and
+   * Answers whether this node reaches the subject. If there was no message from it recently, this node probes it, and
    * answers as soon as it hears from it.
    */
   onProbeAsk(from: NodeId, { sequence, subject }: MessageOf<'probeAsk'>): void {
@@ -308,12 +310,12 @@ export class Detector {
     const isFresh = watched !== undefined && nowMs - watched.heardMs < settings.probeTimeoutMs;
     if (watched === undefined || !isConnected || isFresh)
       return this.#vouch(from, sequence, subject, isConnected && isFresh);
-    watched.askers.set(from, sequence);
+    watched.requesters.set(from, sequence);
     if (watched.probe === undefined) this.#probe(watched);
   }
 
-  #vouch(asker: NodeId, sequence: number, subject: NodeId, reachable: boolean): void {
-    this.#context.out.sendUrgent(asker, { type: 'probeAck', body: { sequence, subject, reachable } });
+  #vouch(requester: NodeId, sequence: number, subject: NodeId, reachable: boolean): void {
+    this.#context.out.sendUrgent(requester, { type: 'probeAck', body: { sequence, subject, reachable } });
   }
 
   onProbeAck(from: NodeId, { subject, reachable }: MessageOf<'probeAck'>): void {
@@ -397,7 +399,7 @@ export class Detector {
       } else if (watched.probe !== undefined) {
         if (nowMs < watched.probe.deadlineMs) continue;
         // A node that asked this one does not hear the member either, and asks the others already.
-        if (watched.askers.size > 0) this.#suspect(watched, 'no answer, neither to this node nor to another one');
+        if (watched.requesters.size > 0) this.#suspect(watched, 'no answer, neither to this node nor to another one');
         else this.#probeThroughOthers(watched);
       } else if (nowMs - Math.max(watched.heardMs, watched.vouchedMs) >= intervalMs) this.#probe(watched);
     }
@@ -412,13 +414,14 @@ export class Detector {
     const { settings, self } = this.#context;
     const leader = this.#events.leader();
     const watchers = Math.max(1, this.#watchedNodes.size / eagerWatchersMax);
-    if (this.#isLarge) return settings.probeIntervalMs * watchers * followerPatience.large * this.#events.patience();
+    if (this.#isLarge)
+      return settings.probeIntervalMs * watchers * followerProbeFactors.large * this.#events.patience();
     const isLeaderFirst = leader !== '' && leader !== self && !this.isSuspect(leader);
-    return settings.probeIntervalMs * watchers * (isLeaderFirst ? followerPatience.small : 1);
+    return settings.probeIntervalMs * watchers * (isLeaderFirst ? followerProbeFactors.small : 1);
   }
 
   /**
-   * Detects that this process stood still, so that it does not mistake its own pause for silence of the other nodes.
+   * Detects that this process has stalled, so that it does not mistake its own pause for silence of the other nodes.
    * Call it when `tick` is due, before the events that arrived meanwhile. `dueMs`: when the process should have run at
    * the latest. Returns by how much it ran late, ms.
    */
@@ -492,7 +495,7 @@ export class Detector {
   #suspect(watched: Watched, reason: string): void {
     watched.suspect = true;
     watched.gossipMs = this.#context.nowMs + gossipAfterMs;
-    watched.askers.clear();
+    watched.requesters.clear();
     watched.probe = undefined;
     watched.indirectDeadlineMs = undefined;
     const name = this.#events.nameOf(watched.node);
@@ -563,7 +566,7 @@ export class Detector {
    *
    * `isForAll`: also by gossip. It is for a suspicion that lasts, since a node may not notice that its messages to the leader
    * are lost, and for a leader out of reach. On a machine that is too busy, nodes suspect each other, and gossip about that
-   * would keep it busy for ever. So a node gossips suspicions at a limited rate, and none without a leader, which alone could
+   * would keep it busy forever. So a node gossips suspicions at a limited rate, and none without a leader, which alone could
    * act on them. It always withdraws a suspicion that it gossiped. Returns whether the rumor was gossiped.
    */
   #sendRumor(rumor: Rumor, isForAll = false): boolean {

@@ -7,7 +7,7 @@ const pause = { msMin: 500, msMax: 4_000 };
 const timeoutsMax = 4;
 
 /**
- * Back-off with jitter for all dials of a node that looks for its cluster among many others.
+ * Backoff with jitter for all dials of a node that looks for its cluster among many others.
  *
  * Where nodes share too few cores, handshakes queue up until each of them times out, and the retries keep the queue
  * full (congestion collapse). A dial that fails late is the sign of that. A dial that is refused at once costs nothing,
@@ -118,13 +118,13 @@ export class UnreachedMembers {
     return [...this.#members.keys()].filter((node) => this.has(node));
   }
 
-  /** Forgets the members that were not needed lately, and those for which `isKept` is false. */
+  /** Forgets the members that were not needed recently, and those for which `isKept` is false. */
   retain(isKept: (node: NodeId) => boolean): void {
     for (const [node, { neededMs }] of this.#members)
       if (this.#context.nowMs - neededMs >= unreachedKeptMs || !isKept(node)) this.#members.delete(node);
   }
 
-  /** Tells the operator of each member once, and the leader again and again: it forgets a link that nobody reports. */
+  /** Tells the operator of each member once, and the leader repeatedly: it forgets a link that nobody reports. */
   report(leader: NodeId, nameOf: (node: NodeId) => string): void {
     const { self, nowMs, settings, profile, out } = this.#context;
     if (this.#members.size === 0 || nowMs - this.#reportedMs < settings.rumorRepeatMs) return;

@@ -22,8 +22,8 @@ interface Stall {
 }
 
 /**
- * Ends a node whose disk hangs. Such a node answers probes, so the others would keep it as a holder for ever. It stays
- * while no other node leads a majority: nobody could replace it, and shared storage may stall for all nodes at once.
+ * Ends a node whose disk hangs. Such a node answers probes, so the others would never move its replicas. It stays while
+ * no other node leads a majority: nobody could replace it, and shared storage may stall for all nodes at once.
  */
 export class DiskWatchdog {
   readonly #context: Context;

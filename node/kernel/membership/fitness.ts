@@ -32,8 +32,8 @@ const unfit = 0.3;
 const fit = 0.7;
 const unfitForMs = 5_000;
 const handOverPauseMs = 60_000;
-/** Pause between two attempts of a leader that has to step aside, ms. */
-const stepAsidePauseMs = 1_000;
+/** Interval between the transfer attempts of a leader that has to step down, ms. */
+const stepDownPauseMs = 1_000;
 /** Number of members by which a voter estimates the share that it reaches, so that the cost does not grow with them. */
 const reachSampleMax = 64;
 
@@ -110,7 +110,7 @@ export class Fitness {
 
   /** Transfers the leadership to any voter that can lead, however unfit. `why` follows the name of this node. */
   stepAside(why: string): void {
-    if (this.#context.nowMs - this.#handedOverMs >= stepAsidePauseMs) this.#transferToFittest(0, () => true, why);
+    if (this.#context.nowMs - this.#handedOverMs >= stepDownPauseMs) this.#transferToFittest(0, () => true, why);
   }
 
   /**

@@ -32,9 +32,9 @@ export interface FoundDisk {
  * and tell it to the node when it comes back. A node that finds fewer batches on its disk has an older copy. It must
  * learn so before others rely on its promises, so votes, acknowledgements and seals are withheld in two situations:
  * - after a start, until the node has heard from as many other voters as it needs for a majority;
- * - after the process stood still, as it does while a virtual machine is copied, until so many voters have stored a
- *   batch number from after the pause that every such group of voters includes one of them.
- * Both waits are bounded, since an unreachable node must not stop a cluster (docs/adr/0043).
+ * - after the process has stalled, as it does while a virtual machine is copied, until so many voters have stored a
+ *   batch number from after the pause that every such group of voters includes one of them. Both waits are bounded,
+ *   since an unreachable node must not stop a cluster (docs/adr/0043).
  *
  * A start is confirmed once enough voters for a majority have compared its disk. The batches of unconfirmed starts are
  * left out of the comparison, or a copy in a restart loop would reach the number that the others remember.
@@ -154,16 +154,16 @@ export class KnownDisks {
     return true;
   }
 
-  /** Detects that the process stood still. Call it before any other work at a new time. */
+  /** Detects that the process has stalled. Call it before any other work at a new time. */
   observe(): void {
     const { nowMs, wallMs, settings } = this.#context;
     const before = this.#clocks;
     const offMs = wallMs - nowMs;
     this.#clocks = { nowMs, offMs };
     if (before === undefined) return;
-    // The monotonic clock of a suspended machine may stand still as well. Then the wall clock jumps.
+    // The monotonic clock may stop while the machine is suspended. Then the wall clock jumps.
     const stoodMs = Math.max(nowMs - before.nowMs, offMs - before.offMs);
-    if (stoodMs > settings.standstillMs) this.#onStoodStill();
+    if (stoodMs > settings.standstillMs) this.#onStalled();
   }
 
   /** Records that a batch is durable on this node's own disk. */
@@ -349,10 +349,10 @@ export class KnownDisks {
    * Withholds promises after a pause. The disk may have been copied meanwhile, and what this node says from now on must
    * not be attributed to that copy.
    */
-  #onStoodStill(): void {
+  #onStalled(): void {
     const { out, nowMs, boot } = this.#context;
     if (out.cluster === '' || this.#others().length === 0) return;
-    // Ends an earlier wait that is over, so that a process that stands still again and again does not wait for ever.
+    // Ends an earlier wait that is over, so that a process that stalls repeatedly does not wait forever.
     this.#releaseIfKnown();
     this.#wokeMs = nowMs;
     this.#wokeBatch = undefined;
@@ -462,12 +462,12 @@ interface Rival {
 }
 
 /**
- * Handles two processes with the identity of one node: the earlier one runs, and the later one was started on a copy of
- * its data directory. The earlier one goes on. Until it is clear that there are two, messages of the later one are
- * ignored.
+ * Resolves two processes with the identity of one node: the earlier one is running, and the later one was started on a
+ * copy of its data directory. The earlier one wins. Until it is certain that there are two, messages of the later one
+ * are ignored.
  *
- * If the earlier one was out of reach for so long that the cluster admitted the later one, that one goes on: others may
- * rely on what it has promised since. The earlier one is told to exit as soon as it is heard again.
+ * If the earlier one was unreachable for so long that the cluster admitted the later one, the later one wins: others
+ * may rely on what it has promised since. The earlier one is told to exit as soon as it is heard again.
  */
 export class Rivals {
   readonly #context: Context;
@@ -517,7 +517,7 @@ export class Rivals {
 
   /**
    * Repeats the questions to earlier processes. If the transport has moved to the connection of the later process, that
-   * one answers each question, which leads to the next. The exchange must go on, since only a `hello` gets the later
+   * one answers each question, which leads to the next. The exchange must continue, since only a `hello` gets the later
    * process accepted, but not at the speed of the network.
    */
   tick(): void {

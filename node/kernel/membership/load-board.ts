@@ -136,7 +136,7 @@ export class LoadBoard {
     this.#sequence += 1;
     this.#store(load);
     if (!isMember) return;
-    // The first pause is of random length, or nodes that joined together would report together for ever.
+    // The first pause is of random length, or nodes that joined together would report together forever.
     this.#reportedMs = this.#reportedMs !== undefined || pauseMs === 0 ? nowMs : nowMs - random() * pauseMs;
     this.#tell(load);
   }

@@ -75,7 +75,7 @@ export class Membership {
   readonly #goneMembers: GoneMembers;
   readonly #changes: Changes;
   readonly #batches: AdmissionBatches;
-  readonly #turnedAway = new Set<NodeId>();
+  readonly #refusedNodes = new Set<NodeId>();
   readonly #strangers = new Set<NodeId>();
   /** Members that the entries applied just now declared dead. */
   readonly #dead = new Set<NodeId>();
@@ -122,7 +122,7 @@ export class Membership {
     }
     const { nowMs, settings } = this.#context;
     const askMs = this.#peers.isAmongMany ? askAmongManyMs : settings.retryIntervalMs;
-    if (this.#leavingSinceMs !== undefined) this.#goOnLeaving();
+    if (this.#leavingSinceMs !== undefined) this.#continueLeaving();
     else if (nowMs - this.#askedMs >= askMs) {
       if (!this.isMember()) this.#askToJoin();
       else if (this.#peers.overlay.isCutOff && this.#peers.overlay.isLarge) this.#askToRejoin();
@@ -137,8 +137,8 @@ export class Membership {
   }
 
   /**
-   * Exits when this node's disk is an older copy. It lacks what the node has promised since, so the node must not go
-   * on, least of all as a voter. Also exits when this program is too old for the log.
+   * Exits when this node's disk is an older copy. It lacks what the node has promised since, so the node must not
+   * continue, least of all as a voter. Also exits when this binary is too old for the log.
    */
   #isOver(): boolean {
     const { self, boot, start, profile, settings, out } = this.#context;
@@ -243,7 +243,7 @@ export class Membership {
 
   #onJoinAsLeader(from: NodeId, join: MessageOf<'join'>): void {
     const { node, start, growsTo } = join;
-    // Before the request takes a place in a batch, and while the way back is known.
+    // Credentials are checked before the request joins a batch, while the node that forwarded it is still known.
     const verdict = this.#credentials.judge(join);
     if ('reason' in verdict) return this.#deny(from, join, verdict);
     if (!this.#peers.overlay.isLarge && growsTo === undefined) return this.#admit([join]);
@@ -256,10 +256,12 @@ export class Membership {
 
   #deny(via: NodeId, { node, start, boot, profile }: MessageOf<'join'>, denial: Denial): void {
     this.#context.out.send(via, { type: 'joinDenied', body: { node, start, ...denial } });
-    if (!denial.isTransient) this.#turnAway(node, profile?.name ?? node, boot, denial.reason);
+    if (!denial.isTransient) this.#refuse(node, profile?.name ?? node, boot, denial.reason);
   }
 
-  /** A denied node goes on asking: the leader may be a deposed one, and an operator may change the cluster's join key. */
+  /**
+   * A denied node continues asking: the leader may be a deposed one, and an operator may change the cluster's join key.
+   */
   onDenied(from: NodeId, denied: MessageOf<'joinDenied'>): void {
     const { self, start, profile, out } = this.#context;
     const { node, reason, isTransient } = denied;
@@ -316,12 +318,12 @@ export class Membership {
     const { node, boot, start, profile, keyGeneration = 1 } = join;
     const { state } = this.#decisions;
     if (profile === undefined || start === '' || start.length > startLengthMax) return undefined;
-    if (state.isOutdated(node, boot, start)) return this.#turnAway(node, profile.name, boot, whyOutdated(profile.name));
+    if (state.isOutdated(node, boot, start)) return this.#refuse(node, profile.name, boot, whyOutdated(profile.name));
     if (state.sessionOf(node, start) !== undefined) return undefined;
     // The node asks again, and is admitted once it has come with the newest key.
     if (!hasNetworkKey(state, node, keyGeneration)) return undefined;
     const refused = whyNoMember(state, profile, !state.members.has(node));
-    if (refused !== undefined) return this.#turnAway(node, profile.name, boot, refused);
+    if (refused !== undefined) return this.#refuse(node, profile.name, boot, refused);
     const verdict = this.#credentials.judge(join);
     return 'reason' in verdict ? undefined : { node, boot, start, profile, ...verdict };
   }
@@ -330,14 +332,16 @@ export class Membership {
    * Reports once that a node is not admitted. An older copy of its disk, for one, lacks what the node has promised since,
    * so it must not come back as the same node.
    */
-  #turnAway(node: NodeId, name: string, boot: number, why: string): undefined {
-    if (this.#turnedAway.has(node) || this.#turnedAway.size >= limits.contactsMax) return;
-    this.#turnedAway.add(node);
+  #refuse(node: NodeId, name: string, boot: number, why: string): undefined {
+    if (this.#refusedNodes.has(node) || this.#refusedNodes.size >= limits.contactsMax) return;
+    this.#refusedNodes.add(node);
     const text = `${name} is not admitted: ${why}`;
     reportLocally(this.#context, 'joinRefused', text, { node, name, boot });
   }
 
-  /** Whether a peer's program cannot apply the log. Such a node must not vote or lead, though it may still be a voter. */
+  /**
+   * Whether a peer's binary cannot apply the log. Such a node must not vote or lead, though it may still be a voter.
+   */
   isTooOld(node: NodeId): boolean {
     const profile = this.#peers.peer(node)?.profile;
     return profile !== undefined && isTooOld(this.#decisions.state, profile);
@@ -395,7 +399,7 @@ export class Membership {
     this.tick();
   }
 
-  #goOnLeaving(): void {
+  #continueLeaving(): void {
     const { self, nowMs, settings, boot, out } = this.#context;
     const { state, leader } = this.#decisions;
     const member = state.members.get(self);
@@ -443,7 +447,9 @@ export class Membership {
     return this.#stoppingAs === member.since && member.drain?.stopping !== true;
   }
 
-  /** Notes whether the log has this node's stop. Call it when a drain begins: its undo may come before the next tick. */
+  /**
+   * Records whether the log has this node's stop. Call it when a drain begins: its undo may come before the next tick.
+   */
   noteStop(): void {
     const member = this.#decisions.state.members.get(this.#context.self);
     if (this.isLeaving && this.isMember() && member?.drain?.stopping === true) this.#stoppingAs = member.since;
@@ -513,8 +519,8 @@ export class Membership {
   }
 
   /**
-   * Brings everything that follows the members in line with the log. `node`: the only member that changed. Where many
-   * nodes join together, each join may not cost more the more members there are.
+   * Updates all state that is derived from the members. `node`: the only member that changed, which spares a mass join
+   * a pass over all members for each node.
    */
   onMembersChanged(detector: Detector, loads: LoadBoard, node?: NodeId): void {
     const { members } = this.#decisions.state;

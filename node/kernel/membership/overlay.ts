@@ -71,12 +71,12 @@ export function neighboursOf(
 
 /**
  * Which connections a node keeps open. In a cluster of at most `fullMeshMax` members it keeps one to every member. In a
- * larger one it keeps those to its neighbours on the ring, which watch it and which it watches, to the other voters if it
- * votes itself, and two chords across the ring, so that gossip needs few hops. Other connections are opened when there is
- * something to send, and closed when they are idle.
+ * larger one it keeps those to its neighbours on the ring, which watch it and which it watches, to the other voters if
+ * it votes itself, and two chords across the ring, so that gossip needs few hops. Other connections are opened when
+ * there is something to send, and closed when they are idle.
  *
- * The answer follows from the members and voters alone and is the same at both ends, so no node closes a connection that
- * the other one needs.
+ * The choice is a symmetric function of the members and voters, so no node closes a connection that the other one
+ * needs.
  */
 export class Overlay {
   readonly #self: NodeId;

@@ -83,7 +83,7 @@ interface KnownPeer {
   /** Boot number of the start that has these addresses; 0 when unknown. */
   boot: number;
   /** Start of the pause before the next dial, ms: mostly the time of the last dial. */
-  triedMs: number;
+  dialledMs: number;
   /** When the connection was lost, or when this node first heard of the other one, ms. */
   lostMs: number;
   /** Whether the node founds no cluster, as far as this one knows. */
@@ -105,7 +105,7 @@ interface KnownPeer {
 export class Peers {
   readonly #context: Context;
   /** The join addresses, each with the time of its last dial, ms. The address that has waited longest comes first. */
-  #join: { readonly address: string; triedMs: number }[];
+  #join: { readonly address: string; dialledMs: number }[];
   readonly #joinsOnly: boolean;
   /** 0 from this node's admission on. */
   #growsTo: number;
@@ -129,7 +129,7 @@ export class Peers {
   readonly #outOfReach = new Set<string>();
   /** Join addresses that led to this node itself when they were last tried. */
   readonly #own = new Set<string>();
-  #joinTriedMs = Number.NEGATIVE_INFINITY;
+  #joinDialledMs = Number.NEGATIVE_INFINITY;
   /** Whether the dial of any join address has failed since this node started. */
   #hasDialFailed = false;
   /** When this node last dialled a neighbour in a large cluster, ms. */
@@ -141,7 +141,7 @@ export class Peers {
   #askedMs = Number.NEGATIVE_INFINITY;
   /** Whether this node is a member. If so, it dials join addresses only while no node is connected. */
   isMember = false;
-  /** Factor for the pause between two dials of neighbours: above 1 while the leader of a large cluster is late. */
+  /** Factor on the interval between two dials of neighbours: above 1 while the leader of a large cluster lags. */
   patience = 1;
   /** Until when this node keeps only one connection, ms; undefined before a member has answered it. */
   #singlePeerUntilMs: number | undefined;
@@ -156,8 +156,8 @@ export class Peers {
     // In a mass join the later addresses may be those of nodes that wait as well, and the first may be the leader's.
     const { first, later } = this.#growsTo > 0 ? { first: join, later: [] } : joinOrder(join, own);
     this.#join = [
-      ...first.map((address) => ({ address, triedMs: Number.NEGATIVE_INFINITY })),
-      ...later.map((address) => ({ address, triedMs: context.nowMs })),
+      ...first.map((address) => ({ address, dialledMs: Number.NEGATIVE_INFINITY })),
+      ...later.map((address) => ({ address, dialledMs: context.nowMs })),
     ];
     this.#joinsOnly = joinsOnly;
     this.overlay = new Overlay(context.self, context.settings);
@@ -209,22 +209,22 @@ export class Peers {
   callSome(nodes: readonly NodeId[], count: number, patience = 1): void {
     const { nowMs, settings } = this.#context;
     if (count <= 0 || this.#knownPeers.size < settings.fullMeshMax) return;
-    const due: { node: NodeId; triedMs: number }[] = [];
+    const due: { node: NodeId; dialledMs: number }[] = [];
     let callsLeft = count;
     for (const node of nodes) {
-      const triedMs = this.#knownPeers.get(node)?.triedMs;
-      if (triedMs === undefined || this.#connectedNodes.has(node)) continue;
-      if (nowMs - triedMs >= settings.connectWithinMs * patience) due.push({ node, triedMs });
+      const dialledMs = this.#knownPeers.get(node)?.dialledMs;
+      if (dialledMs === undefined || this.#connectedNodes.has(node)) continue;
+      if (nowMs - dialledMs >= settings.connectWithinMs * patience) due.push({ node, dialledMs });
       else callsLeft -= 1;
       if (callsLeft <= 0) return;
     }
-    for (const { node } of due.sort((a, b) => a.triedMs - b.triedMs).slice(0, callsLeft)) this.#dial(node);
+    for (const { node } of due.sort((a, b) => a.dialledMs - b.dialledMs).slice(0, callsLeft)) this.#dial(node);
   }
 
   #dial(node: NodeId): void {
     const known = this.#knownPeers.get(node);
     if (known === undefined || !this.#mayDial()) return;
-    known.triedMs = this.#context.nowMs;
+    known.dialledMs = this.#context.nowMs;
     this.#context.out.push({ type: 'dial', node, addresses: known.addresses });
   }
 
@@ -271,11 +271,11 @@ export class Peers {
       known.calls += 1;
       known.calledMs = nowMs;
       this.#dial(node);
-    } else if (known.calls === 1 && nowMs - known.triedMs >= settings.rejoinIntervalMs) this.#dial(node);
+    } else if (known.calls === 1 && nowMs - known.dialledMs >= settings.rejoinIntervalMs) this.#dial(node);
   }
 
   /**
-   * Whether handshakes may fail for lack of processor time. A timeout factor slightly above 1 is normal: it lasts for a
+   * Whether handshakes may fail for lack of processor time. A timeout scale slightly above 1 is normal: it lasts for a
    * minute after any short delay, and never ends where members share few cores.
    */
   get isOverloaded(): boolean {
@@ -392,7 +392,7 @@ export class Peers {
     if (known !== undefined) {
       known.lostMs = this.#context.nowMs;
       // A member of a small cluster redials at its next tick: after a reset the peer is still there.
-      if (!this.isMember || this.overlay.isLarge) known.triedMs = known.lostMs;
+      if (!this.isMember || this.overlay.isLarge) known.dialledMs = known.lostMs;
     }
     this.#hasLostPeer = true;
     this.#reviewSinglePeer();
@@ -442,7 +442,7 @@ export class Peers {
       if (!isNew || heard === undefined) continue;
       // One of both nodes may be dialling the other by its join address.
       const isDialled = this.#join.some(({ address }) => contact.addresses.includes(address));
-      heard.triedMs = isDialled ? nowMs : nowMs - settings.rejoinIntervalMs + joinPauseMs;
+      heard.dialledMs = isDialled ? nowMs : nowMs - settings.rejoinIntervalMs + joinPauseMs;
     }
     if (hello.wants) this.introduce(from);
   }
@@ -465,7 +465,7 @@ export class Peers {
       name: '',
       addresses: [...addresses],
       boot,
-      triedMs: Number.NEGATIVE_INFINITY,
+      dialledMs: Number.NEGATIVE_INFINITY,
       lostMs: this.#context.nowMs,
       joinsOnly,
       calls: 0,
@@ -540,17 +540,17 @@ export class Peers {
     const { nowMs, settings, self } = this.#context;
     const missing = this.#missing();
     const due = missing
-      .filter(([node, known]) => nowMs - known.triedMs >= this.#redialPauseMs(node, known))
-      .sort(([, a], [, b]) => a.triedMs - b.triedMs);
+      .filter(([node, known]) => nowMs - known.dialledMs >= this.#redialPauseMs(node, known))
+      .sort(([, a], [, b]) => a.dialledMs - b.dialledMs);
     if (due.length === 0) return;
-    // The node with the lower id has to dial all the others as well, so each node that went missing lately gives it
+    // The node with the lower id has to dial all the others as well, so each node that went missing recently gives it
     // more time.
     const recent = missing.filter(([, { lostMs }]) => nowMs - lostMs < strangerKeptMs).length;
     const helpAfterMs = 3 * settings.rejoinIntervalMs + recent * joinPauseMs;
     // The others cannot know that this node is back: their next dial may be a whole pause away.
     const announcesRestart = this.#isReturning && !this.isAmongMany;
-    for (const [node, { lostMs, triedMs }] of due) {
-      const isOwnTurn = self < node || (announcesRestart && triedMs === Number.NEGATIVE_INFINITY);
+    for (const [node, { lostMs, dialledMs }] of due) {
+      const isOwnTurn = self < node || (announcesRestart && dialledMs === Number.NEGATIVE_INFINITY);
       if (!isOwnTurn && nowMs - lostMs <= helpAfterMs) continue;
       if (this.#takeTurn(node)) this.#dial(node);
     }
@@ -600,16 +600,16 @@ export class Peers {
   #dialNextMember(): void {
     const { nowMs } = this.#context;
     if (!this.overlay.isLarge || nowMs - this.#searchedMs < this.#searchIntervalMs(this.overlay.members.length)) return;
-    const triedMs = (node: NodeId): number => this.#knownPeers.get(node)?.triedMs ?? 0;
+    const dialledMs = (node: NodeId): number => this.#knownPeers.get(node)?.dialledMs ?? 0;
     const missing = this.overlay.members.filter(
       (node) => this.#knownPeers.has(node) && !this.#connectedNodes.has(node),
     );
-    const [next] = missing.sort((a, b) => triedMs(a) - triedMs(b));
+    const [next] = missing.sort((a, b) => dialledMs(a) - dialledMs(b));
     this.#searchedMs = nowMs;
     if (next !== undefined) this.#dial(next);
   }
 
-  /** The nodes that are connected, or were heard of lately. */
+  /** The nodes that are connected, or were heard of recently. */
   #recent(): NodeId[] {
     const { nowMs } = this.#context;
     const isRecent = ([node, { lostMs }]: [NodeId, KnownPeer]): boolean =>
@@ -657,17 +657,17 @@ export class Peers {
     // A single answer is enough for a node that joins with many others, so it waits for that, until a dial has failed.
     const waits = this.#growsTo > 0 && !this.#hasDialFailed;
     const fewPauseMs = waits ? settings.rejoinIntervalMs : joinPauseMs;
-    if (nowMs - this.#joinTriedMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;
+    if (nowMs - this.#joinDialledMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;
     const reached = this.#reachedAddresses();
     const due = this.#join
-      .filter(({ address, triedMs }) => nowMs - triedMs >= settings.rejoinIntervalMs && !reached.has(address))
+      .filter(({ address, dialledMs }) => nowMs - dialledMs >= settings.rejoinIntervalMs && !reached.has(address))
       .slice(0, hasFew && !waits ? joinDialsMax : 1)
       .filter(() => this.#mayDial());
     if (due.length === 0) return;
-    this.#joinTriedMs = nowMs;
+    this.#joinDialledMs = nowMs;
     this.#join = [...this.#join.filter((one) => !due.includes(one)), ...due];
     for (const one of due) {
-      one.triedMs = nowMs;
+      one.dialledMs = nowMs;
       this.#backoff.onDialled(one.address);
       out.push({ type: 'dialAddress', address: one.address });
     }

@@ -17,9 +17,8 @@ const whyRemoved = ({ name, removedBy }: RemovedNode): string =>
   'is unchanged. To add this host again, give it an empty one and a new invitation';
 
 /**
- * Keeps the nodes that the log has removed away from all other parts of this node: nothing of theirs comes in, also not
- * through a member that has yet to learn of the removal, and nothing goes out to them. Ends this node when it is removed
- * itself.
+ * Filters out all traffic to and from the nodes that the log has removed, including what is relayed by a member that
+ * has not applied the removal yet. Exits when this node itself is removed.
  */
 export class RemovedNodes {
   readonly #context: Context;
@@ -56,7 +55,7 @@ export class RemovedNodes {
     return this.#state.admissions.removals.size === 0 && this.#inRing.size === 0;
   }
 
-  /** Has the host shut out these removed nodes; all of them when omitted, as after a start or a snapshot. */
+  /** Tells the host to block these removed nodes; all of them when omitted, as after a start or a snapshot. */
   shutOut(nodes: Iterable<NodeId> = this.#state.admissions.removals.keys()): void {
     const { self, out } = this.#context;
     for (const node of nodes) {

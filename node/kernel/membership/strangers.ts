@@ -19,7 +19,10 @@ const fromAnybody: ReadonlySet<MessageType> = new Set([
 
 type Log = Pick<Decisions, 'state' | 'raft' | 'leader' | 'freshness' | 'hearsQuorum'>;
 
-/** Whether this node's log lacks the id, or has ended it. Such a peer is told nothing, and not waited for. */
+/**
+ * True if this node's log does not list the node, or has revoked its identity. Such a peer is sent nothing, and not
+ * waited for.
+ */
 export function isStranger({ state, raft }: Pick<Log, 'state' | 'raft'>, node: NodeId): boolean {
   if (state.admissions.isSuperseded(node) || state.admissions.ousted.has(node)) return true;
   if (state.members.has(node)) return false;
@@ -28,9 +31,9 @@ export function isStranger({ state, raft }: Pick<Log, 'state' | 'raft'>, node: N
 }
 
 /**
- * Returns what counts of a message; undefined if nothing does. A node that the log has not admitted may have the network key,
- * so it can ask to join and little else. Dropping is safe if the sender is a member whose admission this node has yet to
- * read: every message may be lost.
+ * Returns the part of a message that its sender is authorized to send; undefined if there is none. A node that the log
+ * has not admitted may have the network key, so it can ask to join and little else. Dropping is safe if the sender is a
+ * member whose admission this node has yet to read: every message may be lost.
  */
 export function filterStranger(log: Log, from: NodeId, message: Message): Message | undefined {
   if (!isStranger(log, from) || fromAnybody.has(message.type)) return message;

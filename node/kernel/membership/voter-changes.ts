@@ -39,8 +39,8 @@ export interface VoterCandidate {
   silentMs: number;
 }
 
-/** What the leader knows at one moment. */
-export interface VoterPicture {
+/** The leader's view of the members at one moment: the input of `nextVoterChange`. */
+export interface VoterView {
   /** The leader, which never removes itself. */
   self: NodeId;
   voters: readonly NodeId[];
@@ -72,43 +72,42 @@ const behindMax = 16;
  * The next single step towards `votersMax` voters that are spread over the sites. Returns undefined when nothing needs
  * to change, or when a step could endanger the majority. The function is pure, and repeated steps come to an end.
  */
-export function nextVoterChange(picture: VoterPicture, rules: VoterRules): VoterChange | undefined {
-  const { voters } = picture;
+export function nextVoterChange(view: VoterView, rules: VoterRules): VoterChange | undefined {
+  const { voters } = view;
   const barred = voters.find(
-    (node) =>
-      node !== picture.self && picture.members.get(node)?.mayVote === false && hasMajorityWithout(picture, node),
+    (node) => node !== view.self && view.members.get(node)?.mayVote === false && hasMajorityWithout(view, node),
   );
   if (barred !== undefined) return { node: barred, votes: false, reason: 'it is being removed, or may not vote' };
-  const lost = lostVoters(picture, rules);
+  const lost = lostVoters(view, rules);
   const [first] = lost;
   // The replacement of a dead voter is added before that voter is removed, so for a moment there is one voter more.
   if (voters.length < rules.votersMax + (first === undefined ? 0 : 1)) {
     const vacancy =
       first === undefined
         ? `there were ${voters.length} of ${rules.votersMax} voters`
-        : `voter ${nameIn(picture, first)} ${howLost(picture.members.get(first))}`;
-    const added = addition(picture, rules, vacancy);
+        : `voter ${nameIn(view, first)} ${howLost(view.members.get(first))}`;
+    const added = addition(view, rules, vacancy);
     if (added !== undefined) return added;
   }
   if (first !== undefined) {
-    if (!isGain(voters.length, lost.length, rules) || !mayGo(picture, first)) return undefined;
-    const how = picture.members.get(first)?.membership === 'alive' ? 'without an answer' : 'dead';
+    if (!isGain(voters.length, lost.length, rules) || !mayRemove(view, first)) return undefined;
+    const how = view.members.get(first)?.membership === 'alive' ? 'without an answer' : 'dead';
     return { node: first, votes: false, reason: `${how} for more than ${rules.voterGraceMs / 1_000} s` };
   }
   // While a voter is down, any other change could cost the majority.
-  if (!voters.every((voter) => isWell(picture.members.get(voter)))) return undefined;
-  if (voters.some((voter) => picture.members.get(voter)?.draining)) return handOver(picture, rules);
-  return voters.length > rules.votersMax ? removal(picture, rules) : swap(picture, rules);
+  if (!voters.every((voter) => isHealthy(view.members.get(voter)))) return undefined;
+  if (voters.some((voter) => view.members.get(voter)?.draining)) return handOver(view, rules);
+  return voters.length > rules.votersMax ? removal(view, rules) : swap(view, rules);
 }
 
 /** Why a member does not vote, for people. */
-export function whyNoVoter(picture: VoterPicture, rules: VoterRules, node: NodeId): string {
-  const member = picture.members.get(node);
+export function whyNoVoter(view: VoterView, rules: VoterRules, node: NodeId): string {
+  const member = view.members.get(node);
   if (member === undefined) return 'it is no member';
   if (member.membership !== 'alive') return member.membership === 'left' ? 'it left' : 'it is dead';
   if (!member.mayVote) return 'it may not vote';
-  if (picture.voters.length >= rules.votersMax && lostVoters(picture, rules).length === 0) {
-    return `${picture.voters.length} voters are enough`;
+  if (view.voters.length >= rules.votersMax && lostVoters(view, rules).length === 0) {
+    return `${view.voters.length} voters are enough`;
   }
   return whyUnfit(member, rules) ?? 'next in turn';
 }
@@ -143,7 +142,7 @@ export function chooseFounders(founder: NodeId, siteOf: ReadonlyMap<NodeId, stri
  * but that does not answer the leader, because its disk hangs or a link is cut, is as useless to the majority as a dead
  * one.
  */
-function lostVoters({ self, voters, members }: VoterPicture, { voterGraceMs }: VoterRules): NodeId[] {
+function lostVoters({ self, voters, members }: VoterView, { voterGraceMs }: VoterRules): NodeId[] {
   const isDead = ({ membership }: VoterCandidate): boolean => membership !== 'alive';
   return voters
     .flatMap((node) => members.get(node) ?? [])
@@ -169,33 +168,33 @@ function isGain(voters: number, lost: number, { votersMax }: VoterRules): boolea
  * Whether a voter can be removed safely: the others that answer are a majority without it. A voter that is dead in the
  * log but answers is back, and stays.
  */
-function mayGo(picture: VoterPicture, node: NodeId): boolean {
-  const gone = picture.members.get(node);
+function mayRemove(view: VoterView, node: NodeId): boolean {
+  const gone = view.members.get(node);
   if (gone?.membership !== 'alive' && gone?.answers) return false;
-  return hasMajorityWithout(picture, node);
+  return hasMajorityWithout(view, node);
 }
 
 /** Whether the other voters that answer are a majority of the other voters. */
-export function hasMajorityWithout({ voters, members }: VoterPicture, node: NodeId): boolean {
+export function hasMajorityWithout({ voters, members }: VoterView, node: NodeId): boolean {
   const remaining = voters.filter((voter) => voter !== node);
   const answering = remaining.filter((voter) => members.get(voter)?.answers).length;
   return answering >= majorityOf(remaining.length);
 }
 
-const isWell = (member: VoterCandidate | undefined): boolean =>
+const isHealthy = (member: VoterCandidate | undefined): boolean =>
   member?.membership === 'alive' && member.answers && !member.suspect;
 
 /** The change that adds the best learner, if the voters that answer are a majority with it. */
-function addition(picture: VoterPicture, rules: VoterRules, reason: string): VoterChange | undefined {
-  const best = bestLearner(picture, rules);
+function addition(view: VoterView, rules: VoterRules, reason: string): VoterChange | undefined {
+  const best = bestLearner(view, rules);
   if (best === undefined) return undefined;
-  const answering = picture.voters.filter((voter) => picture.members.get(voter)?.answers).length;
-  if (answering + 1 < majorityOf(picture.voters.length + 1)) return undefined;
+  const answering = view.voters.filter((voter) => view.members.get(voter)?.answers).length;
+  if (answering + 1 < majorityOf(view.voters.length + 1)) return undefined;
   return { node: best.node, votes: true, reason };
 }
 
 /** The living members that may vote and do not. */
-function learnersIn({ voters, members, eligible }: VoterPicture): VoterCandidate[] {
+function learnersIn({ voters, members, eligible }: VoterView): VoterCandidate[] {
   return [...eligible.values()]
     .flat()
     .flatMap((node) => members.get(node) ?? [])
@@ -206,10 +205,10 @@ const byStability = (a: VoterCandidate, b: VoterCandidate): number =>
   Number(a.wasAccused) - Number(b.wasAccused) || a.since - b.since;
 
 /** The learner of the site with the fewest living voters, then the most stable one, then the one with the lowest id. */
-function bestLearner(picture: VoterPicture, rules: VoterRules): VoterCandidate | undefined {
-  const held = votersBySite(picture);
+function bestLearner(view: VoterView, rules: VoterRules): VoterCandidate | undefined {
+  const held = votersBySite(view);
   const of = ({ site }: VoterCandidate): number => held.get(site) ?? 0;
-  return learnersIn(picture)
+  return learnersIn(view)
     .filter((member) => whyUnfit(member, rules) === undefined)
     .sort((a, b) => of(a) - of(b) || byStability(a, b) || (a.node < b.node ? -1 : 1))[0];
 }
@@ -219,43 +218,45 @@ function bestLearner(picture: VoterPicture, rules: VoterRules): VoterCandidate |
  * otherwise a replacement is added first. Without a replacement, and when no other voter drains, it keeps its vote. A
  * leader that drains transfers the leadership first.
  */
-function handOver(picture: VoterPicture, rules: VoterRules): VoterChange | undefined {
-  const { voters, members, self } = picture;
+function handOver(view: VoterView, rules: VoterRules): VoterChange | undefined {
+  const { voters, members, self } = view;
   const draining = voters.filter((voter) => members.get(voter)?.draining);
-  if (draining.length === voters.length && bestLearner(picture, rules) === undefined) return undefined;
+  if (draining.length === voters.length && bestLearner(view, rules) === undefined) return undefined;
   if (voters.length % 2 === 1 && voters.length <= rules.votersMax) {
-    const more = addition(picture, rules, `voter ${nameIn(picture, draining[0] ?? '')} is drained`);
+    const more = addition(view, rules, `voter ${nameIn(view, draining[0] ?? '')} is drained`);
     // Removing a single voter would leave an even number. Two are removed one after the other, and the majority gets
     // smaller.
-    const mayShrink = draining.length > 1 && voters.length - draining.length > 1 && !hasSpare(picture, rules);
+    const mayShrink = draining.length > 1 && voters.length - draining.length > 1 && !hasSpare(view, rules);
     if (more !== undefined || !mayShrink) return more;
   }
   const gone = draining.find((voter) => voter !== self);
-  return gone !== undefined && mayGo(picture, gone) ? { node: gone, votes: false, reason: 'it is drained' } : undefined;
+  return gone !== undefined && mayRemove(view, gone)
+    ? { node: gone, votes: false, reason: 'it is drained' }
+    : undefined;
 }
 
 /** Whether another member could become a voter, even if not at this moment. */
-const hasSpare = (picture: VoterPicture, { voterGraceMs }: VoterRules): boolean =>
-  learnersIn(picture).some(({ draining, suspect, silentMs }) => !draining && !suspect && silentMs < voterGraceMs);
+const hasSpare = (view: VoterView, { voterGraceMs }: VoterRules): boolean =>
+  learnersIn(view).some(({ draining, suspect, silentMs }) => !draining && !suspect && silentMs < voterGraceMs);
 
 /**
  * The change that removes a surplus voter: of the site with the most voters, the least stable one, then the highest id;
  * never the leader.
  */
-function removal(picture: VoterPicture, { votersMax }: VoterRules): VoterChange | undefined {
-  const [least] = crowded(picture);
-  if (least === undefined || !mayGo(picture, least.node)) return undefined;
-  const count = votersBySite(picture).get(least.site) ?? 0;
-  const reason = `there were ${picture.voters.length} voters, ${votersMax} are enough, and site ${least.site} had ${count}`;
+function removal(view: VoterView, { votersMax }: VoterRules): VoterChange | undefined {
+  const [least] = crowded(view);
+  if (least === undefined || !mayRemove(view, least.node)) return undefined;
+  const count = votersBySite(view).get(least.site) ?? 0;
+  const reason = `there were ${view.voters.length} voters, ${votersMax} are enough, and site ${least.site} had ${count}`;
   return { node: least.node, votes: false, reason };
 }
 
-function crowded(picture: VoterPicture): VoterCandidate[] {
-  const held = votersBySite(picture);
+function crowded(view: VoterView): VoterCandidate[] {
+  const held = votersBySite(view);
   const of = ({ site }: VoterCandidate): number => held.get(site) ?? 0;
-  return picture.voters
-    .filter((voter) => voter !== picture.self)
-    .flatMap((voter) => picture.members.get(voter) ?? [])
+  return view.voters
+    .filter((voter) => voter !== view.self)
+    .flatMap((voter) => view.members.get(voter) ?? [])
     .sort((a, b) => of(b) - of(a) || b.since - a.since || (a.node > b.node ? -1 : 1));
 }
 
@@ -263,21 +264,21 @@ function crowded(picture: VoterPicture): VoterCandidate[] {
  * The change that adds a voter as the first half of a swap that evens out the sites; `removal` is the second half.
  * Swaps are at least `voterSwapPauseMs` apart.
  */
-function swap(picture: VoterPicture, rules: VoterRules): VoterChange | undefined {
-  if (picture.voters.length < rules.votersMax || picture.calmMs < rules.voterSwapPauseMs) return undefined;
-  const held = votersBySite(picture);
-  const [most] = crowded(picture);
+function swap(view: VoterView, rules: VoterRules): VoterChange | undefined {
+  if (view.voters.length < rules.votersMax || view.calmMs < rules.voterSwapPauseMs) return undefined;
+  const held = votersBySite(view);
+  const [most] = crowded(view);
   if (most === undefined) return undefined;
   const many = held.get(most.site) ?? 0;
-  const eligible = new Map([...picture.eligible].filter(([site]) => many - (held.get(site) ?? 0) >= 2));
-  const best = bestLearner({ ...picture, eligible }, rules);
+  const eligible = new Map([...view.eligible].filter(([site]) => many - (held.get(site) ?? 0) >= 2));
+  const best = bestLearner({ ...view, eligible }, rules);
   if (best === undefined) return undefined;
   const few = held.get(best.site) ?? 0;
-  return addition(picture, rules, `site ${best.site} had ${few} of the voters, site ${most.site} ${many}`);
+  return addition(view, rules, `site ${best.site} had ${few} of the voters, site ${most.site} ${many}`);
 }
 
 /** Living voters by site. Dead voters do not count, because they are to be replaced. */
-function votersBySite({ voters, members }: VoterPicture): Map<string, number> {
+function votersBySite({ voters, members }: VoterView): Map<string, number> {
   const held = new Map<string, number>();
   for (const voter of voters) {
     const member = members.get(voter);
@@ -286,7 +287,7 @@ function votersBySite({ voters, members }: VoterPicture): Map<string, number> {
   return held;
 }
 
-function nameIn({ members }: VoterPicture, node: NodeId): string {
+function nameIn({ members }: VoterView, node: NodeId): string {
   return members.get(node)?.name ?? node.slice(-8);
 }
 
@@ -301,7 +302,7 @@ const learnerAnsweringMs = 600;
 const pauseMsPerLearner = 2;
 /** A node that has left stays a learner for several heartbeats, ms. */
 const leftLearnerMs = 2_000;
-/** So many new learners at once are a mass join. Their handshakes will keep a machine busy that they share. */
+/** This many new learners at once are a mass join. Their handshakes will keep a machine busy that they share. */
 const massJoinNodes = 4;
 
 /** Since when a node has been alive and unsuspected, ms, and with which boot number. */
@@ -326,7 +327,7 @@ export class VoterChanges {
   /** Nodes that were suspected at the last pass. */
   #suspected: readonly NodeId[] = [];
   readonly #changes: Changes;
-  readonly #eligible: () => VoterPicture['eligible'];
+  readonly #eligible: () => VoterView['eligible'];
   /** The members and the configuration of the last time that these agreed. */
   #agreed: { version: number; configuration: Configuration } | undefined;
   #changedMs: number | undefined;
@@ -353,7 +354,7 @@ export class VoterChanges {
   tick(): void {
     this.#observe();
     if (this.#changeLearners()) return;
-    const change = nextVoterChange(this.#picture(), this.#context.settings);
+    const change = nextVoterChange(this.#view(), this.#context.settings);
     if (change !== undefined) this.#make(change);
     else this.#replaceStaleNote();
   }
@@ -364,15 +365,15 @@ export class VoterChanges {
    */
   whyNot(): ((node: NodeId) => string) | undefined {
     if (!this.#decisions.isReady()) return undefined;
-    const picture = this.#picture();
-    return (node) => whyNoVoter(picture, this.#context.settings, node);
+    const view = this.#view();
+    return (node) => whyNoVoter(view, this.#context.settings, node);
   }
 
   /** The other voters that do not answer, if the rest would be no majority without this node; undefined otherwise. */
   silentWithout(node: NodeId): NodeId[] | undefined {
-    const picture = this.#picture();
-    if (hasMajorityWithout(picture, node)) return undefined;
-    return picture.voters.filter((voter) => voter !== node && !picture.members.get(voter)?.answers);
+    const view = this.#view();
+    if (hasMajorityWithout(view, node)) return undefined;
+    return view.voters.filter((voter) => voter !== node && !view.members.get(voter)?.answers);
   }
 
   #observe(): void {
@@ -446,22 +447,21 @@ export class VoterChanges {
   }
 
   /**
-   * The cluster does not forget the member that the last note names, so a node that died before its vote would stay until
-   * the next change of voters. No command deletes a note, so the leader
-   * replaces the note with one about its own vote.
+   * The member named in `state.voterNote` is never forgotten, so a node that died before its promotion would stay until
+   * the next change of voters. No command clears `voterNote`, so the leader overwrites it with one about itself.
    */
   #replaceStaleNote(): void {
     const { raft, state } = this.#decisions;
     const { self } = this.#context;
     const { node } = state.voterNote ?? {};
     if (node === undefined || state.isAlive(node) || state.voters.has(node) || !state.isAlive(self)) return;
-    // The node's promotion is in the log already, and applying it deletes the note.
+    // The node's promotion is in the log already, and applying it clears `voterNote`.
     if (raft.configuration().voters.includes(node)) return;
     const reason = `${nameOf(state, node)} is gone and gets no vote`;
     this.#decisions.proposeOnce('voters', 'note', { kind: 'voterNote', node: self, votes: true, reason });
   }
 
-  #picture(): VoterPicture {
+  #view(): VoterView {
     const { raft, state } = this.#decisions;
     const { self, nowMs } = this.#context;
     const { voters } = raft.configuration();

@@ -5,8 +5,8 @@ import type { NodeId } from './message.ts';
 export const backlogBytesMin = 256 * 1024;
 
 /**
- * How a frame fares behind a backlog: it waits in order, it passes the backlog, or it is dropped if many of its kind wait.
- * `precedenceOf` gives that of a message.
+ * What happens to a frame behind a backlog: `normal` waits in order, `passing` overtakes the backlog, and `expendable`
+ * is dropped if many of its kind are queued. See `precedenceOf`.
  */
 export type Precedence = 'normal' | 'passing' | 'expendable';
 
@@ -21,16 +21,16 @@ const expendableBytesMax = 1024 * 1024;
 const expendableFramesMax = framesMax / 2;
 
 /**
- * The frames that wait for one connection. They stay in order, except that some pass a backlog. These do
- * not pass each other, and they take about half of the line: a long transfer of the log must not stop everything else.
+ * The send queue of one connection. Frames stay in order, except that `passing` frames overtake a backlog. They keep
+ * their own order and get about half of the bandwidth, so a long transfer of the log cannot starve other traffic.
  */
 export class SendQueue<Frame extends { byteLength: number }> {
   readonly #backlogBytesMin: number;
   #frames: Frame[] = [];
   #bytes = 0;
-  /** The place from which on frames may be passed. */
+  /** Index of the first frame that may be overtaken. */
   #passingEnd = 0;
-  /** Bytes that have passed the frame at that place. */
+  /** Bytes that have overtaken the frame at `#passingEnd`. */
   #passedBytes = 0;
   readonly #expendableFrames = new Set<Frame>();
   #expendableBytes = 0;
@@ -46,8 +46,8 @@ export class SendQueue<Frame extends { byteLength: number }> {
   /** Returns false if the queue is full and the frame is dropped. */
   add(frame: Frame, precedence: Precedence): boolean {
     const passes = precedence === 'passing';
-    const room = passes ? passingReserve : 1;
-    if (this.#frames.length >= room * framesMax || this.#bytes + frame.byteLength > room * bytesMax) return false;
+    const factor = passes ? passingReserve : 1;
+    if (this.#frames.length >= factor * framesMax || this.#bytes + frame.byteLength > factor * bytesMax) return false;
     if (precedence === 'expendable') {
       if (this.#expendableBytes >= expendableBytesMax || this.#expendableFrames.size >= expendableFramesMax)
         return false;
@@ -71,13 +71,13 @@ export class SendQueue<Frame extends { byteLength: number }> {
     this.#passedBytes += frame.byteLength;
   }
 
-  /** Removes as many frames as fit into `roomBytes`, but at least one. `sizeOf`: the room that a frame takes. */
-  take(roomBytes: number, sizeOf: (frame: Frame) => number): Frame[] {
+  /** Removes as many frames as fit into `capacityBytes`, but at least one. `sizeOf`: a frame's size on the wire. */
+  take(capacityBytes: number, sizeOf: (frame: Frame) => number): Frame[] {
     let bytes = 0;
     let count = 0;
     for (const frame of this.#frames) {
       bytes += sizeOf(frame);
-      if (count > 0 && bytes > roomBytes) break;
+      if (count > 0 && bytes > capacityBytes) break;
       count += 1;
       this.#bytes -= frame.byteLength;
       if (this.#expendableBytes > 0 && this.#expendableFrames.delete(frame)) this.#expendableBytes -= frame.byteLength;
@@ -90,12 +90,12 @@ export class SendQueue<Frame extends { byteLength: number }> {
   }
 }
 
-/** Messages up to this part of the smallest window are sent at once: hundreds of them together are no burden for a line. */
+/** Messages up to this fraction of the smallest window bypass it: even hundreds of them do not congest a connection. */
 const smallShare = 1 / 64;
 /** The largest window, as a multiple of the smallest. */
 const growthMax = 64;
 
-/** Bytes that even a slow and shared line is expected to carry in one retry interval. */
+/** Bytes that even a slow and shared connection is expected to carry in one retry interval. */
 const bytesPerRetry = 128 * 1024;
 /** The longest wait for an answer, in retry intervals. */
 const retriesMax = 8;
@@ -105,7 +105,7 @@ export const retryMsOf = (bytes: number, { holderRetryMs }: WindowContext['setti
   holderRetryMs * Math.min(retriesMax, Math.max(1, bytes / bytesPerRetry));
 
 /** Whether a message of this size is large enough to count in a window. */
-export const takesRoom = (bytes: number, { stepWindowBytes }: WindowContext['settings']): boolean =>
+export const countsInWindow = (bytes: number, { stepWindowBytes }: WindowContext['settings']): boolean =>
   bytes > smallShare * stepWindowBytes;
 
 /** What the windows read of their node. The values may change while it runs. */
@@ -119,14 +119,15 @@ interface Window {
   throughput: Throughput;
   /** The unanswered message of each sender. */
   sent: Map<object, { bytes: number; atMs: number }>;
-  /** The senders that found no room, the one that has waited longest first, each with the function that sends. */
+  /** The senders that found the window full, in FIFO order, each with its send callback. */
   waiting: Map<object, () => void>;
 }
 
 /**
- * Limits the bytes of unanswered messages to each node, for many senders together: the steps of all agents, or the commands
- * of all clients. Heartbeats share the connection with them. Behind a burst and its repetitions they would come too late,
- * and a healthy cluster would lose its leader. So a window grows only with what the node confirms.
+ * Flow control: limits the unacknowledged bytes in flight to each node, across many senders (the steps of all agents,
+ * or the commands of all clients). Heartbeats share the connection, and behind a burst and its retransmissions they
+ * would arrive so late that a healthy cluster lost its leader. So a window grows only with the throughput that the node
+ * confirms.
  */
 export class SendWindows {
   readonly #context: WindowContext;
@@ -137,23 +138,26 @@ export class SendWindows {
   /** The sender whose turn it is. */
   #served: object | undefined;
 
-  /** `lostAfterMs`: the time after which a message without an answer takes no room any more. */
+  /** `lostAfterMs`: the time after which a message without an answer no longer counts against the window. */
   constructor(context: WindowContext, lostAfterMs = (bytes: number) => retryMsOf(bytes, context.settings)) {
     this.#context = context;
     this.#lostAfterMs = lostAfterMs;
   }
 
-  /** Whether a message may be sent now. If not, `send` is called when there is room. A sender has one message at a time. */
+  /**
+   * Whether a message may be sent now. If not, `send` is called when the window opens. A sender has one message at a
+   * time.
+   */
   take(node: NodeId, sender: object, bytes: number, send: () => void): boolean {
     const { nowMs, settings } = this.#context;
     this.leave(node, sender);
-    if (!takesRoom(bytes, settings)) return true;
+    if (!countsInWindow(bytes, settings)) return true;
     let window = this.#windows.get(node);
     if (window === undefined) {
       window = { bytes: 0, throughput: new Throughput(), sent: new Map(), waiting: new Map() };
       this.#windows.set(node, window);
     }
-    // A repetition has just freed its own room, and must not take it back.
+    // A retransmission has just freed its own bytes, and must not jump the queue.
     if (window.bytes >= this.sizeOf(node) || (window.waiting.size > 0 && sender !== this.#served)) {
       window.waiting.set(sender, send);
       return false;
@@ -186,7 +190,7 @@ export class SendWindows {
     window.waiting.delete(sender);
   }
 
-  /** The node has answered a sender. Others have waited longer than that one's next message, so they get the room. */
+  /** The node has answered a sender. Queued senders go before that sender's next message. */
   answered(node: NodeId, sender: object): void {
     const window = this.#windows.get(node);
     window?.throughput.confirmed(window.sent.get(sender)?.bytes ?? 0, this.#context.nowMs, this.#queueMsMax);
@@ -194,19 +198,19 @@ export class SendWindows {
     this.#serve(node);
   }
 
-  /** Time for which a message may wait on the line: well below the time after which a step is repeated. */
+  /** Time for which a message may be queued on the connection: well below the retransmission timeout of a step. */
   get #queueMsMax(): number {
     return this.#context.settings.holderRetryMs / 3;
   }
 
-  /** The present size of a node's window, in bytes. */
+  /** The current size of a node's window, in bytes. */
   sizeOf(node: NodeId): number {
     const { nowMs, settings } = this.#context;
     const grownBytes = this.#windows.get(node)?.throughput.bytesAt(nowMs, this.#queueMsMax) ?? 0;
     return Math.min(settings.stepWindowBytes + grownBytes, growthMax * settings.stepWindowBytes);
   }
 
-  /** Gives free room to the waiting senders in their order. */
+  /** Lets queued senders send, in order, while the window is open. */
   #serve(node: NodeId): void {
     const window = this.#windows.get(node);
     if (window === undefined) return;

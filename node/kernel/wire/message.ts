@@ -10,7 +10,7 @@ export type MessageType = Message['type'];
 
 export type MessageOf<K extends MessageType> = Extract<Message, { type: K }>['body'];
 
-/** Creates a holder's answer to `replicate`. */
+/** Creates a replica's answer to `replicate`. */
 export const replicated = (body: MessageOf<'replicated'>): { type: 'replicated'; body: MessageOf<'replicated'> } => ({
   type: 'replicated',
   body,

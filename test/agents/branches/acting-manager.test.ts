@@ -285,7 +285,7 @@ describe('the acting manager of a side without a majority', () => {
   });
 });
 
-describe('the room for branches', () => {
+describe('the capacity for branches', () => {
   const port = { ports: [9_000] };
   const states = [state(), { ...state(), agent: 'b' }];
 
@@ -316,13 +316,13 @@ describe('the room for branches', () => {
     expect(ordered(stage.hears('n2', told()))).toEqual(['b@n2']);
   });
 
-  test('a node that the log has declared dead has room while it reports', () => {
+  test('a node that the log has declared dead has capacity while it reports', () => {
     const stage = competing(port);
     stage.state.changeMembership(stage.state.members.get('n1') as Member, 'dead', 30);
     expect(ordered(stage)).toEqual(['a@n1']);
   });
 
-  test('the agent with the higher priority gets the room', () => {
+  test('the agent with the higher priority gets the capacity', () => {
     expect(ordered(competing(port, 'n5', { priority: 9 }))).toEqual(['b@n1']);
   });
 
@@ -331,7 +331,7 @@ describe('the room for branches', () => {
     expect(hosts.slice(0, 2)).toEqual(['a@n1', 'a@n1']);
   });
 
-  test('a branch does not begin on a former host whose room the log has given to another agent', () => {
+  test('a branch does not begin on a former host whose capacity the log has given to another agent', () => {
     const placement = { epoch: 21, host: 'n1', boot: 1, holders: ['n1'] };
     const stage = competing(port, 'n5', { placement, partition: 'fenced' });
     const a = stage.state.agents.get('a') as AgentRecord;

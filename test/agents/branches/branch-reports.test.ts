@@ -56,7 +56,7 @@ test('a branch that waits for others to be deleted is reported without filling t
   expect(proposed).toHaveLength(limits.branchesMax);
   for (let times = 0; times < 10; times++) for (const keeper of ['n2', 'n3', 'n4']) tell(99, keeper);
   expect([proposed.length, told]).toEqual([limits.branchesMax, ['branchWaits']]);
-  // A further keeper of a known branch makes no room.
+  // A further keeper of a known branch frees no capacity.
   tell(0, 'n3');
   tell(99, 'n2');
   expect(told).toEqual(['branchWaits']);

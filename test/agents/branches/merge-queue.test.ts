@@ -81,7 +81,7 @@ test.each([
   expect(merged).toEqual(['good1']);
 });
 
-test('silent parts of a branch hold up neither its oldest part nor another branch for ever', () => {
+test('silent parts of a branch hold up neither its oldest part nor another branch forever', () => {
   const silent = [{ id: 'a' }, { id: 'b', number: 2, numbers: [1] }, { id: 'b', number: 3, numbers: [1, 2] }];
   const { runFor, merged } = stage([...silent, { id: 'b', delayMs: 0 }, { id: 'c', delayMs: 0 }], {
     holderRetryMs: 1_500,
@@ -112,7 +112,7 @@ test('a late copy is merged before the turn of a silent branch has ended', () =>
   expect(merged).toEqual(['a1']);
 });
 
-test('a late copy waits for a newer part that contains it and is out of reach for a while', () => {
+test('reconciliation waits for the superseding part of a branch while that is unreachable', () => {
   const { report, runFor, merged } = stage([
     { id: 'b', delayMs: 3_000 },
     { id: 'c', delayMs: 5_000 },
@@ -138,7 +138,7 @@ test.each([1, 3])('%i branches are merged although each copy takes longer than a
   expect(merged).toHaveLength(count);
 });
 
-test('a newer part goes before the part that it contains, also while an earlier branch waits', () => {
+test('a superseding part is merged first, also while an earlier branch waits', () => {
   const { report, runFor, merged } = stage([{ id: 'a' }, { id: 'b', delayMs: 30_000 }]);
   // The first branch has had its turn and its pause by then.
   runFor(70_000);

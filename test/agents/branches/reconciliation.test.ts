@@ -79,7 +79,7 @@ test('a branch is merged at once although its keeper dies again after handing it
   expect(reportEnd).toHaveBeenCalledWith(expect.objectContaining({ branch: 'b', outcome: 'merged' }));
 });
 
-test('branches whose keepers are gone do not take turns for ever while another branch waits', () => {
+test('branches whose keepers are gone do not take turns forever while another branch waits', () => {
   const open = (id: string, keeper: string) => ({ id, number: 1, keepers: [keeper], base: { epoch: 1, sequence: 0 } });
   const { alive, request, runFor } = stage({ others: [open('c', 'k1'), open('d', 'k1'), open('e', 'k3')] });
   alive.add('k3');
@@ -90,22 +90,19 @@ test('branches whose keepers are gone do not take turns for ever while another b
 test.each([
   { cutOff: ['k1', 'k2'], asked: 'k3' },
   { cutOff: ['k2'], asked: 'k1' },
-])(
-  'a branch lets another one go first only if no keeper of its largest part can be reached: $cutOff',
-  ({ cutOff, asked }) => {
-    const open = (id: string, number: number, keeper: string) => ({
-      id,
-      number,
-      keepers: [keeper],
-      base: { epoch: 1, sequence: 0 },
-    });
-    const { alive, unreached, request, runFor } = stage({ others: [open('b', 0, 'k4'), open('c', 1, 'k3')] });
-    alive.add('k1').add('k3').add('k4');
-    for (const node of cutOff) unreached.add(node);
-    runFor(3_000);
-    expect(new Set(request.mock.calls.map(([keeper]) => keeper))).toEqual(new Set([asked]));
-  },
-);
+])('a branch yields its turn only if no keeper of its largest part is reachable: $cutOff', ({ cutOff, asked }) => {
+  const open = (id: string, number: number, keeper: string) => ({
+    id,
+    number,
+    keepers: [keeper],
+    base: { epoch: 1, sequence: 0 },
+  });
+  const { alive, unreached, request, runFor } = stage({ others: [open('b', 0, 'k4'), open('c', 1, 'k3')] });
+  alive.add('k1').add('k3').add('k4');
+  for (const node of cutOff) unreached.add(node);
+  runFor(3_000);
+  expect(new Set(request.mock.calls.map(([keeper]) => keeper))).toEqual(new Set([asked]));
+});
 
 test('after a pause a host may ask any keeper, and waits for the answer before it pauses again', () => {
   const { context, alive, request, begin, runFor } = stage();

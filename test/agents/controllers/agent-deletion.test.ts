@@ -90,7 +90,7 @@ describe('deletion of an agent', () => {
     expect(scene.proposed).toEqual([gone]);
   });
 
-  test('that wait does not begin again when the log puts off the end of the deletion', () => {
+  test('the fencing delay does not restart when the log refuses the end of the deletion transiently', () => {
     const scene = new Scene(['n1', 'n2', 'n3'], ['n1', 'n2', 'n3']);
     scene.pass(defaultSettings.fenceMs);
     scene.answer({ ok: false, error: { code: 'backlogFull' } });

@@ -45,14 +45,14 @@ test('a suspicion counts as a broken link only while it lasts', () => {
   expect(observeAt(10_000, ['a', 'b'])).toBe(false);
 });
 
-test('the reports of many members leave room for a suspicion', () => {
+test('the reports of many members leave capacity for a suspicion', () => {
   const links = new BrokenLinks(nodeContext(), new ClusterState());
   for (let at = 0; at < 2_000; at++) links.onUnreached([`n${at}`, 'host']);
   links.observe([['a', 'b']], 0);
   expect([links.suspectedOf('host').size, links.suspectedOf('a').size]).toEqual([512, 1]);
 });
 
-test('a broken link stays known when the leader becomes more patient', () => {
+test('a broken link stays known when the timeout scale grows', () => {
   const links = new BrokenLinks(nodeContext(), new ClusterState());
   links.observe([['a', 'b']], 0);
   links.observe([['a', 'b']], 40_000);

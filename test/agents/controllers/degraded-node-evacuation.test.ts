@@ -78,7 +78,7 @@ test('agents leave an overloaded node only for another machine, and a faulty nod
   expect(targetOf(['', '', ''], true)).toBe('n2');
 });
 
-test('agents leave a degraded node only for one with room for their state', () => {
+test('agents leave a degraded node only for one with capacity for their state', () => {
   expect(targetOf(['', '', ''], false, ['n2'])).toBe('n3');
   expect(targetOf(['laptop', 'laptop', 'server'], true, ['n3'])).toBeUndefined();
 });

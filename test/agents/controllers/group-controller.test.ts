@@ -168,7 +168,7 @@ describe('outdated agents whose host has died', () => {
   });
 });
 
-test('an outdated agent moves only to a node with room for its state', () => {
+test('an outdated agent moves only to a node with capacity for its state', () => {
   const log = new GroupLog();
   log.set({ replicas: 1 });
   log.correct();

@@ -37,7 +37,7 @@ function failures(...told: Parameters<typeof boardOf>) {
 
 const late = { sequence: 3, keepsPace: false };
 
-describe('failures that an agent can take', () => {
+describe('failures that an agent tolerates', () => {
   test.each<[string, Partial<HolderStep>[], string[], number, number, string]>([
     ['all of three', [{}, {}, {}], [], 1, 1, 'all 3 holders have everything: can take 1 failure now'],
     [
@@ -98,12 +98,12 @@ describe('failures that an agent can take', () => {
     expect(failures(holders, away)).toMatchObject({ disks, unreachable, text, ageMs: 400 });
   });
 
-  test('only the host of an agent reports how many failures the agent can take', () => {
+  test('only the host of an agent reports how many failures the agent tolerates', () => {
     expect(failures([{}, {}, {}], [], 'n2')).toBeUndefined();
   });
 });
 
-describe('holders that lack some of a state', () => {
+describe('replicas that lag behind', () => {
   const lacking = (...told: Parameters<typeof boardOf>) => {
     const { board, agent } = boardOf(...told);
     return board.lacking(agent).map(({ node, isFull }) => (isFull ? `${node} full` : node));
@@ -144,7 +144,7 @@ function steps(said: [atMs: number, number: number | undefined, sequence?: numbe
 }
 
 describe('the newest step that is known to have been acknowledged', () => {
-  test('the acknowledged step is valid as long as its host reports, one number after the other', () => {
+  test("the acknowledged step is current while its host's reports are consecutive", () => {
     const said: [number, number, number?][] = [
       [1_000, 1, 4],
       [2_000, 2, 9],
@@ -193,7 +193,7 @@ test('a target that refused a state counts as full for states as large, until it
     board.onReport('n1', { agents: [{ agent: agent.id, epoch, sequence, sealing: false, holders: [], stateBytes }] });
     return agent;
   });
-  const barred = (): string[] => all.filter((agent) => board.withoutRoom(agent).has('n2')).map(({ id }) => id);
+  const barred = (): string[] => all.filter((agent) => board.withoutCapacity(agent).has('n2')).map(({ id }) => id);
   board.onTargetFull('n2', 3 * defaultSettings.stateChunkBytes);
   expect(barred()).toEqual(['a3', 'a4']);
   keptBytes = 1;

@@ -3,8 +3,8 @@ import { majorityOf } from '../../../consensus/quorum.ts';
 import { BrokenLinks } from '../../../node/agents/controllers/broken-links.ts';
 import {
   HolderNeeds,
-  type HolderSteps,
-  type HoldersTold,
+  type ReplicaReconfiguration,
+  type ReplicaReportSource,
   stepTo,
 } from '../../../node/agents/controllers/holder-needs.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
@@ -22,7 +22,7 @@ class Scene {
   readonly state = new ClusterState();
   readonly context = { nowMs: 0, settings: defaultSettings } as Context;
   readonly having: Set<string>;
-  /** Nodes without room for the state. */
+  /** Nodes without capacity for the state. */
   readonly full = new Set<string>();
   /** Nodes that the next pass of the leader finds silent. */
   readonly unheard = new Set<string>();
@@ -32,20 +32,20 @@ class Scene {
   readonly links = new BrokenLinks(this.context, this.state);
   readonly #needs: HolderNeeds;
   #isContent = false;
-  readonly #steps: HolderSteps;
+  readonly #steps: ReplicaReconfiguration;
 
   constructor(nodes: number, holders: string[], sites: Record<string, string> = {}) {
     for (let n = 1; n <= nodes; n++) this.join(`n${n}`, sites[`n${n}`]);
     this.having = new Set(holders);
     this.agent = { id: 'a', type: 't', capabilities: [], holdersWanted: holders.length } as unknown as AgentRecord;
     this.place(holders);
-    const board: HoldersTold = {
+    const board: ReplicaReportSource = {
       of: () => {
         const told = this.#told();
         return told && { holders: told, ageMs: 0 };
       },
-      turnedAwayBy: ({ placement }) => (placement?.holders ?? []).filter((node) => this.full.has(node)),
-      withoutRoom: () => this.full,
+      refusedAsFullBy: ({ placement }) => (placement?.holders ?? []).filter((node) => this.full.has(node)),
+      withoutCapacity: () => this.full,
     };
     this.#needs = new HolderNeeds(this.context, { state: this.state } as Decisions, {
       deadForMs: () => this.context.nowMs,
@@ -61,7 +61,7 @@ class Scene {
   /** Why the agent needs other holders, after one more pass of the leader, which skips an agent that was content. */
   need(): string | undefined {
     if (!this.#needs.look() && this.#isContent) return undefined;
-    this.#isContent = this.#needs.isContent(this.agent);
+    this.#isContent = this.#needs.isOptimal(this.agent);
     return this.#needs.of(this.agent, new Map());
   }
 
@@ -177,7 +177,7 @@ describe('replacement of the holders of an agent that stays', () => {
   test.each([
     { holders: ['n1', 'n2'], silent: ['n2'], next: 'n1' },
     { holders: ['n1', 'n2', 'n3', 'n4'], silent: ['n2', 'n3'], next: 'n1 n4' },
-  ])('an agent on the leader goes on with $next while $silent are silent', ({ holders, silent, next }) => {
+  ])('an agent on the leader continues with $next while $silent are silent', ({ holders, silent, next }) => {
     const scene = withSilent(holders, silent);
     expect(scene.need()).toBe('too few of its holders answer');
     expect(scene.step()).toBe(next);
@@ -201,7 +201,7 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(draining.step()).toBe('n1 n4 n2');
   });
 
-  test('a holder moves to another site once a node there has room again, although the log is unchanged', () => {
+  test('a holder moves to another site once a node there has capacity again, although the log is unchanged', () => {
     const scene = new Scene(4, ['n1', 'n2', 'n3'], { n4: 'b' });
     scene.full.add('n4');
     expect(scene.need()).toBeUndefined();
@@ -232,7 +232,7 @@ describe('replacement of the holders of an agent that stays', () => {
     expect(scene.step()).toBe('n1');
   });
 
-  test('holders are changed only once it is known what they have', () => {
+  test('the replica set changes only once the host has reported its progress', () => {
     const scene = new Scene(5, ['n1', 'n2', 'n3']).drain('n2', 'n3');
     scene.isTold = false;
     expect(scene.step()).toBeUndefined();
@@ -313,7 +313,7 @@ describe('a new holder', () => {
     expect(scene.step()).toBe('n1 n4 n5');
   });
 
-  test('a new holder without room is replaced, even if a majority needs it', () => {
+  test('a new holder without capacity is replaced, even if a majority needs it', () => {
     const scene = waiting();
     scene.full.add('n4');
     expect(scene.step()).toBe('n1 n2 n5');

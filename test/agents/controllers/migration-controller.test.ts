@@ -168,7 +168,7 @@ describe('a planned move', () => {
     expect(scene.mayBegin).toBe(true);
   });
 
-  test.each(['backlogFull', 'notLeader'])('a move goes on when its switch is refused with %s', (code) => {
+  test.each(['backlogFull', 'notLeader'])('a move continues when its switch is refused with %s', (code) => {
     const scene = new Scene();
     scene.prepared();
     scene.refuse('not now', code);

@@ -107,7 +107,7 @@ describe('a drain and a branch that is to be reconciled', () => {
     expect(log.copies()?.kept.join()).toMatch(/may have run since it was last heard/);
   });
 
-  test('a drain also waits for a branch for which the log has no room', () => {
+  test('a drain also waits for a branch for which the log has no capacity', () => {
     const log = new Log();
     for (let i = 0; i < limits.branchesMax; i++) {
       log.find(`b${i}`, 'n3');

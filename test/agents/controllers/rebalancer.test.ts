@@ -28,7 +28,7 @@ class Stage {
   readonly doubted = new Set<string>();
   readonly degraded = new Set<string>();
   readonly onTrial = new Set<string>();
-  /** Nodes without room for any state but the small ones. */
+  /** Nodes without capacity for any state but the small ones. */
   readonly full = new Set<string>();
   readonly small = new Set<string>();
   /** Agents at a long task, whose moves do not end. */
@@ -144,7 +144,7 @@ class Stage {
 }
 
 describe('a rebalance', () => {
-  test('no move begins to a node without room for the state', () => {
+  test('no move begins to a node without capacity for the state', () => {
     const stage = new Stage([17, 1, 1]);
     stage.full.add('n3');
     stage.run(everyMs + calmMs);
@@ -152,7 +152,7 @@ describe('a rebalance', () => {
     expect(stage.counts).toEqual([9, 9, 1]);
   });
 
-  test('agents with small states move to a node that has no room for the others', () => {
+  test('agents with small states move to a node that has no capacity for the others', () => {
     const stage = new Stage([16, 0]);
     stage.full.add('n2');
     for (const n of [14, 15, 16]) stage.small.add(`a1-${n}`);
@@ -348,7 +348,7 @@ describe('a rebalance of remote agents', () => {
     expect([stage.registrants.avoidedBy({ id: 'r2' } as AgentRecord).size, keys.mock.calls.length]).toEqual([0, 0]);
   });
 
-  test('a registrant gets other agents than those that have failed there lately', () => {
+  test('a registrant gets other agents than those that have failed there recently', () => {
     const { stage, empty } = uneven();
     for (let n = 1; n <= 10; n++)
       stage.registrants.failed({ id: `r${n}`, placement: { registrant: empty } } as AgentRecord);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { HolderBoard } from '../../../node/agents/controllers/holder-board.ts';
 import type { MigrationController } from '../../../node/agents/controllers/migration-controller.ts';
-import { movesUnderWay } from '../../../node/agents/controllers/scheduler.ts';
+import { movesInProgress } from '../../../node/agents/controllers/scheduler.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { AgentRecord, ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 
@@ -19,5 +19,5 @@ test('agents that wait for lost holders or for a node do not delay others on a d
   const holders = { isHeldUp: ({ id }: { id: string }) => id === 'stuck' };
   const migrations = { isProposed: () => false, moving: () => [] };
   const parts = [state as unknown as ClusterState, migrations as unknown as MigrationController] as const;
-  expect(movesUnderWay(...parts, holders as unknown as HolderBoard)).toBe(1);
+  expect(movesInProgress(...parts, holders as unknown as HolderBoard)).toBe(1);
 });

@@ -138,7 +138,7 @@ describe('the holders in a large cluster', () => {
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(4);
   });
 
-  test('a node on another site is a holder for every host, however far away it is on the ring', () => {
+  test('a node on another site gets a replica from every host, however far away it is on the ring', () => {
     const leader = new LeaderAlone(100);
     leader.join('remote', 'other-site');
     leader.deploy(101);

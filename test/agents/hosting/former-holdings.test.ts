@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { FormerHoldings, mayLetGo } from '../../../node/agents/hosting/holder-reports.ts';
+import { mayDropReplica, ReplicaCollector } from '../../../node/agents/hosting/holder-reports.ts';
 import type { Holder } from '../../../node/agents/replication/holder.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
@@ -29,7 +29,7 @@ describe('a node deletes the state of an agent', () => {
     ['and not what an operator gave up', false, { loss }, { epoch: 4, sequence: 21 }],
     ['when it came to it after an operator went on', true, { loss }, { epoch: 7, sequence: 21 }],
   ])('a node deletes a state %s', (_what, expected, parts, step) => {
-    expect(mayLetGo(record(parts), step, 'n3')).toBe(expected);
+    expect(mayDropReplica(record(parts), step, 'n3')).toBe(expected);
   });
 });
 
@@ -42,8 +42,8 @@ describe('when a node deletes states', () => {
     const step = { ...kept, sealedEpoch: 4 };
     const holder = { agents: () => ['a'], stepOf: () => step, letGo: (agent: string) => void gone.push(agent) };
     const state = { agents: new Map([['a', record({})]]), raftIndex: index };
-    const asState = state as unknown as ConstructorParameters<typeof FormerHoldings>[1];
-    const former = new FormerHoldings(context, asState, holder as unknown as Holder, () => log.lastIndex);
+    const asState = state as unknown as ConstructorParameters<typeof ReplicaCollector>[1];
+    const former = new ReplicaCollector(context, asState, holder as unknown as Holder, () => log.lastIndex);
     const look = (now: Partial<typeof log>): string[] => {
       Object.assign(log, now);
       state.raftIndex = log.index;

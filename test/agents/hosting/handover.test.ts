@@ -86,7 +86,7 @@ describe('an agent that pauses before a switch', () => {
     expect(stage.reasons()).toEqual([
       'a stays on its host, because its target did not receive its last changes; the move is tried again',
     ]);
-    // The link stays broken: the agent is not paused again and again.
+    // The link stays broken: the agent is not paused repeatedly.
     stage.sequence = 9;
     for (let i = 0; i < 50; i++) stage.after(1_000);
     expect([stage.handover.holds, stage.wentOn]).toEqual([false, 1]);
@@ -161,7 +161,7 @@ describe('an agent that pauses before a switch', () => {
   });
 });
 
-describe('a target without room for the state', () => {
+describe('a target without capacity for the state', () => {
   test('the host reports the failure of the move, and repeats the report at intervals', () => {
     const stage = Object.assign(new Stage(), { acked: -1, isFull: true });
     stage.after(1);

@@ -111,7 +111,7 @@ describe('an instance', () => {
     expect(own.slice(5)).not.toContain('later');
   });
 
-  test('a failure before the first task does not count as a try of that task', () => {
+  test('a failure before the first task does not count as an attempt of that task', () => {
     const { instance, context, sync } = recovering();
     sync();
     instance.onStarted(new Uint8Array([1]));
@@ -141,7 +141,7 @@ describe('an instance', () => {
     expect(out.take().map(({ type }) => type)).toContain('startAgent');
   });
 
-  test('an instance that learns of a later epoch while it records a failed try ends in the same turn', () => {
+  test('an instance that learns of a later epoch while it records a failed attempt ends in the same turn', () => {
     const { instance, holder, out, sync } = recovering(true);
     sync();
     instance.onStarted(new Uint8Array([1]));

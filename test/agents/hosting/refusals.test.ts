@@ -36,7 +36,7 @@ describe('reports of tasks with a new version', () => {
     expect(said).toHaveLength(3);
   });
 
-  test('tries are reported from the first task on until one succeeds, repeatedly', () => {
+  test('attempts are reported from the first task on until one succeeds, repeatedly', () => {
     const { said, at, refusals } = watch();
     at.task = 'a';
     refusals.begun();

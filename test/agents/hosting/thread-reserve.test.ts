@@ -99,7 +99,7 @@ describe('spare threads of a node', () => {
     expect(after(5_000)).toEqual([0]);
   });
 
-  test('a node keeps no more spare threads than it has room for agents', () => {
+  test('a node keeps no more spare threads than it has capacity for agents', () => {
     context = { ...context, profile: { ...context.profile, agentsMax: 9 } };
     reserve = new ThreadReserve(context, state);
     define('a');

@@ -102,7 +102,7 @@ describe("whether the majority's history contains a step", () => {
     expect(whyNoAncestor(lineage, { epoch: 20, sequence: 10 }, 12)).toMatch(/left epoch 20/);
   });
 
-  test('the history contains a step of the present epoch up to its newest one', () => {
+  test('the history contains a step of the current epoch up to its newest one', () => {
     expect(whyNoAncestor(lineage, { epoch: 30, sequence: 12 }, 12)).toBeUndefined();
     expect(whyNoAncestor(lineage, { epoch: 30, sequence: 13 }, 12)).toMatch(/no step 13/);
   });

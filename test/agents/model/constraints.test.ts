@@ -67,7 +67,7 @@ describe('constraints when a placement is applied', () => {
     expect(log.state.reservations.on('n2').used).toEqual({ memory: 0 });
   });
 
-  test("a move's target reserves room for the agent before it arrives", () => {
+  test("a move's target reserves capacity for the agent before it arrives", () => {
     const log = new Log();
     for (const name of ['a', 'b']) log.create(name, { resources: { memory: 600 } });
     log.place('a', 'n1');

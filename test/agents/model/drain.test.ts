@@ -145,7 +145,7 @@ describe('drains when a command is applied', () => {
 });
 
 describe('a drain and an agent that does not run', () => {
-  test('an agent that never ran does not delay a drain if no other node can become its holder', () => {
+  test('an agent that never ran does not delay a drain if no other node can take its replica', () => {
     const log = new Log(3);
     log.begin('bad', ['n1', 'n2', 'n3']);
     log.drain('n2');
@@ -206,7 +206,7 @@ describe('a drain and an agent that does not run', () => {
     expect(progress.get('n2')?.waitsFor).toEqual(['agent a: it waits for task "long-1" to end']);
   });
 
-  test('a drain reports when no other node has room for a state', () => {
+  test('a drain reports when no other node has capacity for a state', () => {
     const log = new Log(3);
     log.deploy('a', ['n2', 'n1', 'n3']);
     log.drain('n2');

@@ -200,7 +200,7 @@ describe('a plan changes nothing', () => {
     );
     expect(lost.nodes[1]?.after).toMatchObject({ agents: 2 });
 
-    // A drain moves such agents as well, if another node has room.
+    // A drain moves such agents as well, if another node has capacity.
     log.apply({ kind: 'agentDelete', agent: 'x' });
     const drained = log.plan({ kind: 'drain', node: 'n1' });
     expect([where(drained), drained.unplaced]).toEqual([{ vip: 'n3' }, []]);

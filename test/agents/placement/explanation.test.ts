@@ -49,7 +49,7 @@ class Log {
     return apply(this.state, { ...draft, atMs: 1_000 * index }, index);
   }
 
-  /** Starts with its present settings. */
+  /** Starts with its current settings. */
   join(name: string, changes: Partial<Node> = {}): void {
     const node = Object.assign(this.#of(name), changes);
     const capacity = [{ name: 'memory', amount: node.memory }];

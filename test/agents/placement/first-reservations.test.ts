@@ -87,7 +87,7 @@ class Log {
         continue;
       const host =
         reservedNodeOf(this.state, agent) ?? this.#placer.decideInTurn(agent, this.state.placementCount).node;
-      if (host === undefined && this.#reservations.requestRoom(agent)) continue;
+      if (host === undefined && this.#reservations.requestCapacity(agent)) continue;
       if (host === undefined) continue;
       this.#placer.expect(agent, host);
       const after = agent.placement?.epoch ?? 0;
@@ -125,7 +125,7 @@ class Log {
 }
 
 describe('agents that wait for their first node at the same time', () => {
-  test('small agents leave room for large ones that come last', () => {
+  test('small agents leave capacity for large ones that come last', () => {
     const log = new Log(1_000, 1_000);
     log.create('small', 200, 4);
     log.create('large', 900);
@@ -134,7 +134,7 @@ describe('agents that wait for their first node at the same time', () => {
     expect(new Set(small).size).toBe(1);
   });
 
-  test('small agents leave room for large ones although the backlog was full', () => {
+  test('small agents leave capacity for large ones although the backlog was full', () => {
     const log = new Log(1_000, 1_000);
     log.create('small', 200, 4);
     log.create('large', 900);
@@ -144,7 +144,7 @@ describe('agents that wait for their first node at the same time', () => {
     expect(log.place()).not.toContain('nowhere');
   });
 
-  test('the room stays reserved when few agents are placed at a time and others arrive', () => {
+  test('the capacity stays reserved when few agents are placed at a time and others arrive', () => {
     const log = new Log(1_000, 1_000);
     log.create('small', 200, 3);
     log.create('large', 900);
@@ -153,7 +153,7 @@ describe('agents that wait for their first node at the same time', () => {
     expect(log.place(1)).not.toContain('nowhere');
   });
 
-  test('agents without room do not delay the others, and are placed when a node joins', () => {
+  test('agents without capacity do not delay the others, and are placed when a node joins', () => {
     const log = new Log(1_000);
     log.create('large', 900);
     log.create('small', 300, 3);
@@ -223,7 +223,7 @@ describe('agents that wait for their first node at the same time', () => {
     expect(log.place()).toBe('choosy nowhere, other n1, late n1');
   });
 
-  test('agents take the room of less important ones when their own is lost', () => {
+  test('agents take the capacity of less important ones when their own is lost', () => {
     const log = new Log(1_000, 1_000);
     log.create('high', 950, 1, 9);
     log.create('low', 600, 1, 1);
@@ -241,7 +241,7 @@ describe('agents that wait for their first node at the same time', () => {
     expect(log.place()).not.toContain('nowhere');
   });
 
-  test('reservations do not count twice while a placement is on its way to the log', () => {
+  test('reservations do not count twice while a placement is proposed but not applied', () => {
     const log = new Log(400);
     log.join(1_000, ['gpu']);
     log.create('one', 400);
@@ -254,7 +254,7 @@ describe('agents that wait for their first node at the same time', () => {
     expect(log.place(100, 20, onTheWay)).not.toContain('nowhere');
   });
 
-  test('agents do not take room that a more important one requests between two looks', () => {
+  test('agents do not take capacity that a more important one requests between two batches', () => {
     const log = new Log(10_000);
     log.join(100, ['gpu']);
     log.create('low', 100, 100, 1);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Health, Restarts } from '../../../node/agents/placement/health.ts';
-import { StartTurns } from '../../../node/agents/placement/start-turns.ts';
+import { StartLimiter } from '../../../node/agents/placement/start-turns.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { Outbox } from '../../../node/kernel/interface/outbox.ts';
@@ -73,7 +73,7 @@ class Stage {
 }
 
 describe('the health score of a node', () => {
-  test('the score of a node behind a relay falls while it stands still, and recovers afterwards', () => {
+  test('the score of a node behind a relay falls while it stalls, and recovers afterwards', () => {
     const stage = new Stage();
     stage.relayed.add('n2');
     stage.run(2_000);
@@ -191,7 +191,7 @@ describe('a degraded node', () => {
 describe('the circuit breaker of a node', () => {
   const { startPauseMsMin: pauseMs } = defaultSettings;
 
-  test('the breaker opens after several failed agents, lets one try, and stays open twice as long if that fails', () => {
+  test('the breaker opens after several failed agents, admits one trial, and stays open twice as long if that fails', () => {
     const { health, context } = new Stage();
     health.failed('n2', 'a', 't');
     health.failed('n2', 'a', 't');
@@ -223,13 +223,13 @@ describe('the circuit breaker of a node', () => {
 describe('starting agents', () => {
   const ranked = ['n2', 'n3'].map((node) => ({ node, name: node, score: 1, why: '' }));
   const decision = { strategy: 's', node: 'n2', ranked, rejected: [] };
-  const turnsOf = ({ context, state }: Stage, silent: readonly string[] = []): StartTurns =>
-    new StartTurns(context, state, {
+  const turnsOf = ({ context, state }: Stage, silent: readonly string[] = []): StartLimiter =>
+    new StartLimiter(context, state, {
       isOnTrial: () => false,
       isSilent: (node) => silent.includes(node),
       patience: () => 1,
     });
-  const begin = (turns: StartTurns, count: number): (string | undefined)[] =>
+  const begin = (turns: StartLimiter, count: number): (string | undefined)[] =>
     Array.from({ length: count }, (_, i) => {
       const node = turns.take({ type: 't', capabilities: [] }, decision)?.node;
       if (node !== undefined) turns.begin(`new${i}`, node);

@@ -31,14 +31,14 @@ describe('placement of replicas', () => {
     expect(chosen(stateOf({ a1: 'a/1', a2: 'a/1', a3: 'a/2', b1: 'b/3' }), 'a1')).toBe('a1 b1 a3');
   });
 
-  test('among equal nodes those that already have the state become holders', () => {
+  test('among equal nodes those that already have the state get the replicas', () => {
     const placement = { epoch: 1, host: 'a1', boot: 1, holders: ['a1', 'a4', 'a5'] };
     const state = stateOf({ a1: 'a', a2: 'a', a3: 'a', a4: 'a', a5: 'a' });
     expect(chosen(state, 'a1', { placement, active: placement })).toBe('a1 a4 a5');
     expect(chosen(stateOf({ a1: 'a', a4: 'a', a5: 'a', b1: 'b' }), 'a1', { placement })).toBe('a1 b1 a4');
   });
 
-  test('nodes without room become holders only if there are no others', () => {
+  test('nodes without capacity get replicas only if there are no others', () => {
     const state = stateOf({ a1: 'a', a2: 'a', a3: 'a', b1: 'b' });
     const chosenBut = (...full: string[]) =>
       chooseHolders(state, agent, 'a1', new Map(), { unfit: new Set(full) }).join(' ');
@@ -46,7 +46,7 @@ describe('placement of replicas', () => {
     expect(chosenBut('b1', 'a2')).toBe('a1 a3 a2');
   });
 
-  test('nodes that do not answer do not become holders, and those that are stay if there are no others', () => {
+  test('silent nodes get no new replica, and keep theirs if there are no others', () => {
     const state = stateOf({ a1: 'a', a2: 'a', a3: 'a', b1: 'b' });
     const placement = { epoch: 1, host: 'a1', boot: 1, holders: ['a1', 'b1'] };
     const chosenBut = (known: object, ...silent: string[]) =>

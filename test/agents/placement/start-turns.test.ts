@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { StartTurns } from '../../../node/agents/placement/start-turns.ts';
+import { StartLimiter } from '../../../node/agents/placement/start-turns.ts';
 import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
@@ -20,7 +20,7 @@ function startingOn(machineOf: (at: number) => string, patience = 1, areWarm = f
   }
   const state = { members, agents, alive: () => [...members.values()] } as unknown as ClusterState;
   const context = { nowMs: 0, settings: defaultSettings } as unknown as Context;
-  const turns = new StartTurns(context, state, {
+  const turns = new StartLimiter(context, state, {
     isOnTrial: () => false,
     isSilent: () => false,
     patience: () => patience,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { reservedNodeOf, Together } from '../../../node/agents/placement/first-reservations.ts';
+import { GangScheduler, reservedNodeOf } from '../../../node/agents/placement/first-reservations.ts';
 import { waitsForOthers } from '../../../node/agents/registry/group-apply.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
@@ -12,20 +12,20 @@ import { proposals } from '../../kernel/proposals.ts';
 
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
-/** A log whose nodes take two agents each, and a leader that looks for room for agents that are placed together. */
+/** A log whose nodes take two agents each, and a leader that looks for capacity for agents that are placed together. */
 class Log {
   readonly state = new ClusterState();
   /** Degraded nodes, and whether each is a last resort. */
   readonly degraded = new Map<string, boolean>();
   readonly #context = { nowMs: 0 } as unknown as Context;
   readonly #proposed: [Draft, (result: { ok: boolean }) => void][] = [];
-  readonly #together: Together;
+  readonly #together: GangScheduler;
 
   constructor(nodes: number) {
     for (let n = 1; n <= nodes; n++) this.join(`n${n}`);
     const propose = (draft: Draft, done: (result: { ok: boolean }) => void) => void this.#proposed.push([draft, done]);
     const decisions = { state: this.state, ...proposals(propose) } as unknown as Decisions;
-    this.#together = new Together(this.#context, decisions, loads, {
+    this.#together = new GangScheduler(this.#context, decisions, loads, {
       isSilent: () => false,
       isAvoided: (node) => this.degraded.has(node),
       isLastResort: (node) => this.degraded.get(node) === true,
@@ -88,7 +88,7 @@ class Log {
 }
 
 describe('agents that are placed together', () => {
-  test('all agents wait, with the reason, while there is no room for all', () => {
+  test('all agents wait, with the reason, while there is no capacity for all', () => {
     const log = new Log(2);
     log.deploy('a', 5);
     expect(log.look().map(({ kind }) => kind)).toEqual(Array(5).fill('agentPending'));
@@ -115,7 +115,7 @@ describe('agents that are placed together', () => {
     expect(log.seats.filter(Boolean).toSorted().join(' ')).toBe(seats);
   });
 
-  test('all agents keep their room until each is placed, also under another leader', () => {
+  test('all agents keep their reservations until each is placed, also under another leader', () => {
     const log = new Log(2);
     log.deploy('a', 4);
     log.look();
@@ -132,11 +132,11 @@ describe('agents that are placed together', () => {
     expect(['n1', 'n2'].map((node) => log.state.reservations.on(node).agents)).toEqual([2, 2]);
   });
 
-  test('sets that fit wait only once for the searches of higher ones that do not', () => {
+  test('gangs that fit wait only once for the searches of higher ones that do not', () => {
     const log = new Log(3);
     for (let n = 0; n < 5; n++) log.deploy(`high${n}`, 100, true, 9);
     for (let n = 0; n < 5; n++) log.deploy(`low${n}`, 1, true, 0);
-    // Five searches without room, one that finds some, and one round of all ten sets.
+    // Five searches without capacity, one that finds some, and one round of all ten sets.
     for (let passes = 0; passes < 16; passes++) void [log.look(1), log.commit()];
     expect([...log.state.agents.values()].filter(({ seat }) => seat !== undefined)).toHaveLength(5);
   });
@@ -144,7 +144,7 @@ describe('agents that are placed together', () => {
   test.each([
     { high: 4, seated: 'high' },
     { high: 5, seated: 'low' },
-  ])('new room goes to the set with the highest priority that fits, even if it was just tried: %o', (example) => {
+  ])('new capacity goes to the gang with the highest priority that fits, even if it was just tried: %o', (example) => {
     const log = new Log(1);
     const pass = (afterMs: number): void => void [log.look(afterMs), log.commit()];
     log.deploy('low', 4, true, 0);
@@ -166,7 +166,7 @@ describe('agents that are placed together', () => {
     expect(waitedMs).toBe(500);
   });
 
-  test('a set does not lose its room to a lower one because the backlog was full', () => {
+  test('a gang does not lose its capacity to a lower one because the backlog was full', () => {
     const log = new Log(2);
     log.deploy('low', 4, true, 0);
     log.deploy('high', 4, true, 9);
@@ -177,7 +177,7 @@ describe('agents that are placed together', () => {
     expect(log.seats.map(Boolean)).toEqual([false, false, false, false, true, true, true, true]);
   });
 
-  test('no agent gets room if one of them has none when the command is applied', () => {
+  test('no agent gets a reservation if one of them does not fit when the command is applied', () => {
     const log = new Log(2);
     log.deploy('a', 4);
     log.look();
@@ -188,7 +188,7 @@ describe('agents that are placed together', () => {
     expect(log.state.reservations.on('n1').agents).toBe(0);
   });
 
-  test('agents lose their room on a lost node, and are then placed like all others', () => {
+  test('agents lose their reservations on a lost node, and are then placed like all others', () => {
     const log = new Log(2);
     log.deploy('a', 2);
     log.look();

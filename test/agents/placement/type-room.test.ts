@@ -30,19 +30,19 @@ test.each<[string, number, Draft[], string, boolean]>([
   ['a restore of the same type into the last place', 1, [restoreOf('b')], 'b', false],
   ['a restore of the same type, which may be refused', 0, [restoreOf('b')], 'b', true],
   ['a deployment that may replace the wanted type', 0, [deployOf('a')], 't0', true],
-])('the leader decides whether to make room behind %s', (_, free, drafts, type, isNeeded) => {
+])('the leader decides whether to evict types behind %s', (_, free, drafts, type, isNeeded) => {
   expect(needsRoom({ state: stateWith(free), proposedDrafts: () => drafts.values() }, { wanted: [type] })).toBe(
     isNeeded,
   );
 });
 
-test('no room is made for a type that is in use', () => {
+test('no type is evicted for a type that is in use', () => {
   const state = stateWith(0);
   state.groups.set('g', { agentType: 't0' } as never);
   expect(needsRoom({ state, proposedDrafts: () => [deployOf('a')].values() }, { wanted: ['t0'] })).toBe(false);
 });
 
-test('room is made for a type in use if one proposal may end that use and the next may replace the type', () => {
+test('types are evicted for a type in use if one proposal may end that use and the next may replace the type', () => {
   const state = stateWith(0);
   state.groups.set('g', { agentType: 't0' } as never);
   const drafts = [{ kind: 'groupSet', group: 'g', agentType: 't1' } as Draft, deployOf('a')];
@@ -55,7 +55,7 @@ test.each<[number, TypeRoom, string[]]>([
   [0, { wanted: ['t0', 'a'] }, ['t1']],
   [0, { wanted: ['a'], isOfHome: true }, ['t7']],
   [0, { wanted: ['a', 'b'], isOfHome: true }, []],
-])('with %i free places, room for %j costs the types %j', (free, room, forgotten) => {
+])('with %i free slots, admitting %j evicts the types %j', (free, room, forgotten) => {
   const state = stateWith(free);
   state.home.types.add('t7');
   const before = [...state.types.keys()];

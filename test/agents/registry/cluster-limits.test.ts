@@ -52,7 +52,7 @@ describe('the limits of a cluster', () => {
     expect(refusalOf(state, create(1_000_000))).toContain('limit of 1000000 agents');
   });
 
-  test('a cluster admits no program that does not know its version, also after a snapshot', () => {
+  test('a cluster admits no binary that does not support its version, also after a snapshot', () => {
     const [raised, state] = [new ClusterState(), new ClusterState()];
     for (const draft of [join('n', 'new'), raise]) refusalOf(raised, draft);
     loadState(state, encodeState(raised));

@@ -157,7 +157,7 @@ describe('changed requirements of a group', () => {
     expect(log.moving).toEqual(['web-1 to n2']);
   });
 
-  test('the old reservation is released as it was made, so that the remaining room is right', () => {
+  test('the old reservation is released as it was made, so that the remaining capacity is right', () => {
     const log = new GroupLog();
     const ports = (port: number) => ({ constraints: { ports: [port] }, replicas: 1 });
     log.set(ports(9_000));

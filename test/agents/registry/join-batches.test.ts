@@ -32,7 +32,7 @@ test('a node that is refused takes no index, and does not keep the others out', 
   expect([state.raftIndex, state.index]).toEqual([3, 4]);
 });
 
-test('a node that starts from a snapshot goes on with the same indexes', () => {
+test('a node that starts from a snapshot continues with the same indexes', () => {
   const [state, loaded] = [new ClusterState(), new ClusterState()];
   admit(state, 'a', 'b', 'c');
   loadState(loaded, encodeState(state));

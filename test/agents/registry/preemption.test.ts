@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { Health } from '../../../node/agents/placement/health.ts';
 import { LastResort } from '../../../node/agents/placement/last-resort.ts';
 import type { Placer } from '../../../node/agents/placement/placer.ts';
-import { byPriority, mayGetRoom, roomFor, tenantsOf } from '../../../node/agents/registry/preemption.ts';
+import { byPriority, findPreemption, mayGetRoom, tenantsOf } from '../../../node/agents/registry/preemption.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
@@ -73,7 +73,7 @@ test('the most important agents come first, and of those the oldest', () => {
 });
 
 describe('preemption when a command is applied', () => {
-  test('an agent takes the room of a less important one, which waits and loses nothing', () => {
+  test('an agent takes the capacity of a less important one, which waits and loses nothing', () => {
     const log = new Log();
     log.run('low', 3, 800, 'n1');
     log.create('high', 7, 600, true);
@@ -90,7 +90,7 @@ describe('preemption when a command is applied', () => {
     loadState(copy, encodeState(log.state));
     expect(copy.agents.get('low')).toEqual(log.agent('low'));
     expect(copy.reservations.on('n1').used).toEqual({ memory: 600 });
-    // Not back on its former node without room, although its placement still names that node.
+    // Not back on its former node without capacity, although its placement still names that node.
     expect(log.place('low', 'n1')).toMatchObject(refused(/lacks/));
     expect(log.place('low', 'n2')).toMatchObject({ ok: true });
     expect(log.agent('low').gaveWay).toBeUndefined();
@@ -119,11 +119,11 @@ describe('the choice of preempted agents', () => {
     const log = new Log();
     for (const name of ['a', 'b']) log.run(name, 1, 500, 'n1');
     log.run('c', 4, 900, 'n2');
-    expect(roomFor(log.state, log.create('x', 7, 500, true))).toEqual({ node: 'n1', preempted: [log.at('b')] });
+    expect(findPreemption(log.state, log.create('x', 7, 500, true))).toEqual({ node: 'n1', preempted: [log.at('b')] });
     // Two equal agents or one more important one: one is preempted.
-    expect(roomFor(log.state, log.create('y', 7, 900, true))).toEqual({ node: 'n2', preempted: [log.at('c')] });
+    expect(findPreemption(log.state, log.create('y', 7, 900, true))).toEqual({ node: 'n2', preempted: [log.at('c')] });
     expect(
-      roomFor(
+      findPreemption(
         log.state,
         log.create('y', 7, 900, true),
         tenantsOf(log.state, (node) => node === 'n1'),
@@ -134,23 +134,23 @@ describe('the choice of preempted agents', () => {
     });
   });
 
-  test('no agent is preempted on a node that has room beside it', () => {
+  test('no agent is preempted on a node that has capacity beside it', () => {
     const log = new Log();
     log.run('a', 1, 100, 'n1');
-    expect(roomFor(log.state, log.create('x', 7, 500, true))).toBeUndefined();
+    expect(findPreemption(log.state, log.create('x', 7, 500, true))).toBeUndefined();
     expect(mayGetRoom(log.state, log.agent('x'))).toBe(true);
     log.run('b', 4, 900, 'n2');
-    expect(roomFor(log.state, log.agent('x'))).toEqual({ node: 'n2', preempted: [log.at('b')] });
+    expect(findPreemption(log.state, log.agent('x'))).toEqual({ node: 'n2', preempted: [log.at('b')] });
   });
 
-  test('no agent of equal priority is preempted, nor one whose room would not be enough', () => {
+  test('no agent of equal priority is preempted, nor one whose capacity would not be enough', () => {
     const log = new Log();
     log.run('a', 5, 900, 'n1');
     log.run('b', 2, 300, 'n2');
     log.run('c', 5, 600, 'n2');
-    expect(roomFor(log.state, log.create('x', 5, 500, true))).toBeUndefined();
-    expect(roomFor(log.state, log.create('y', 5, 400, true))).toEqual({ node: 'n2', preempted: [log.at('b')] });
-    expect(roomFor(log.state, log.create('z', 9, 1_001, true))).toBeUndefined();
+    expect(findPreemption(log.state, log.create('x', 5, 500, true))).toBeUndefined();
+    expect(findPreemption(log.state, log.create('y', 5, 400, true))).toEqual({ node: 'n2', preempted: [log.at('b')] });
+    expect(findPreemption(log.state, log.create('z', 9, 1_001, true))).toBeUndefined();
   });
 });
 
@@ -173,7 +173,7 @@ describe('preemption for an agent with a spread', () => {
     log.run('high', 9, 900, 'n3');
     const agent = web(log, 'web-1', 'n1');
     drain(log, 'n1');
-    expect(roomFor(log.state, agent)).toEqual({ node: 'n2', preempted: [log.at('low')] });
+    expect(findPreemption(log.state, agent)).toEqual({ node: 'n2', preempted: [log.at('low')] });
   });
 
   test('counts the agents on nodes that do not answer', () => {
@@ -182,7 +182,7 @@ describe('preemption for an agent with a spread', () => {
     log.run('lowest', 1, 900, 'n2');
     log.run('low', 2, 900, 'n3');
     const tenants = tenantsOf(log.state, (node) => node !== 'n1');
-    expect(roomFor(log.state, web(log, 'web-2'), tenants)).toEqual({ node: 'n3', preempted: [log.at('low')] });
+    expect(findPreemption(log.state, web(log, 'web-2'), tenants)).toEqual({ node: 'n3', preempted: [log.at('low')] });
   });
 
   test.each(['drains', 'does not answer'])('does not compare with a site whose only node %s', (how) => {
@@ -190,14 +190,14 @@ describe('preemption for an agent with a spread', () => {
     web(log, 'web-1', 'n1');
     log.run('low', 1, 500, 'n1');
     const agent = web(log, 'web-2');
-    expect(roomFor(log.state, agent)).toBeUndefined();
+    expect(findPreemption(log.state, agent)).toBeUndefined();
     if (how === 'drains') drain(log, 'n2');
     const tenants = tenantsOf(log.state, (node) => how === 'drains' || node !== 'n2');
-    expect(roomFor(log.state, agent, tenants)).toEqual({ node: 'n1', preempted: [log.at('low')] });
+    expect(findPreemption(log.state, agent, tenants)).toEqual({ node: 'n1', preempted: [log.at('low')] });
   });
 });
 
-test('waiting agents with the same needs look for room together, and rarely', () => {
+test('waiting agents with the same needs look for capacity together, and rarely', () => {
   const log = new Log();
   for (const host of ['n1', 'n2']) log.run(`on-${host}`, 9, 900, host);
   const context = { nowMs: 0 } as Context;

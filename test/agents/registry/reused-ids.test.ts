@@ -81,7 +81,7 @@ describe('a request with the key of another one', () => {
     expect(log.state.agents.size).toBe(1);
   });
 
-  test('a request is answered again if an older program remembered the first', () => {
+  test('a request is answered again if an earlier release stored the first', () => {
     const log = new Log();
     log.deploy(undefined);
     expect(log.deploy(8)).toMatchObject({ ok: true, agents: ['a-1'] });

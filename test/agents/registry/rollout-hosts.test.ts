@@ -151,7 +151,7 @@ test('after a rollout, an agent whose state has no way back gets the version tha
   expect(scene.rollouts.overrideOf(left)).toMatchObject({ version: 2 });
 });
 
-test('no change of version begins on a host while its removal is under way', () => {
+test('no change of version begins on a host while its removal is in progress', () => {
   const beingRemoved = new Set(['n1']);
   const { rollouts, begun } = new Scene({ lastHost: 'n1', beingRemoved });
   expect(begun).toEqual([]);

@@ -7,7 +7,7 @@ import { encodeState, loadState } from '../../../node/kernel/state/state-snapsho
 import { codeIn, Log } from './rollout-log.ts';
 
 describe('a rollout in the log', () => {
-  test('a rollout upgrades one agent after the other, and makes the version the present one when all run it', () => {
+  test('a rollout upgrades one agent after the other, and makes the version the current one when all run it', () => {
     const log = new Log();
     expect(codeIn(log.begin('v2'))).toBe('rolloutBegun');
     expect([log.type.source, log.type.version ?? 1, codeOf(log.type, 2)?.source]).toEqual(['v1', 1, 'v2']);
@@ -92,7 +92,7 @@ describe('a rollout in the log', () => {
     expect(log.end()).toMatchObject({ ok: true, details: { outcome: 'complete', left: ['d'] } });
   });
 
-  test('a rollout that goes back waits again for the agents that it left behind', () => {
+  test('a rollback waits again for the agents that it left behind', () => {
     const log = new Log();
     log.begin('v2');
     log.upgrade('a', 2);
@@ -111,7 +111,7 @@ describe('a rollout in the log', () => {
     expect(log.versions()).toBe('a1 b1 c1');
   });
 
-  test('a rollout that goes back waits for a returned agent until it answers in the older version', () => {
+  test('a rollback waits for a returned agent until it answers in the older version', () => {
     const log = new Log();
     log.begin('v2');
     log.upgrade('a', 2);
@@ -125,7 +125,7 @@ describe('a rollout in the log', () => {
     expect(log.end()).toMatchObject({ ok: true, details: { outcome: 'rolledBack' } });
   });
 
-  test('a rollout does not begin with a second agent before the first has held, wherever that is placed', () => {
+  test('a rollout does not begin with a second agent before the first has settled, wherever that is placed', () => {
     const log = new Log();
     log.begin('v2');
     log.prepare('a', 2);
@@ -148,7 +148,7 @@ describe('a rollout in the log', () => {
     expect(codeIn(log.settle('a'))).toBe('commandInvalid');
   });
 
-  test('a rollout that goes back restores the version of each agent, and leaves the present version unchanged', () => {
+  test('a rollback restores the version of each agent, and leaves the current version unchanged', () => {
     const log = new Log();
     log.deploy('v2', ['d']);
     expect([log.versions(), log.type.version]).toEqual(['a1 b1 c1 d2', 2]);
@@ -183,7 +183,7 @@ describe('a rollout in the log', () => {
     expect([log.versions(), codeOf(log.type, 2)?.source, log.type.version ?? 1]).toEqual(['a2 b1 c1', 'v2', 1]);
   });
 
-  test('an agent that stays on the new version is not taken back, even by a way back that was being prepared', () => {
+  test('an agent that stays on the new version is not rolled back, even if its rollback was being prepared', () => {
     const log = new Log();
     log.begin('v2');
     log.upgrade('a', 2);
@@ -284,7 +284,7 @@ describe('versions of a type', () => {
     expect(log.versions()).toBe('a2 b1 c1');
   });
 
-  test('a version is kept if it may have written the state of an agent that did not answer on its way back', () => {
+  test('a version is kept if it may have written the state of an agent that did not answer during its rollback', () => {
     const log = new Log();
     log.begin('v2');
     log.upgrade('a', 2);

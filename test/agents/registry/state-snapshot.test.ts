@@ -80,14 +80,14 @@ describe('a snapshot of the cluster state', () => {
   });
 });
 
-test('a drain that goes on after a snapshot is written like one without a snapshot', () => {
+test('a drain that continues after a snapshot is written like one without a snapshot', () => {
   const begun: Draft[] = [...deployed, { kind: 'drainBegin', node: 'n1', boot: undefined, deadlineMs: 1 }];
   const overdue: Draft[] = [{ kind: 'drainOverdue', node: 'n1', since: begun.length, waitsFor: ['an agent'] }];
   const some = stateAfter(overdue, copyOf(stateAfter(begun)));
   expect(encodeState(some)).toEqual(encodeState(stateAfter([...begun, ...overdue])));
 });
 
-test("an agent's upgrade that goes on after a snapshot is written like one without a snapshot", () => {
+test("an agent's upgrade that continues after a snapshot is written like one without a snapshot", () => {
   const rules = { request: undefined, maxFailures: 1, settleMs: 10 };
   const begun: Draft[] = [
     ...deployed,
@@ -114,7 +114,7 @@ describe('limits of the cluster state', () => {
     expect(brief(short)).toBe(short);
   });
 
-  test('old reports make room for newer ones, except those of recoveries', () => {
+  test('old reports are evicted for newer ones, except those of recoveries', () => {
     const audit = new EventHistory(modules);
     const add = (index: number, kind: string, details = {}) => audit.add({ index, atMs: 0, kind, text: '', details });
     add(1, 'clusterRecovered');

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { hasDroppedCode } from '../../../node/agents/registry/type-version.ts';
 import type { TypeRecord } from '../../../node/kernel/state/cluster-state.ts';
 
-/** A type that has given out `lastVersion` numbers, and keeps its present version and the others. */
+/** A type that has given out `lastVersion` numbers, and keeps its current version and the others. */
 const typeWith = (lastVersion: number, version: number, ...others: number[]): TypeRecord => ({
   type: 'talk',
   defined: 1,

@@ -21,11 +21,11 @@ const settings = {
   stateChunkBytes: 10 * statePartBytes,
   // The holder doubles this limit, since each answer takes a tick.
   stateFetchBytesMax: bytesPerTick / 2,
-  // As in production, the room is that of two of the largest states.
+  // As in production, the capacity is that of two of the largest states.
   copyingBytesMax: 2 * largeBytes,
 };
 
-/** The agents of the host n1 copy their states to the holder n2, over a line of limited bandwidth. */
+/** The agents of the host n1 copy their states to the holder n2, over a connection of limited bandwidth. */
 class Crowd {
   readonly #host = nodeContext({ self: 'n1', settings });
   readonly #context = nodeContext({ self: 'n2', settings });
@@ -101,7 +101,7 @@ class Crowd {
   }
 }
 
-test('a holder copies 150 large states within its room, and 150 busy agents with small ones cannot keep them out', () => {
+test('a node copies 150 large states within its capacity, and 150 busy agents with small ones cannot keep them out', () => {
   const crowd = new Crowd();
   const count = 150;
   for (let at = 0; at < count; at++) crowd.add(`small-${at}`, smallBytes);
@@ -110,7 +110,7 @@ test('a holder copies 150 large states within its room, and 150 busy agents with
 
   crowd.add('large-0', largeBytes);
   const ticksOfLarge = largeBytes / bytesPerTick;
-  // All copies share the line equally, and half of the room is left to small ones.
+  // All copies share the bandwidth equally, and half of the capacity is left to small ones.
   const sharing = 1 + largeBytes / smallBytes;
   crowd.runUntil(() => !crowd.uncopied.includes('large-0'), 2 * sharing * ticksOfLarge);
   expect(crowd.uncopied).not.toContain('large-0');

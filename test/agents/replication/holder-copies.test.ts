@@ -279,15 +279,15 @@ describe('a holder that is offered a large state', () => {
   });
 });
 
-describe('a holder with room for one copy at a time', () => {
+describe('a node with capacity for one copy at a time', () => {
   const stateAt = (agent: string, sequence: number): StateBytes => stateOf(`${agent} ${sequence} ${long}`);
 
-  /** The copy of `a` is under way, and the offers of the other agents came after it. */
+  /** The copy of `a` is in progress, and the offers of the other agents came after it. */
   function crowded(...others: string[]) {
     const stage = new Stage(undefined, 1);
     const offer = (agent: string, sequence = 1, epoch = 1): void =>
       stage.offer({ ...offerOf(stateAt(agent, sequence), sequence, epoch), agent });
-    /** Completes the copy that is under way or begins within two turns. Returns its agent. */
+    /** Completes the copy that is in progress or begins within two turns. Returns its agent. */
     const copyNext = (): string | undefined => {
       stage.later(1);
       stage.later(1);
@@ -325,7 +325,7 @@ describe('a holder with room for one copy at a time', () => {
     expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'b', 'c']);
   });
 
-  test('an offer that its host does not repeat gets no room', () => {
+  test('an offer that its host does not repeat gets no capacity', () => {
     const { stage, offer, copyNext } = crowded('b', 'c');
     stage.later(3 * settings.holderRetryMs);
     offer('c');
@@ -333,7 +333,7 @@ describe('a holder with room for one copy at a time', () => {
     expect([copyNext(), copyNext(), copyNext()]).toEqual(['a', 'c', undefined]);
   });
 
-  test('the copy of a later epoch takes over the room of the copy that it replaces', () => {
+  test('the copy of a later epoch takes over the capacity of the copy that it replaces', () => {
     const { stage, offer, copyNext } = crowded('b');
     stage.holder.seal('a', 2, undefined, () => {});
     stage.asked.length = 0;
@@ -342,11 +342,11 @@ describe('a holder with room for one copy at a time', () => {
   });
 });
 
-describe('a holder with room for several copies', () => {
+describe('a node with capacity for several copies', () => {
   const offerTo = (stage: Stage, agent: string, state: StateBytes): void =>
     stage.holder.offer('n1', { ...offerOf(state, 1), agent }, (answer) => stage.answers.push(answer));
 
-  test('a small state passes a large one that waits for the room of a stuck copy', () => {
+  test('a small state passes a large one that waits for the capacity of a stuck copy', () => {
     const stage = new Stage(undefined, 1.5 * long.length);
     for (const agent of ['stuck', 'large']) offerTo(stage, agent, stateOf(long));
     offerTo(stage, 'small', stateOf('a short state'));
@@ -359,7 +359,7 @@ describe('a holder with room for several copies', () => {
     const small = stateOf('one part');
     for (const agent of ['small-0', 'small-1']) offerTo(stage, agent, small);
     offerTo(stage, 'large', stateOf(long));
-    // The room holds the large state beside one small one, but two small ones are offered at any time.
+    // The limit admits the large state beside one small one, but two small ones are offered at any time.
     for (let at = 2; at <= 20; at++) {
       offerTo(stage, `small-${at}`, small);
       stage.later(1);
@@ -425,7 +425,7 @@ describe('an offer with many results', () => {
 test.each([
   { end: 'is complete', answered: stateOf(long), kept: long },
   { end: 'has lost its source', answered: undefined, kept: undefined },
-])('an offer that waits for room begins in the turn after a copy $end, without a tick', ({ answered, kept }) => {
+])('an offer that waits for capacity begins in the turn after a copy $end, without a tick', ({ answered, kept }) => {
   const stage = new Stage(undefined, long.length);
   const { holder, context } = stage;
   stage.offer(offerOf(stateOf(long), 4));

@@ -163,7 +163,7 @@ describe('a holder', () => {
     expect(text(onDisk(disk).seal(2)?.state ?? bytes(''))).toBe(after);
   });
 
-  test('a holder that deletes a state keeps a small record, refuses older epochs, and accepts later ones', () => {
+  test('a replica whose state is dropped keeps a tombstone, refuses older epochs, and accepts later ones', () => {
     const { holder, disk, replicate, settle, seal } = onDisk();
     replicate(whole(0, history[0] as string, 3));
     for (let i = 1; i < 8; i++) replicate(step(i, history[i - 1] as string, history[i] as string, 3));
@@ -181,7 +181,7 @@ describe('a holder', () => {
     expect(text(seal(7)?.state ?? bytes('?'))).toBe('one two');
   });
 
-  test('a holder that forgets an agent leaves nothing on its disk', () => {
+  test('the replica of a deleted agent leaves nothing on its disk', () => {
     const { disk, replicate, holder, settle } = onDisk();
     replicate(whole(0, history[2] as string));
     replicate(step(1, history[2] as string, history[3] as string));

@@ -79,7 +79,7 @@ test('a duplicate reply to a step does not send the next one twice', () => {
   expect(sent).toHaveLength(4);
 });
 
-test('a holder without room for a state gets it once it has shrunk', () => {
+test('a holder without capacity for a state gets it once it has shrunk', () => {
   const { replication, source, sent, later } = hostOf(5);
   const small = source.state;
   source.state = StateBytes.of(new Uint8Array(1024 * 1024), defaultSettings.statePartBytes);

@@ -221,7 +221,7 @@ describe('many results that come with a large state', () => {
   );
 });
 
-describe('the deletion of a large state on a holder', () => {
+describe('the deletion of a large replica', () => {
   const large = StateBytes.of(
     new Uint8Array(8 * 2_000).map((_, at) => (at * 7919) >> 3),
     settings.statePartBytes,

@@ -99,7 +99,7 @@ describe('a change between two states', () => {
 describe('the log of changes', () => {
   const change = (size: number) => ({ previousLength: 0, offset: 0, removed: 0, inserted: new Uint8Array(size) });
 
-  test('the log returns what came after a sequence while it has room, and says when it cannot', () => {
+  test('the log returns what came after a sequence while it has capacity, and says when it cannot', () => {
     const log = new ChangeLog(4, { changesMax: 3, bytesMax: 100 });
     for (const sequence of [5, 7, 8]) log.add(sequence, change(sequence));
     expect(log.after(3)).toBeUndefined();

@@ -104,7 +104,7 @@ describe('copies whose source does not answer in time', () => {
     expect(requests().map(({ agent, to }) => `${agent} ${to}`)).toEqual(['a dead', 'b alive']);
   });
 
-  test('all go on as soon as one probe is answered', () => {
+  test('all continue as soon as one probe is answered', () => {
     const { context, window, copyOf, requests } = stage();
     window.silent.add('back', context.nowMs);
     const [probing, other] = [copyOf('a', 'back'), copyOf('b', 'back')];

@@ -218,7 +218,7 @@ describe('a holder whose parts do not match its offer', () => {
       }
       context.nowMs += context.settings.holderRetryMs / 2;
       holder.runLater();
-      if (recovery.isUnderWay) recovery.tick();
+      if (recovery.isInProgress) recovery.tick();
     }
     return { found, reports };
   }

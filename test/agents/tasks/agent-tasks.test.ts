@@ -79,7 +79,7 @@ describe('cancelling a task', () => {
     expect(late.told).toBe('taskOver');
   });
 
-  test('a cancelled task that ends its instance is not tried again', () => {
+  test('a cancelled task that ends its instance is not retried', () => {
     const stage = new Stage();
     stage.submit('stuck');
     const outcome = cancel(stage, 'stuck');
@@ -121,7 +121,7 @@ describe('progress of a running task', () => {
 });
 
 describe('a full queue', () => {
-  test('a full queue refuses tasks, and says when there should be room', () => {
+  test('a full queue refuses tasks, and says when there should be capacity', () => {
     const stage = new Stage();
     stage.submit('first');
     stage.context.nowMs = 40;
@@ -132,7 +132,7 @@ describe('a full queue', () => {
     expect(stage.answers).toMatchObject([
       { refusal: 'backlogFull', retryAfterMs: (taskLimits.agentQueueMax / 2) * 40 },
     ]);
-    // A message of the agent to itself may be what makes room.
+    // A message of the agent to itself may be what frees capacity.
     stage.submit('~t:a:7-1-0');
     stage.submit('~m:a:7-1-0-0-r');
     expect(stage.answers).toHaveLength(1);
@@ -174,7 +174,7 @@ describe('a full queue', () => {
   });
 });
 
-describe('a task without room for its messages', () => {
+describe('a task without capacity for its messages', () => {
   const noRoom = new NoRoom('messages to other agents', taskLimits.messagesMax);
 
   /** The runner starts again. */
@@ -199,7 +199,7 @@ describe('a task without room for its messages', () => {
     expect(stage.told).toEqual(['order backlogFull', 'next done', 'order done']);
   });
 
-  test('the replies that wait run next, since they make room for the other tasks', () => {
+  test('the replies that wait run next, since they free capacity for the other tasks', () => {
     const stage = new Stage();
     const replies = [1, 2].map((step) => replyIdOf(messageId('agent:1', step, 0, 0)));
     for (const task of ['refused', 'urgent', 'later']) stage.submit(task, { priority: 9 });
@@ -272,7 +272,7 @@ describe('a message of another agent', () => {
     stage.done();
     expect(stage.begun.map((begun) => begun.slice(0, first.length))).toEqual([first, second]);
     expect(stage.told).toEqual([`${first} done`, `${second} done`, `${first} resultDropped`]);
-    // The second try of a message that is settled by now.
+    // The second attempt of a message that is settled by now.
     stage.submit(first, { settledBelow: 1, origin: 'n3' });
     stage.settle();
     expect(stage.begun).toHaveLength(2);

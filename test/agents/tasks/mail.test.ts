@@ -501,7 +501,7 @@ describe('a site that shuts a message out', () => {
     });
   });
 
-  test('leaves the outcome unknown if the line stays cut after a try without an answer', () => {
+  test('leaves the outcome unknown if the connection stays cut after an attempt without an answer', () => {
     const host = sender();
     replyAfter(host, cut(true));
     Object.assign(host.context, { nowMs: limits.taskTtlMsMax });
@@ -564,7 +564,7 @@ describe('messages to two names of one agent', () => {
     expect(host.asked.map(({ operation }) => operation.settledBelow)).toEqual([1, 1, 3]);
   });
 
-  test('the outcome is unknown if the receiver has left the named site after a try that may have arrived', () => {
+  test('the outcome is unknown if the receiver has left the named site after an attempt that may have arrived', () => {
     const host = new Host(hostThatSent({ to: 'eu:x', reply: 1 }).mailbox, 1);
     host.mail.pump(1);
     host.answer(0, failed(errors.agentUnknown({ agent: 'eu:x' })));

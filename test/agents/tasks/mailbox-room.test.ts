@@ -10,8 +10,8 @@ const large = (share: number) => 'x'.repeat(limits.clientsMailboxBytesMax * shar
 /** From another agent, a timer, and an answer. */
 const given = ['~m:c:7-1-0-0', '~t:a:7-1-0', '~m:a:7-1-0-0-r'];
 
-describe('room for the messages of a task', () => {
-  test("a client's task waits outside while too much is pending; tasks of agents and timers never do", () => {
+describe('capacity for the messages of a task', () => {
+  test("a client's task is refused for now while too much is pending; tasks of agents and timers never do", () => {
     const host = new Host();
     expect(host.step('t1', { send: messages(taskLimits.messagesMax) })).toBeUndefined();
     expect(host.step('t2', { send: messages(1) })).toMatch(/^later: messages to other agents/);
@@ -38,7 +38,7 @@ describe('room for the messages of a task', () => {
     expect(new Host().step(given[0] as string, { send: [{ to: 'b', task: large(1.2) }] })).toMatch(/larger than/);
   });
 
-  test("a client's task can cancel or replace a timer however little room there is", () => {
+  test("a client's task can cancel or replace a timer however little capacity there is", () => {
     const host = new Host();
     const timer = { name: 'n', afterMs: 1, task: 1 };
     expect(host.step('t1', { send: [{ to: 'b', task: large(0.9) }], timers: [timer] })).toBeUndefined();
@@ -69,7 +69,7 @@ describe('room for the messages of a task', () => {
   });
 });
 
-describe('room for the answers of a container', () => {
+describe('capacity for the answers of a container', () => {
   const copy = (task: unknown) => ({ to: 'b', task, reply: 1 });
   const answer = (task: unknown) => ({ send: [{ to: 'c', task }] });
   const command = commandTaskId('1');
@@ -93,7 +93,7 @@ describe('room for the answers of a container', () => {
     expect(host.step(given[1] as string, answer(large(0.25)))).toBeUndefined();
   });
 
-  test('the commands of other agents get no more room', () => {
+  test('the commands of other agents get no more capacity', () => {
     const host = new Host();
     expect(host.step(command, { send: messages(taskLimits.messagesMax) })).toBeUndefined();
     expect(host.step(command, answer(1))).toMatch(/^later/);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, expect, test } from 'vitest';
 import type { AgentMessage } from '../../../node/agents/model/mailbox.ts';
 import { agentsIn, messageId, readMessageId, taskLimits } from '../../../node/agents/model/task.ts';
-import { MessageMarks } from '../../../node/agents/tasks/delivery.ts';
+import { LowWaterMarks } from '../../../node/agents/tasks/delivery.ts';
 import { isOver, ResultTable } from '../../../node/agents/tasks/result-table.ts';
 import { encode, frameBytesMax } from '../../../node/kernel/interface/codec.ts';
 import { defaultSettings, limits } from '../../../node/kernel/model/settings.ts';
@@ -203,7 +203,7 @@ test('the largest set of remembered tasks and messages fits into one message bet
 
 /** An agent that sends messages, and its host's records of pending ones. */
 class Sender {
-  readonly marks = new MessageMarks('a:7', (name) => name);
+  readonly marks = new LowWaterMarks('a:7', (name) => name);
   messages: AgentMessage[] = [];
   sequence = 0;
 

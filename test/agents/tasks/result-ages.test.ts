@@ -10,7 +10,7 @@ test('steps are kept for an hour, and little longer', () => {
   for (let nowMs = 0; nowMs < 5 * hourMs; nowMs += 10_000) {
     const sequence = Math.floor(nowMs / 60_000);
     ages.note(nowMs, sequence);
-    for (let step = 0; step < ages.keptFrom; step++) if (!keptMs.has(step)) keptMs.set(step, nowMs - step * 60_000);
+    for (let step = 0; step < ages.retainedFrom; step++) if (!keptMs.has(step)) keptMs.set(step, nowMs - step * 60_000);
   }
   expect(keptMs.size).toBeGreaterThan(230);
   expect(Math.min(...keptMs.values())).toBeGreaterThanOrEqual(hourMs);

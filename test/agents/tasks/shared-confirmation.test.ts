@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { SharedConfirmation } from '../../../node/agents/tasks/agent-tasks.ts';
+import { ConfirmationBatcher } from '../../../node/agents/tasks/agent-tasks.ts';
 
 test('answers that arrive during a confirmation share the next one, and get its outcome alone', () => {
   const rounds: { done(): void; failed(): void }[] = [];
-  const confirmation = new SharedConfirmation({ confirm: (done, failed) => void rounds.push({ done, failed }) });
+  const confirmation = new ConfirmationBatcher({ confirm: (done, failed) => void rounds.push({ done, failed }) });
   const outcomes: string[] = [];
   const ask = (task: string): void => confirmation.await((isConfirmed) => outcomes.push(`${task} ${isConfirmed}`));
   for (const task of ['a', 'b', 'c']) ask(task);

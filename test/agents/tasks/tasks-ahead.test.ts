@@ -24,8 +24,8 @@ const refused = (stage: Stage, given: readonly QueuedTask[]): string[] =>
 const names = (stage: Stage): string[] => stage.begun.map((begun) => begun.split(' ')[0] ?? '');
 const ids = (count: number): string[] => Array.from({ length: count }, (_, at) => `t${at}`);
 
-describe('tasks that are given to the code ahead', () => {
-  test('as many short tasks are given ahead as take five milliseconds together', () => {
+describe('pipelined tasks', () => {
+  test('as many short tasks are pipelined as take five milliseconds together', () => {
     const stage = stageOf(1);
     submit(stage, ...ids(20));
     expect(names(stage)).toEqual(ids(6));
@@ -35,13 +35,13 @@ describe('tasks that are given to the code ahead', () => {
     expect(names(slow)).toEqual(['t0']);
   });
 
-  test('at most 16 tasks are given ahead, however short they are', () => {
+  test('at most 16 tasks are pipelined, however short they are', () => {
     const stage = stageOf(0.01);
     submit(stage, ...ids(40));
     expect(names(stage)).toEqual(ids(17));
   });
 
-  test('tasks given ahead are answered in order, and followed by others', () => {
+  test('pipelined tasks are answered in order, and followed by others', () => {
     const stage = stageOf(1);
     submit(stage, ...ids(8));
     for (let done = 1; done <= 3; done++) {
@@ -52,7 +52,7 @@ describe('tasks that are given to the code ahead', () => {
     expect(stage.told).toEqual(['t0 done', 't1 done', 't2 done']);
   });
 
-  test('tasks that must run alone are not given ahead, nor others beside them', () => {
+  test('tasks that must run alone are not pipelined, nor others beside them', () => {
     const stage = stageOf();
     submit(stage, 'a', 'alone', 'b');
     expect(names(stage)).toEqual(['a']);
@@ -73,18 +73,18 @@ describe('tasks that are given to the code ahead', () => {
     expect(stage.told).toEqual(['a done', 'a done']);
   });
 
-  test('tasks given ahead keep the order of their key', () => {
+  test('pipelined tasks keep the order of their key', () => {
     const stage = stageOf();
     for (const task of ['a', 'b']) stage.submit(task, { key: 'k' });
     stage.submit('other');
     expect(names(stage)).toEqual(['a', 'other']);
   });
 
-  test('tasks given ahead are not blamed when the first one crashes the instance', () => {
+  test('pipelined tasks are not blamed when the first one crashes the instance', () => {
     const stage = stageOf();
     submit(stage, 'bad', 'b', 'c');
     stage.fail();
-    // The failed try, and the one that is about to begin.
+    // The failed attempt, and the one that is about to begin.
     expect(stage.kept.flatMap(({ task, tries }) => (tries === undefined ? [] : [`${task} ${tries}`]))).toEqual([
       'bad 1',
       'bad 2',
@@ -98,7 +98,7 @@ describe('tasks that are given to the code ahead', () => {
     expect(stage.told).toEqual(['bad done', 'b done', 'c done']);
   });
 
-  test('tasks given ahead are recalled once when the first one takes long, and begin anew in their order', () => {
+  test('pipelined tasks are recalled once when the first one takes long, and begin anew in their order', () => {
     const stage = stageOf();
     submit(stage, 'slow', 'b', 'c');
     stage.context.nowMs += 49;
@@ -165,7 +165,7 @@ describe('tasks that are given to the code ahead', () => {
     expect(stage.told).toEqual(['a done']);
   });
 
-  test('all tasks given ahead begin again after their instance was stopped', () => {
+  test('all pipelined tasks begin again after their instance was stopped', () => {
     const stage = stageOf();
     submit(stage, 'a', 'b', 'c');
     stage.tasks.onRan('a', false, new Uint8Array(0));
@@ -176,7 +176,7 @@ describe('tasks that are given to the code ahead', () => {
     expect(names(stage)).toEqual(['a', 'b', 'c', 'b', 'c']);
   });
 
-  test('tasks given ahead move to the next host with the queue, without a try counted', () => {
+  test('pipelined tasks move to the next host with the queue, without an attempt counted', () => {
     const stage = stageOf();
     submit(stage, 'a', 'b', ...ids(10));
     expect(stage.tasks.end()).toHaveLength(12);
@@ -184,7 +184,7 @@ describe('tasks that are given to the code ahead', () => {
     const next = new Stage(stage.kept);
     submit(next, 'a', 'b');
     next.settle();
-    // With recorded tries: the task that ended the host may be among them.
+    // With recorded attempts: the task that ended the host may be among them.
     expect(names(next)).toEqual(['a']);
   });
 });

@@ -5,14 +5,14 @@ import { reasonBytes, toBytes, whyIn } from '../../../node/lib/text.ts';
 import { Stage, text } from '../../kernel/agent-tasks-stage.ts';
 
 describe('a task that crashes its instance', () => {
-  test('the task is tried again, each try recorded before it begins, and dead-lettered in the end', () => {
+  test('the task is retried, each attempt recorded before it begins, and dead-lettered in the end', () => {
     const stage = new Stage();
     stage.submit('poison');
     stage.submit('good');
     expect(stage.begun).toEqual(['poison poison']);
     stage.tasks.onFailed('it crashed');
     stage.tasks.pump();
-    // The next try waits until a majority has recorded the first one.
+    // The next attempt waits until a majority has recorded the first one.
     expect(stage.begun).toHaveLength(1);
     stage.settle();
     expect(stage.begun).toHaveLength(2);
@@ -33,7 +33,7 @@ describe('a task that crashes its instance', () => {
     ]);
   });
 
-  test('a crash by another agent does not count as a try', () => {
+  test('a crash by another agent does not count as an attempt', () => {
     const stage = new Stage();
     stage.submit('unlucky');
     stage.tasks.onFailed('it crashed');
@@ -51,7 +51,7 @@ describe('a task that crashes its instance', () => {
     expect(stage.told).toEqual(['unlucky taskSetAside']);
   });
 
-  test('the tries continue on the next hosts when the task ends whole nodes', () => {
+  test('the attempts continue on the next hosts when the task ends whole nodes', () => {
     let stage = new Stage();
     stage.submit('poison');
     let hosts = 1;
@@ -62,7 +62,7 @@ describe('a task that crashes its instance', () => {
       stage.submit('poison');
       stage.settle();
     }
-    // The first try begins without a record; each further one is counted.
+    // The first attempt begins without a record; each further one is counted.
     expect(hosts).toBe(limits.taskTriesMax + 2);
     expect(stage.told).toEqual(['poison taskSetAside']);
   });
@@ -107,7 +107,7 @@ describe('a task that its code gives up at the end of its time', () => {
   }
 
   test.each(['~m:b:7-1-0-0', '~t:a:7-1-0'])(
-    'the task is tried again, and then dead-lettered with that reason: %s',
+    'the task is retried, and then dead-lettered with that reason: %s',
     (id) => {
       const stage = new Stage();
       stage.submit(id, { deadlineMs: 30_000 });
@@ -265,7 +265,7 @@ describe('a dead-lettered task', () => {
 });
 
 describe('tasks after a recovery', () => {
-  test('the first tasks begin one by one with their tries recorded, the others at once', () => {
+  test('the first tasks begin one by one with their attempts recorded, the others at once', () => {
     const stage = new Stage([]);
     for (let i = 0; i < 20; i++) {
       stage.submit(`t${i}`);
@@ -277,7 +277,7 @@ describe('tasks after a recovery', () => {
     expect(stage.told).toHaveLength(20);
   });
 
-  test('a task whose time ran out while its try was being recorded does not count as begun', () => {
+  test('a task whose time ran out while its attempt was being recorded does not count as begun', () => {
     const stage = new Stage([]);
     stage.submit('slow');
     stage.context.nowMs = 1_001;
@@ -299,11 +299,11 @@ describe('tasks of an instance whose epoch ends', () => {
     return next;
   }
 
-  test('the end of an epoch does not count as a try of the task that was about to begin or running', () => {
+  test('the end of an epoch does not count as an attempt of the task that was about to begin or running', () => {
     let stage = new Stage([]);
     stage.submit('innocent');
     for (let i = 0; i < 2 * limits.taskTriesMax; i++) {
-      // Every other time the try was recorded, and the task had begun.
+      // Every other time the attempt was recorded, and the task had begun.
       if (i % 2 === 0) stage.settle();
       stage = nextOf(stage);
     }

@@ -95,7 +95,7 @@ const partsOn = (disk: Map<string, Uint8Array>): number =>
   [...disk.keys()].filter((key) => key.startsWith(keys.snapshotParts)).length;
 
 describe('the snapshot of a large state', () => {
-  test('the snapshot has the state at its index, though the log went on between the steps', () => {
+  test('the snapshot has the state at its index, though the log continued between the steps', () => {
     const voter = new Voter();
     voter.fillLog();
     const { index } = voter.decisions.state;

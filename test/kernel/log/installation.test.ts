@@ -226,7 +226,7 @@ describe('a large snapshot from the leader', () => {
     expect(follower.decisions.state.agents.size).toBe(10);
   });
 
-  test('unchanged records are shared with the old state, and readers of the agents go on with the new one', () => {
+  test('unchanged records are shared with the old state, and readers of the agents continue with the new one', () => {
     const pair = new Pair();
     const { state } = pair.follower.decisions;
     const record = state.agents.get('a-1');

@@ -271,7 +271,7 @@ describe('a member to which two dials opened no connection', () => {
     expect(tick(60_000)).toEqual([]);
   });
 
-  test('the second dial has more time where the timeout factor is slightly above 1', () => {
+  test('the second dial has more time where the timeout scale is slightly above 1', () => {
     stage.peers.resetBackoff(far);
     stage.peers.patience = 1.25;
     stage.send(far);

@@ -190,7 +190,7 @@ describe('a node that comes back', () => {
     expect(writes.map(({ key }) => key)).not.toContain(keys.unconfirmed);
   });
 
-  test('a node whose disk was confirmed goes on when another start got a copy of it', () => {
+  test('a node whose disk was confirmed continues when another start got a copy of it', () => {
     const founders = Raft.bootstrapEntries({ voters: ['n1', 'n2', 'n3'], learners: [] });
     const handle = meeting([writeJson(keys.hardState, { term: 1, vote: '' }), ...founders.map(writeEntry)]);
     handle(saying('a', 0, 12, { votes: true }));

@@ -5,7 +5,7 @@ import { Detector } from '../../../node/kernel/membership/detector.ts';
 import type { Peers } from '../../../node/kernel/membership/peers.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 
-test('a patient leader suspects hundreds of silent nodes without watchers after two timeouts of a probe', () => {
+test('a leader with a raised timeout scale suspects hundreds of silent nodes without watchers after two timeouts of a probe', () => {
   const members = Array.from({ length: 1_000 }, (_, at) => `n${1_000 + at}`);
   const [self = ''] = members;
   const silent = members.slice(300, 700);

@@ -3,14 +3,14 @@ import { describe, expect, test } from 'vitest';
 import { majorityOf } from '../../../consensus/quorum.ts';
 import {
   chooseFounders,
-  type VoterPicture as LeaderPicture,
+  type VoterView as LeaderPicture,
   nextVoterChange,
   type VoterCandidate,
   type VoterRules,
   whyNoVoter,
 } from '../../../node/kernel/membership/voter-changes.ts';
 
-interface VoterPicture extends LeaderPicture {
+interface VoterView extends LeaderPicture {
   members: ReadonlyMap<string, VoterCandidate>;
 }
 
@@ -40,7 +40,7 @@ function member(number: number, changes: Partial<VoterCandidate> = {}): VoterCan
 const dead = { membership: 'dead', answers: false, stableMs: 0, deadMs: 6_000 } as const;
 
 /** `voters`: this number of the first members; n1 leads. */
-function picture(members: VoterCandidate[], voters: number, calmMs = 60_000): VoterPicture {
+function picture(members: VoterCandidate[], voters: number, calmMs = 60_000): VoterView {
   const nodes = members.map(({ node }) => node);
   const [self = ''] = nodes;
   return {
@@ -241,16 +241,16 @@ const anyPicture = fc
   });
 const anyTarget = fc.constantFrom(3, 4, 5, 6, 7);
 
-const answering = ({ voters, members }: VoterPicture): number =>
+const answering = ({ voters, members }: VoterView): number =>
   voters.filter((voter) => members.get(voter)?.answers).length;
-const hasMajority = (seen: VoterPicture): boolean => answering(seen) >= majorityOf(seen.voters.length);
+const hasMajority = (seen: VoterView): boolean => answering(seen) >= majorityOf(seen.voters.length);
 
 /** Applies the decisions one by one while nothing else changes; calls `each` with the voters before and after. */
 function settle(
-  start: VoterPicture,
+  start: VoterView,
   target: VoterRules,
-  each: (before: VoterPicture, after: VoterPicture) => void = () => {},
-): VoterPicture {
+  each: (before: VoterView, after: VoterView) => void = () => {},
+): VoterView {
   let now = start;
   for (let step = 0; step < 60; step++) {
     const change = nextVoterChange(now, target);
@@ -265,7 +265,7 @@ function settle(
 }
 
 describe('voter changes from any start', () => {
-  const check = async (judge: (start: VoterPicture, target: VoterRules) => void) =>
+  const check = async (judge: (start: VoterView, target: VoterRules) => void) =>
     await fc.assert(
       fc.property(anyPicture, anyTarget, (start, votersMax) => judge(start, { ...rules, votersMax })),
       { numRuns: 3_000 },

@@ -10,14 +10,14 @@ function backlogOf(...names: string[]) {
   return { add, takeAll };
 }
 
-test('heartbeats pass a backlog, and keep their order', () => {
+test('heartbeats overtake a backlog, and keep their order', () => {
   const { add, takeAll } = backlogOf('step 1', 'step 2');
   for (const name of ['heartbeat 1', 'heartbeat 2']) add(name, 10, true);
 
   expect(takeAll()).toEqual(['heartbeat 1', 'heartbeat 2', 'step 1', 'step 2']);
 });
 
-test('a stream of log entries shares the line with the backlog', () => {
+test('a stream of log entries shares the connection with the backlog', () => {
   const { add, takeAll } = backlogOf('step 1', 'step 2', 'step 3');
   for (let number = 1; number <= 5; number++) add(`log ${number}`, 2_000, true);
 

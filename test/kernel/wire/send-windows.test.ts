@@ -5,7 +5,7 @@ import { nodeContext } from '../node-context.ts';
 
 const { stepWindowBytes, holderRetryMs } = defaultSettings;
 
-/** Windows with senders by name. `sent` lists the steps in the order in which they got room. */
+/** Windows with senders by name. `sent` lists the steps in the order in which they got capacity. */
 function stage() {
   const context = nodeContext({ self: 'n1', settings: defaultSettings });
   const windows = new SendWindows(context);
@@ -25,7 +25,7 @@ test('a full window holds up neither a small step nor a step to another holder',
   expect(sent).toEqual(['a', 'b', 'c']);
 });
 
-test('an answer gives the room to the sender that has waited longest, unless that one has left', () => {
+test('an answer opens the window for the sender that has waited longest, unless that one has left', () => {
   const { windows, senders, sent, send } = stage();
   for (const name of ['a', 'b', 'c'] as const) send(name);
   expect(sent).toEqual(['a']);
@@ -34,7 +34,7 @@ test('an answer gives the room to the sender that has waited longest, unless tha
   expect(sent).toEqual(['a', 'c']);
 });
 
-test('a step without an answer loses its room, and its repetition waits behind the others', () => {
+test('a step without an answer leaves the window, and its retransmission waits behind the others', () => {
   const { context, windows, sent, send } = stage();
   for (const name of ['a', 'b', 'c'] as const) send(name);
   for (let round = 0; round < 3; round++) {
@@ -58,7 +58,7 @@ test('a window grows with what the holder confirms, and shrinks when it is idle'
   expect(sent).toEqual(['a']);
 });
 
-test('a large step keeps its room for longer, unless its connection has changed', () => {
+test('a large step stays in the window for longer, unless its connection has changed', () => {
   const { context, windows, sent, send } = stage();
   send('a', 1024 * 1024);
   send('b');

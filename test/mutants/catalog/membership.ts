@@ -63,11 +63,11 @@ export const membership: readonly Mutant[] = [
     file: 'node/kernel/membership/peers.ts',
     edits: [
       {
-        from: 'if (nowMs - this.#joinTriedMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;',
-        to: 'if (nowMs - this.#joinTriedMs < settings.rejoinIntervalMs) return;',
+        from: 'if (nowMs - this.#joinDialledMs < (hasFew ? fewPauseMs : this.#searchIntervalMs())) return;',
+        to: 'if (nowMs - this.#joinDialledMs < settings.rejoinIntervalMs) return;',
       },
       {
-        from: `.filter(({ address, triedMs }) => nowMs - triedMs >= settings.rejoinIntervalMs && !reached.has(address))
+        from: `.filter(({ address, dialledMs }) => nowMs - dialledMs >= settings.rejoinIntervalMs && !reached.has(address))
       .slice(0, hasFew && !waits ? joinDialsMax : 1)
       .filter(() => this.#mayDial());`,
         to: '.slice();',
