@@ -66,7 +66,7 @@ export class NodeCodeRunner implements Runner {
       if (this.#instances.get(agent) !== instance) return;
       instance.code = code;
       code.start(order.isPaused);
-      // The versions of a type have the same state, but the core takes that of another version from its runner.
+      // The versions of a type have the same state, but the node takes that of another version from its runner.
       const state = order.change === undefined ? noBytes : joined(parts);
       this.#onReport({ type: 'agentStarted', agent, epoch: instance.epoch, state });
     } catch (error) {

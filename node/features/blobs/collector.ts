@@ -5,7 +5,7 @@ import { type BlobRef, type ReferencesPage, type ReferencesQuery, removePrefix, 
 import { type Ask, resultOf } from './shard-client.ts';
 
 const ttlMs = 10_000;
-/** More references than a journal of the largest size has room for. */
+/** More references than a journal of the largest size can contain. */
 const pagesMax = 100;
 
 /**
@@ -32,7 +32,7 @@ async function referencesOf(ask: Ask, agent: string): Promise<BlobRef[]> {
 }
 
 export interface CollectorPorts {
-  /** A clock that never jumps. */
+  /** A monotonic clock. */
   monotonicMs(): number;
   /** Returns the function that cancels the call. */
   later(afterMs: number, run: () => void): () => void;
@@ -60,7 +60,7 @@ export class Collector {
   readonly #agent: string;
   readonly #ports: CollectorPorts;
   readonly #limits: ShardLimits;
-  /** By hash. A touch replaces the object, which a sweep under way notices. */
+  /** By hash. A touch replaces the object, which a running sweep notices. */
   readonly #uses = new Map<string, Use>();
   /** The hashes that the present sweep is removing. */
   readonly #garbage = new Set<string>();

@@ -1,20 +1,20 @@
 import { errors } from '../../kernel/model/errors.ts';
 
-/** The time limit of a request to a shard. Its wait for room counts only while the shard answers nothing. */
+/** The time limit of a request to a shard. Its wait for capacity counts only while the shard answers nothing. */
 export const ttlMs = 30_000;
 /** A request with less time left fails without being sent. */
 const ttlMsMin = 1_000;
 /** Below the 16 MiB that may wait for one connection, and for one agent at its host. */
 const bytesMax = 15 * 1024 * 1024;
-/** The time that fewer bytes take on a slow line is lost in the jitter. */
+/** The time that fewer bytes take on a slow link is lost in the jitter. */
 const sampleBytesMin = 64 * 1024;
-/** Older measurements are void: the shard may have moved, or other nodes may use the line now. */
+/** Older measurements are invalid: the shard may have moved, or other nodes may use the link now. */
 const measuredForMs = 1_000;
 /** The shortest ping counts for this long. A shard that has moved further away looks slow until then. */
 const shortestPingForMs = 60_000;
 
 export interface PartWindowInit {
-  /** The room before any answer, and on the slowest line. One request is sent even if it is larger. */
+  /** The window before any answer, and on the slowest link. One request is sent even if it is larger. */
   bytesMin: number;
   /** Time by which a request may take longer than a ping. */
   queueMs: number;
@@ -23,7 +23,7 @@ export interface PartWindowInit {
 }
 
 export interface PartWindowPorts {
-  /** A clock that never jumps. */
+  /** A monotonic clock. */
   monotonicMs(): number;
   /** Sends the shard a small request with a small answer, and rejects unless that comes soon. */
   ping(): Promise<unknown>;
@@ -47,8 +47,8 @@ interface Transfer {
 
 /**
  * Limits the bytes of parts in flight in one direction between this node and one shard, for all blobs together. The window
- * begins small. It then has what the line carries in a round trip and `queueMs`, judged by how much longer parts take than a
- * ping: a distant line is not taken for a slow one. Windows that share a line see the same delay, and shrink.
+ * begins small. It then has what the link carries in a round trip and `queueMs`, judged by how much longer parts take than a
+ * ping: a distant link is not taken for a slow one. Windows that share a link see the same delay, and shrink.
  */
 export class PartWindow {
   readonly #init: PartWindowInit;
@@ -73,7 +73,7 @@ export class PartWindow {
   }
 
   /** Whether a request of this size would be sent at once. */
-  hasRoom(bytes: number): boolean {
+  hasCapacity(bytes: number): boolean {
     return this.#waiting.size === 0 && this.#fits(bytes);
   }
 

@@ -60,7 +60,7 @@ export const removePrefix = commandTaskId('remove:');
 export type PutResult = 'whole' | 'partial' | 'full';
 
 export type ShardQuery =
-  /** The answer is a `Holding`. The hour of a blob that the shard has begins again. */
+  /** The answer is a `Holding`. If the shard has the blob, its `keptMs` begin again. */
   | { kind: 'hold'; hash: string; size: number }
   /**
    * The answer is the record of this part; empty unless the shard has the whole blob. With 0 `parts` it is the record of a
@@ -107,7 +107,7 @@ export interface PartHeader {
   index: number;
 }
 
-/** Part of the stored format. Three parts fit into the changes that a host keeps for holders that lag. */
+/** Part of the stored format. Three parts fit into the changes that a host keeps for replicas that lag. */
 export const partBytes = 128 * 1024;
 const hashBytes = 32;
 export const headerBytes = hashBytes + 8;
@@ -115,7 +115,7 @@ export const headerBytes = hashBytes + 8;
 /** The empty blob has one part, too. */
 export const partCount = (size: number): number => Math.max(1, Math.ceil(size / partBytes));
 
-/** The room that a whole blob takes in a shard. */
+/** The bytes that a whole blob takes in a shard. */
 export const storedBytes = (size: number): number => size + partCount(size) * headerBytes;
 
 export const recordBytes = ({ size, index }: PartHeader): number =>

@@ -51,8 +51,8 @@ export async function resultOf<T extends OperationType>(
   throw new ConclaveError(code, statusOf(code), message, details);
 }
 
-/** A writer does not wait long for a shard that is being recovered while others have room. */
-const lookTtlMs = 2_000;
+/** A writer does not wait long for a shard that is being recovered while others have capacity. */
+const probeTtlMs = 2_000;
 /** For this long after a shard was silent, writers count it as silent without asking. */
 const silentForMs = 60_000;
 const recordBytesMax = headerBytes + partBytes;
@@ -60,7 +60,7 @@ const windows = {
   // Many nodes may read from one host at once, and its heartbeats wait behind the answers.
   read: { bytesMin: recordBytesMax, queueMs: 200, requestsOfBlobMax: 16 },
   // A part is answered when it is replicated, and many parts are replicated faster together than one after the other. Three
-  // fit into the changes that a host keeps for its holders.
+  // fit into the changes that a host keeps for its replicas.
   write: { bytesMin: 3 * recordBytesMax, queueMs: 4_000, requestsOfBlobMax: 3 },
 } satisfies Record<string, PartWindowInit>;
 
@@ -68,7 +68,7 @@ export interface ShardClientPorts {
   ask: Ask;
   /** Returns an alphanumeric id that is unique in the cluster. */
   unique(): string;
-  /** A clock that never jumps. */
+  /** A monotonic clock. */
   monotonicMs(): number;
 }
 
@@ -84,7 +84,7 @@ export class ShardClient {
   readonly #ports: ShardClientPorts;
   /** By shard. */
   readonly #silentUntilMs = new Map<number, number>();
-  /** By direction and shard. Shards are at different distances, and a silent one must not take the room of the others. */
+  /** By direction and shard. Shards are at different distances, and a silent one must not take the capacity of the others. */
   readonly #windows = new Map<string, PartWindow>();
 
   constructor(ports: ShardClientPorts) {
@@ -108,7 +108,7 @@ export class ShardClient {
         this.#silentUntilMs.delete(shard);
         if (isStored) return shard;
       } catch (error) {
-        // If a new shard is silent too, the fault is not that of one shard, and further ones would only take up room.
+        // If a new shard is silent too, the fault is not that of one shard, and further ones would only take up space.
         if (!isSilence(error) || !holdings.has(shard)) throw error;
         this.#noteSilent(shard);
         silence = error;
@@ -123,7 +123,7 @@ export class ShardClient {
     const holdingOf = async (shard: number): Promise<Holding | 'silent'> => {
       if (shards.length === 1) return 'room';
       if (this.#ports.monotonicMs() < (this.#silentUntilMs.get(shard) ?? -Infinity)) return 'silent';
-      return this.#hold({ shard, hash }, size, lookTtlMs).catch(() => {
+      return this.#hold({ shard, hash }, size, probeTtlMs).catch(() => {
         this.#noteSilent(shard);
         return 'silent' as const;
       });
@@ -147,7 +147,7 @@ export class ShardClient {
   #windowOf(direction: keyof typeof windows, shard: number): PartWindow {
     const key = `${direction}:${shard}`;
     // No blob has this hash, so the answer is empty.
-    const ping = () => this.#query(shard, { kind: 'read', hash: '', index: 0, parts: 0 }, lookTtlMs);
+    const ping = () => this.#query(shard, { kind: 'read', hash: '', index: 0, parts: 0 }, probeTtlMs);
     const window =
       this.#windows.get(key) ??
       new PartWindow(windows[direction], { monotonicMs: () => this.#ports.monotonicMs(), ping });
@@ -155,7 +155,7 @@ export class ShardClient {
     return window;
   }
 
-  /** False if the shard has no room. */
+  /** False if the shard has no capacity. */
   async #writeTo({ shard, hash }: BlobPlace, bytes: Uint8Array): Promise<boolean> {
     const results = new Set<PutResult>();
     const send = async (index: number, withinMs: number): Promise<number> => {
@@ -233,7 +233,7 @@ export class ShardClient {
     return isWhole ? blob : undefined;
   }
 
-  /** The size is not known yet, and a small blob must not wait. Without room, the request is for no part of a large blob. */
+  /** The size is not known yet, and a small blob must not wait. Without capacity, the request is for no part of a large blob. */
   async #readFirst({ shard, hash }: BlobPlace): Promise<Uint8Array> {
     const window = this.#windowOf('read', shard);
     let records: Uint8Array = noBytes;
@@ -241,7 +241,7 @@ export class ShardClient {
       records = await this.#query(shard, { kind: 'read', hash, index: 0, parts }, withinMs);
       return records.byteLength;
     };
-    if (!window.hasRoom(recordBytesMax)) await ask(0, ttlMs);
+    if (!window.hasCapacity(recordBytesMax)) await ask(0, ttlMs);
     else await window.send([{ bytes: recordBytesMax, send: (withinMs) => ask(1, withinMs) }]);
     return records;
   }

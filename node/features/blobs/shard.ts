@@ -26,7 +26,7 @@ interface StoredBlob {
   bytes: number;
 }
 
-export interface ShardRoom {
+export interface ShardCapacity {
   shardBytesMax: number;
   blobsOfShardMax: number;
 }
@@ -38,7 +38,7 @@ export const isWhole = ({ size, records }: StoredBlob): boolean => records.size 
  * that one change removes a blob.
  */
 export class ShardState {
-  readonly #room: ShardRoom;
+  readonly #capacity: ShardCapacity;
   /** By hash, in the order of the state. */
   readonly #blobs = new Map<string, StoredBlob>();
   #length = 0;
@@ -47,8 +47,8 @@ export class ShardState {
   /** The header or record that a restore is filling. */
   #filling = { bytes: new Uint8Array(headerBytes), filled: 0, header: undefined as PartHeader | undefined };
 
-  constructor(room: ShardRoom = blobLimits) {
-    this.#room = room;
+  constructor(capacity: ShardCapacity = blobLimits) {
+    this.#capacity = capacity;
   }
 
   get blobs(): ReadonlyMap<string, StoredBlob> {
@@ -84,9 +84,9 @@ export class ShardState {
     if (this.#filling.filled > 0) throw new SyntaxError('the state does not end with a whole part of a blob');
   }
 
-  /** The first part of a blob reserves the room for all of them. */
-  hasRoom(hash: string, size: number): boolean {
-    const { shardBytesMax, blobsOfShardMax } = this.#room;
+  /** The first part of a blob reserves the space for all of them. */
+  hasCapacity(hash: string, size: number): boolean {
+    const { shardBytesMax, blobsOfShardMax } = this.#capacity;
     if (this.#blobs.has(hash)) return true;
     return this.#blobs.size < blobsOfShardMax && this.#reservedBytes + storedBytes(size) <= shardBytesMax;
   }
@@ -170,7 +170,7 @@ export class Shard implements NodeAgent {
     if (!isPart || size > blobLimits.blobBytesMax || size !== (this.#state.blobs.get(hash)?.size ?? size)) {
       return { ...refused('the payload is not a part of a blob'), result: null };
     }
-    if (!this.#state.hasRoom(hash, size)) return { result: 'full', change: undefined };
+    if (!this.#state.hasCapacity(hash, size)) return { result: 'full', change: undefined };
     const change = this.#state.add(header, record);
     return { result: this.#hold(hash, size) === 'whole' ? 'whole' : 'partial', change };
   }
@@ -182,7 +182,7 @@ export class Shard implements NodeAgent {
 
   #hold(hash: string, size: number): Holding {
     const blob = this.#state.blobs.get(hash);
-    if (blob === undefined) return this.#state.hasRoom(hash, size) ? 'room' : 'full';
+    if (blob === undefined) return this.#state.hasCapacity(hash, size) ? 'room' : 'full';
     this.#collector.touch(hash);
     return isWhole(blob) ? 'whole' : 'room';
   }

@@ -41,7 +41,7 @@ async function startRun(
   text: string | undefined,
   options: { id?: string; detach?: boolean },
 ) {
-  // Each try of the request has the same id, and so starts the same run.
+  // Each attempt of the request has the same id, and so starts the same run.
   const { id = randomBytes(8).toString('hex'), detach } = options;
   const given = text === '-' ? await readAll(process.stdin) : text;
   await session.withClient(async (client, { json }) => {

@@ -60,7 +60,7 @@ import type { RunFilter } from './model/requests.ts';
 import { type RunStatus, runStatuses } from './model/views.ts';
 import type { TypeFilter } from './service.ts';
 
-const url = `${flowsBase}/:flow/runs`;
+const runsUrl = `${flowsBase}/:flow/runs`;
 
 /** The span of the request or, where this node traces nothing, that of the client. */
 export function traceparentOf({ trace, headers }: FastifyRequest): string | undefined {
@@ -96,7 +96,7 @@ const runRoutes: readonly Route[] = [
   },
   {
     method: 'POST',
-    url,
+    url: runsUrl,
     role: 'task',
     summary: 'Starts a run of a flow',
     description:
@@ -155,7 +155,7 @@ const runRoutes: readonly Route[] = [
   },
   {
     method: 'GET',
-    url: `${url}/:run`,
+    url: `${runsUrl}/:run`,
     summary: 'Returns a run with its steps, its input and its result',
     answer: RunDetailAnswer,
     errors: runErrors,
@@ -174,7 +174,7 @@ const runRoutes: readonly Route[] = [
   },
   {
     method: 'GET',
-    url: `${url}/:run/chart`,
+    url: `${runsUrl}/:run/chart`,
     summary: 'Returns the steps of a run and of those that it called, laid out on a time axis',
     description: 'The chart has the latest 300 operations of the run, and the latest 50 each of up to 32 called runs.',
     answer: RunChartAnswer,
@@ -188,7 +188,7 @@ const runRoutes: readonly Route[] = [
   },
   {
     method: 'POST',
-    url: `${url}/:run/cancel`,
+    url: `${runsUrl}/:run/cancel`,
     summary: 'Cancels a run, and the runs that it called',
     description:
       'The functions get `Cancelled`, and may clean up. The answer waits up to 8 s for that, and otherwise has the ' +
@@ -205,7 +205,7 @@ const runRoutes: readonly Route[] = [
   },
   {
     method: 'POST',
-    url: `${url}/:run/retry`,
+    url: `${runsUrl}/:run/retry`,
     summary: 'Lets a run that failed or was cancelled go on after its kept steps',
     answer: RunAnswer,
     errors: [...runErrors, 'runRefuses', 'auditMissing', 'outcomeUnknown'],
@@ -296,7 +296,7 @@ async function silentOfRun({ flows }: Api, passes: TypeFilter, run: string, sile
   return items.some((summary) => summary !== null && !silent.includes(summary.agent)) ? [] : silent;
 }
 
-/** The routes for the questions that runs ask persons. */
+/** The routes for the questions that runs ask people. */
 const approvalRoutes: readonly Route[] = [
   {
     method: 'GET',

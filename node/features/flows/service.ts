@@ -31,7 +31,7 @@ import { bytesOf, textOf, type Value, valueOf, whyRounded } from './model/value.
 import type { ApprovalView, EventPage, RunAddress, RunDetail, RunSummary } from './model/views.ts';
 import type { RunNote } from './module.ts';
 
-/** An agent may have cut a list that has no room for the largest item, which has an inline value and some texts. */
+/** An agent may have cut a list that has no space for the largest item, which has an inline value and some texts. */
 const isFull = (list: readonly unknown[]): boolean =>
   list.length >= flowLimits.listedMax || bytesOf(list) > flowLimits.pageBytesMax - 2 * flowLimits.inlineBytesMax;
 
@@ -102,11 +102,11 @@ type StartOptions = Pick<Start, 'by' | 'labels' | 'traceparent'> & { id?: string
 export type TypeFilter = (type: FlowType) => boolean;
 
 const ttlMs = 30_000;
-/** A list does not wait long for an agent that is being recovered. */
 /** Longer than a step may ignore its signal after a cancellation, and shorter than clients wait for an answer. */
 const cleanupWaitMs = 8_000;
+/** A list does not wait long for an agent that is being recovered. */
 const listTtlMs = 3_000;
-/** Queries that wait for news leave the rest of a node's room to other requests, such as the one that ends their run. */
+/** Queries that wait for news leave the rest of a node's capacity to other requests, such as the one that ends their run. */
 const longPollsMax = (limits.forwardsPendingMax * 3) / 4;
 
 const errorOf = ({ code, message, details }: ErrorBody) => new ConclaveError(code, statusOf(code), message, details);
@@ -214,7 +214,7 @@ export class FlowService {
     return this.#longPoll(ask, waitMs, ({ isOver, events }) => isOver || events.length > 0);
   }
 
-  /** A reader who finds no room waits here and not at the agent, and gets news late. A refusal would make clients give up. */
+  /** A reader who finds no capacity waits here and not at the agent, and gets news late. A refusal would make clients give up. */
   async #longPoll<T>(ask: (waitMs: number) => Promise<T>, waitMs: number, isNews: (answer: T) => boolean): Promise<T> {
     if (waitMs === 0) return ask(0);
     if (this.#longPolls.count < longPollsMax) {
@@ -284,7 +284,7 @@ export class FlowService {
     return { ...changed, run: await this.detail({ agent, run }, cleanupWaitMs).catch(() => changed.run) };
   }
 
-  /** Lets a run that failed or was cancelled go on behind its kept steps. */
+  /** Lets a run that failed or was cancelled resume after its checkpointed steps. */
   async retry({ agent, run, endedMs = 0 }: RunSummary & RunAddress, by = 'an operator'): Promise<Changed> {
     const changed = await this.#command(agent, { kind: 'retry', run, endedMs });
     await this.#note(retryNote(changed.run, by));

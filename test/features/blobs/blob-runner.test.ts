@@ -131,7 +131,7 @@ describe('large code', () => {
 });
 
 describe('a large result', () => {
-  /** The value that the core gets for a result. */
+  /** The value that the node gets for a result. */
   const kept = async (result: Uint8Array, started = order): Promise<Uint8Array> => {
     runner.start(started);
     ran('a', 't1', result);
@@ -230,7 +230,7 @@ describe('a large result', () => {
     expect([names(orders), names(reports)]).toEqual([['startAgent'], ['taskRan']]);
   });
 
-  it('costs its task a try when the store does not answer in time', async () => {
+  it('costs its task an attempt when the store does not answer in time', async () => {
     blobs.put = failLate;
     runner.start(order);
     ran('a', 't1', large);
@@ -285,7 +285,7 @@ describe('a reply with a large result', () => {
     expect(JSON.parse(await given('~m:a:7-1-0-0-r', missing))).toMatchObject({ error: { code: 'resultDropped' } });
   });
 
-  it('is an error for an inbox, which has no room for it', async () => {
+  it('is an error for an inbox, which has no capacity for it', async () => {
     const payload = await given('~m:a:7-1-0-0-r', await blobs.put(large), 'conclave.inbox:c');
     expect(JSON.parse(payload)).toMatchObject({ ok: false, error: { code: 'resultDropped' } });
   });

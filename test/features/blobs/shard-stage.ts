@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { blobLimits, blobsType } from '../../../node/features/blobs/protocol.ts';
-import type { ShardRoom } from '../../../node/features/blobs/shard.ts';
+import type { ShardCapacity } from '../../../node/features/blobs/shard.ts';
 import { Shard } from '../../../node/features/blobs/shard.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { errors, refusal } from '../../../node/kernel/model/errors.ts';
@@ -15,7 +15,7 @@ export class ShardStage {
   /** Returns the outcome of an operation that is not to reach its shard. */
   intercept: (operation: Operation) => Promise<Outcome | undefined> | Outcome | undefined = () => undefined;
   references = async (): Promise<string[]> => [];
-  room: ShardRoom = blobLimits;
+  room: ShardCapacity = blobLimits;
   #nowMs = 0;
   readonly #timers = new Set<() => void>();
 

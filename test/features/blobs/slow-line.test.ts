@@ -83,7 +83,7 @@ beforeEach(() => {
   client = new ShardClient({ ask: line.ask, unique: randomUUID, monotonicMs: () => line.nowMs });
 });
 
-describe('blobs on a slow line', () => {
+describe('blobs on a slow link', () => {
   it('reads one part at a time, of all blobs together', async () => {
     const blobs = await Promise.all(times(3, () => stored(5 * partBytes + 7)));
     await line.run(Promise.all(blobs.map(read)));
@@ -203,7 +203,7 @@ describe('a silent shard', () => {
     expect(line.nowMs).toBeLessThan(2_000);
   });
 
-  it('keeps the blobs that wait for room for one time limit together, and frees their room', async () => {
+  it('keeps the blobs that wait for capacity for one time limit together, and frees their room', async () => {
     const blob = await stored(2 * partBytes);
     line.silent = 'conclave.blobs:0';
     const shards = times(10, () => client.write(newHash(), randomBytes(partBytes)));

@@ -32,7 +32,7 @@ class Spending extends SmallCluster {
     await this.settle(this.service.retry(await this.settle(this.service.locate(flowName, 'r'))));
   }
 
-  /** Lets two hours pass, longer than a try may take, and answers the one open question. */
+  /** Lets two hours pass, longer than an attempt may take, and answers the one open question. */
   async answer(approved: boolean): Promise<string | undefined> {
     await this.pass(7_200_000);
     const { items } = await this.settle(this.service.approvals(10));
@@ -147,14 +147,14 @@ test.for([
   expect(cluster).toMatchObject({ sent: 5, openMost });
 });
 
-test('an answer that is longer than the usual reservation comes whole if the budget has room', async () => {
+test('an answer that is longer than the usual reservation comes whole if the budget has capacity', async () => {
   const cluster = new Spending();
   const work = () => cluster.spend('book', 200_000, { isLimited: false });
   cluster.deploy('work', [flow('work', (run) => run.step('write', work, { retries: 0 }), { budget: { tokens: 1e6 } })]);
   expect(await cluster.end(await cluster.start('work'))).toBe('whole');
 });
 
-test('kept answers and steps without a model need no room', async () => {
+test('checkpointed answers and steps without a model need no capacity', async () => {
   const cluster = new Spending();
   const work = async (run: Run): Promise<string> => {
     await run.step('model', async (context) => {

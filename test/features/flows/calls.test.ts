@@ -55,7 +55,7 @@ test('a call fails if there is no such flow, or if its agent is deleted', async 
   expect(await cluster.end(run)).toBe('The agent child-1 no longer has the run that was called.');
 });
 
-test('a call fails if its agent is deleted while the receipt for its start is under way', async () => {
+test('a call fails if its agent is deleted while the receipt for its start is in flight', async () => {
   const cluster = new SmallCluster();
   cluster.deploy('child', [flow('child', (run) => run.event('never'))]);
   cluster.deploy('parent', [flow('parent', (run) => run.call('child'))]);
@@ -82,7 +82,7 @@ test('a call fails if its agent is created and deleted between two looks for los
   expect((await cluster.detail(run)).error?.name).toBe('RunLost');
 });
 
-test("an operator's retry goes on behind the kept steps, in the run that failed and in its cancelled sibling", async () => {
+test("an operator's retry continues behind the checkpointed steps, in the run that failed and in its cancelled sibling", async () => {
   const cluster = new SmallCluster();
   const done: string[] = [];
   let isBroken = true;
@@ -107,7 +107,7 @@ test("an operator's retry goes on behind the kept steps, in the run that failed 
   expect(done.sort()).toEqual(['quick', 'slow']);
 });
 
-test('a retry opens a failed step again although another branch went on while the failure was stored', async () => {
+test('a retry opens a failed step again although another branch continued while the failure was stored', async () => {
   const cluster = new SmallCluster();
   let isBroken = true;
   const both = flow('both', (run) =>
@@ -222,7 +222,7 @@ test.for([
   await cluster.pass(1_000);
   cluster.stalled.add('stalled-1');
   await cluster.pass(10_000);
-  // The next instance knows the messages under way from its journal.
+  // The next instance knows the messages in flight from its journal.
   cluster.crash('child-1');
   const healthy = await cluster.start('healthy');
   await cluster.pass(1_000);

@@ -78,7 +78,7 @@ test.each([0, 1, 2, 3, 4, 5, 6, 8, 10, 12, 14, 16, 20])(
   },
 );
 
-test('a kill runs no code, in no run, and a retry lets them all go on', async () => {
+test('a kill runs no code, in no run, and a retry lets them all continue', async () => {
   const { cluster, log, cancel, retry } = await started(tree);
   expect((await cancel(true)).status).toBe('cancelled');
   await cluster.pass(5_000);

@@ -48,10 +48,10 @@ test('the id of a forgotten run starts a new one after a restart, and the next r
   expect(cluster.printed).toHaveLength(1);
 });
 
-test('a forgotten run that an earlier program has brought back and retried is kept', async () => {
+test('a forgotten run that an earlier release has brought back and retried is kept', async () => {
   const { cluster } = await withForgottenRun();
   const stored = fromBytes(agentOf(cluster).bytes);
-  // An earlier program skips the lines of a number that no run has, and fails at an unknown record of a run.
+  // An earlier release skips the lines of a number that no run has, and fails at an unknown record of a run.
   expect(stored).toMatch(/^1 \{"t":"started".*\n2 \{"t":"forgot","serial":1\}\n$/s);
   expect(restored(stored).runs.size).toBe(0);
   expect(restored(`${stored}1 {"t":"retried","atMs":0}\n`).runs.get('r')?.isRunnable).toBe(true);

@@ -31,7 +31,7 @@ async function filledByCalls(finishedBytesMax = 1_000_000): Promise<SmallCluster
   return cluster;
 }
 
-test('a call fails at an agent that has no room for called runs either, and a retry makes it later', async () => {
+test('a call fails at an agent that has no capacity for called runs either, and a retry makes it later', async () => {
   const cluster = await filledByCalls();
   const run = await cluster.start('g');
   await cluster.pass(100);

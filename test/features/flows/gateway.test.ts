@@ -97,7 +97,7 @@ test('a request whose step is never reported waits until its run ends, and is th
   expect(calls.slice(2)).toEqual(['over']);
 });
 
-test('a request that a failed try sends during the next one is refused', async () => {
+test('a request that a failed attempt sends during the next one is refused', async () => {
   const cluster = new SmallCluster();
   const answers: string[] = [];
   const work = (context: StepContext): Promise<never> => {
@@ -111,7 +111,7 @@ test('a request that a failed try sends during the next one is refused', async (
   expect(answers).toEqual(['1: the gateway says: over', '2: paid']);
 });
 
-test('an answer that is too large to keep counts for the run in each try that pays for it', async () => {
+test('an answer that is too large to keep counts for the run in each attempt that pays for it', async () => {
   const cluster = new SmallCluster();
   const work = async (context: StepContext): Promise<void> => {
     await cluster.pause(100);

@@ -75,7 +75,7 @@ test.each(['steps', 'calls', 'a wrapped error'])('one retry repeats all that fai
   expect(await cluster.end(run)).toEqual([1, 1, 1, 1]);
 });
 
-/** Operations that a function starts early. Each step fails in its first try, and then gives the number of its try. */
+/** Operations that a function starts early. Each step fails in its first attempt, and then gives the number of its attempt. */
 const failOnce = (run: Run, name: string) => run.step(name, (step) => (step.try === 1 ? refuse() : step.try));
 const goOn = (run: Run) => run.sleep(10).then(() => run.step('next', () => 0));
 

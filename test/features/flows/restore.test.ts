@@ -84,7 +84,7 @@ async function backUp(cluster: SmallCluster, type: string): Promise<(as: string)
   };
 }
 
-/** A run makes 60 calls at once. The backup has 48 of them under way, which is the limit, and the others wait. */
+/** A run makes 60 calls at once. The backup has 48 of them in flight, which is the limit, and the others wait. */
 async function backUpAmidCalls() {
   const cluster = new SmallCluster();
   const done: number[] = [];
@@ -109,7 +109,7 @@ async function backUpAmidCalls() {
   return { cluster, done, journal, journalFor, restoreCopy };
 }
 
-test('a copy of an agent whose messages were under way can call other flows', async () => {
+test('a copy of an agent whose messages were in flight can call other flows', async () => {
   const { cluster, restoreCopy } = await backUpAmidCalls();
   restoreCopy();
   const start = { kind: 'start', run: 'new', flow: 'parent', input: '[100]', by: 'test' };
@@ -121,7 +121,7 @@ test('a copy of an agent whose messages were under way can call other flows', as
   expect(await cluster.detail({ agent: 'parent-2', run: 'new' })).toMatchObject({ result: '[100]' });
 });
 
-test('a copy fails the calls that were under way or not yet sent, and starts none of them again', async () => {
+test('a copy fails the calls that were in flight or not yet sent, and starts none of them again', async () => {
   const { cluster, done, restoreCopy } = await backUpAmidCalls();
   // The agent that was called forgets its runs, so a start that came again would begin a second one.
   await cluster.pass(flowLimits.finishedKeptMs + 60_000);

@@ -27,7 +27,7 @@ interface Hosted {
   type: string;
   created: number;
   code: FlowAgent;
-  /** The state that a majority of the holders has. */
+  /** The state that a majority of the replicas has. */
   bytes: Uint8Array;
   /** Steps that are taken and not durable. Each function makes one so. */
   undurable: (() => void)[];
@@ -37,7 +37,7 @@ interface Hosted {
 
 /**
  * Flow agents and executors in one process, on a clock that jumps to the next timer when nothing else can happen. It
- * stands for the core: tasks, durable steps, messages and one timer. The simulator runs flows on the real core.
+ * stands for the node: tasks, durable steps, messages and one timer. The simulator runs flows on the real core.
  */
 export class SmallCluster {
   nowMs = Date.UTC(2027, 0, 4, 5);
@@ -134,8 +134,8 @@ export class SmallCluster {
   }
 
   /**
-   * A step's request to a model, as the gateway handles it. `ask` is called unless an earlier try has paid for the
-   * answer, or a budget has no room. The whole answer costs `usage`, all of which is output.
+   * A step's request to a model, as the gateway handles it. `ask` is called unless an earlier attempt has paid for the
+   * answer, or a budget has no capacity. The whole answer costs `usage`, all of which is output.
    */
   async model(
     request: string,

@@ -93,7 +93,7 @@ test.for([
   expect(await cluster.end(await cluster.start('work'))).toContain(`operation 1 was the step "one", and ${message}`);
 });
 
-test('a run goes on with the code that it began with', async () => {
+test('a run continues with the code that it began with', async () => {
   const cluster = new SmallCluster();
   const versionOf = (version: number) => {
     const helper = flow('helper', () => version);
@@ -121,7 +121,7 @@ test('429 is waited out by its Retry-After without an executor, and does not cou
   expect(times.map((ms) => ms - (times[0] ?? 0))).toEqual([0, 120_000, 240_000]);
 });
 
-test('a retry waits out a busy service anew, and the numbers of the tries go on', async () => {
+test('a retry waits out a busy service anew, and the numbers of the attempts continue', async () => {
   const cluster = new SmallCluster();
   const busy = (step: StepContext) =>
     step.try <= 102 ? Promise.reject(httpError(429, { 'retry-after': '0' })) : step.try;
@@ -174,7 +174,7 @@ test('a step that is begun again gets the answers that it paid for, in their ord
   expect((await cluster.detail(run)).usage.tokens).toBe(300);
 });
 
-test('a new try of a stream is an event of its own, and earlier positions stay', async () => {
+test('a new attempt of a stream is an event of its own, and earlier positions stay', async () => {
   const cluster = new SmallCluster();
   const work = flow('work', (run) =>
     run.stream('report', async function* (step) {
@@ -210,7 +210,7 @@ test('no more runs work at a time than `parallel`, and one that waits gives its 
   expect(await cluster.settle(cluster.service.query('work-1', { kind: 'counts' }))).toMatchObject({ waiting: 7 });
 });
 
-test('a run that keeps crashing its executor fails, and the runs beside it go on', async () => {
+test('a run that keeps crashing its executor fails, and the runs beside it continue', async () => {
   const cluster = new SmallCluster();
   const work = flow('work', (run, isPoison: boolean) =>
     run.step('step', async () => {
@@ -246,7 +246,7 @@ test('a new run begins while many suspects of a crash wait for executors of thei
   expect(await cluster.end({ agent: 'work-1', run: 'slow29' })).toBe(3_600_000);
 });
 
-test('crashes do not count for a run that waits for its holders before it gets to the executor', async () => {
+test('crashes do not count for a run that waits for its replicas before it gets to the executor', async () => {
   const cluster = new SmallCluster();
   let tries = 0;
   cluster.deploy('work', [flow('work', (run) => run.step('step', () => (++tries === 1 ? never() : 'fine')))]);

@@ -123,7 +123,7 @@ test('an approval of a failed run is answered after the retry', async () => {
   expect(await cluster.end(run)).toEqual({ approved: true, by: 'ada' });
 });
 
-test('a retry that an earlier program has written moves no timeout', async () => {
+test('a retry that an earlier release has written moves no timeout', async () => {
   const { cluster, run } = await failedWhile((run) => run.approval('Publish?', { timeout: 30 * hourMs }));
   const agent = cluster.agents.get('work-1') as { bytes: Uint8Array };
   agent.bytes = toBytes(`${fromBytes(agent.bytes)}1 {"t":"retried","atMs":${cluster.nowMs},"reopened":["3"]}\n`);
@@ -171,7 +171,7 @@ test('finished runs are forgotten and cleaned away, and no crash during that rev
   expect(await cluster.end(first)).toBe('still here');
 });
 
-test('readers who wait for runs leave room for other requests at their node, and all get their answer', async () => {
+test('readers who wait for runs leave capacity for other requests at their node, and all get their answer', async () => {
   const cluster = new SmallCluster();
   cluster.deploy('work', [flow('work', (run) => run.event('never'))]);
   const run = await cluster.start('work');
@@ -192,7 +192,7 @@ test('readers who wait for runs leave room for other requests at their node, and
   expect(new Set(statuses)).toEqual(new Set(['cancelled']));
 });
 
-test('runs go on although functions that have left the process hold a lock of the module', async () => {
+test('runs continue although functions that have left the process hold a lock of the module', async () => {
   const cluster = new SmallCluster();
   cluster.deploy('locked', () => {
     let last: Promise<unknown> = Promise.resolve();

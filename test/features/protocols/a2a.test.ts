@@ -68,7 +68,7 @@ test('the only flow with a card is found at the root, and a repeated message sta
   expect((await list(other, {})).totalSize).toBe(1);
 });
 
-test('a stream is an artifact, which a new try replaces, and a subscriber at another node goes on from the present', async () => {
+test('a stream is an artifact, which a new attempt replaces, and a subscriber at another node continues from the present', async () => {
   const { node, cluster, listen } = flowsBehindServers();
   // The queries that wait at an agent fail when it crashes.
   const crashed = Promise.withResolvers<void>();

@@ -82,7 +82,7 @@ export type Work = () => Promise<void> | void;
 
 /** Does work at once, unless earlier work has not ended. */
 class InOrder {
-  /** The first has begun. Limited by the tasks that the core gives an agent at a time. */
+  /** The first has begun. Limited by the tasks that the node gives an agent at a time. */
   #waiting: Work[] = [];
 
   add(work: Work): void {
@@ -123,7 +123,7 @@ export interface BlobRunnerInit {
 
 interface Instance {
   readonly agent: string;
-  /** The epoch by which the core knows the instance, and that by which the inner runner does. */
+  /** The epoch by which the node knows the instance, and that by which the inner runner does. */
   epoch: number;
   innerEpoch: number;
   readonly keepsLargeResults: boolean;
@@ -135,7 +135,7 @@ interface Instance {
 /** A remote agent gets a task in one request, of which a registered program takes only so much. */
 const remoteReplyBytesMax = 4 * 1024 * 1024;
 /** An instance waits this long for a failing store. Its other tasks, cancellations and moves wait with it. */
-const patienceMs = 120_000;
+const retryForMs = 120_000;
 
 const isLarge = (code: TypeCode | undefined): boolean => code !== undefined && largeCodeOf(code.source) !== undefined;
 const unreadable = (error: unknown): string => `its code cannot be read: ${thrownText(error)}`;
@@ -146,7 +146,7 @@ function replyBytesMaxOf({ agent, remote }: StartedInstance): number {
 }
 
 /**
- * Middleware that keeps blobs from both the core and the runners: reads large code before a start and a large result
+ * Middleware that keeps blobs from both the node and the runners: reads large code before a start and a large result
  * before its reply, and stores a large result before its step. Later orders and reports of the instance wait meanwhile.
  */
 export class BlobRunner implements Runner {
@@ -230,7 +230,7 @@ export class BlobRunner implements Runner {
   #run(instance: Instance, order: OrderOf<'runTask'>): Promise<void> | void {
     const large = largeReplyIn(order.task, order.payload);
     if (large === undefined) return this.#inner.send(order);
-    return this.#patiently(instance, () => wholeReply(large, this.#init.blobs, instance.replyBytesMax)).then(
+    return this.#withRetries(instance, () => wholeReply(large, this.#init.blobs, instance.replyBytesMax)).then(
       (payload) => (this.#has(instance) ? this.#inner.send({ ...order, payload }) : undefined),
       (error) => this.#restart(instance, `the result in its task ${order.task} cannot be read: ${thrownText(error)}`),
     );
@@ -242,9 +242,9 @@ export class BlobRunner implements Runner {
     // An agent of home can become the owner's while it runs, so each result asks anew.
     if (!instance.keepsLargeResults || this.#init.isOfHome(ran.agent))
       return onReport({ ...ran, value: withoutStore(ran.value) });
-    return this.#patiently(instance, () => storeResult(ran.value, blobs)).then(
+    return this.#withRetries(instance, () => storeResult(ran.value, blobs)).then(
       (value) => (this.#has(instance) ? onReport({ ...ran, value }) : undefined),
-      // The code has run, so the try counts: the task is dead-lettered before its outside effects repeat without end.
+      // The code has run, so the attempt counts: the task is dead-lettered before its outside effects repeat without end.
       (error) => this.#fail(instance, `the result of task ${ran.task} cannot be stored: ${thrownText(error)}`, 'task'),
     );
   }
@@ -303,9 +303,9 @@ export class BlobRunner implements Runner {
   }
 
   /** Repeats a request to the store. Rejects with the last error when the instance has ended, or waited too long. */
-  async #patiently<T>(instance: Instance, request: () => Promise<T>): Promise<T> {
+  async #withRetries<T>(instance: Instance, request: () => Promise<T>): Promise<T> {
     const { pauseMs = 1_000, monotonicMs = () => performance.now() } = this.#init;
-    const untilMs = monotonicMs() + patienceMs;
+    const untilMs = monotonicMs() + retryForMs;
     for (;;) {
       try {
         return await request();
@@ -318,7 +318,7 @@ export class BlobRunner implements Runner {
   }
 
   /**
-   * The code has not seen the task, so the core tries it again without counting. The steps that are being stored come
+   * The code has not seen the task, so the node tries it again without counting. The steps that are being stored come
    * first, or their tasks would run again as well. Later orders wait until the instance has ended.
    */
   #restart(instance: Instance, reason: string): Promise<void> {

@@ -25,7 +25,7 @@ export const hasCode = (error: unknown, code: string): error is ConclaveError =>
 export const needsBlob = (result: Uint8Array): boolean =>
   result.byteLength > limits.resultBytesMax || (isMarked(result) && whyUnkept(result) === undefined);
 
-/** The value that the core gets for a large result. Rejects if another try of the task may succeed. */
+/** The value that the node gets for a large result. Rejects if another attempt of the task may succeed. */
 export async function storeResult(result: Uint8Array, blobs: Blobs): Promise<Uint8Array> {
   const tooLarge = (bytesMax: number) => resultTooLarge(result.byteLength, bytesMax);
   if (result.byteLength > limits.blobBytesMax) return unkept(tooLarge(limits.blobBytesMax));
@@ -39,7 +39,7 @@ export async function storeResult(result: Uint8Array, blobs: Blobs): Promise<Uin
 }
 
 /**
- * The value that the core gets for a result that needs a blob and may have none. The core refuses a large one itself, but
+ * The value that the node gets for a result that needs a blob and may have none. The node refuses a large one itself, but
  * it would take an imitated reference for a real one.
  */
 export const withoutStore = (result: Uint8Array): Uint8Array =>

@@ -188,7 +188,7 @@ export class ExecutorProcesses {
       writable: [codeDirectory],
       variables: { ...variables, ...this.#init.variables },
       scratch: this.#scratch,
-      // Its runs go on in a process with an empty directory.
+      // Its runs continue in a process with an empty directory.
       warn: (why) => watched().events?.broken(why),
       table: this.#table,
       dataMbMax,

@@ -125,7 +125,7 @@ export class ProcessExecutor implements Executor {
   #unsent: string[] = [];
   /** The executions that are over and still have orders in their lane. */
   readonly #dropped = new Set<number>();
-  /** The fetches that wait for their turn, and the number of those under way. */
+  /** The fetches that wait for their turn, and the number of those in flight. */
   readonly #fetches: (() => void)[] = [];
   #fetching = 0;
   #loadTimer: NodeJS.Timeout | undefined;
@@ -243,7 +243,7 @@ export class ProcessExecutor implements Executor {
     const put = async (): Promise<void> => {
       holder[field] = (await this.#persist('A value', () => valueOf(text as string, this.#init.blobs))) ?? '';
     };
-    // Values are stored side by side, and an earlier one may wait for room for days.
+    // Values are stored side by side, and an earlier one may wait for capacity for days.
     const store = async (before?: Promise<void>): Promise<void> => {
       await put();
       const storedMs = performance.now();

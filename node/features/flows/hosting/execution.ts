@@ -2,7 +2,7 @@ import { closeInterrupted, endCancelled, interrupt, throwCancellation } from '..
 import type { Journal } from '../journal/journal.ts';
 import {
   addPiece,
-  beginTry,
+  beginAttempt,
   closeOperation,
   codeOf,
   delayStep,
@@ -26,8 +26,8 @@ export interface ExecutionParts {
   callees: Callees;
 }
 
-/** A try of a step, with the requests that it has made of models: how many of each are answered or under way. */
-export interface Try {
+/** An attempt of a step, with the requests that it has made of models: how many of each are answered or in flight. */
+export interface Attempt {
   step: Operation;
   requests: Set<string>;
 }
@@ -35,7 +35,7 @@ export interface Try {
 /** Begins the idempotency keys of a run's steps. A forgotten run's id may be used again, and its keys may not. */
 export const keyPrefixOf = (run: Run): string => `${run.id}:${codeOf(`${run.agent} ${run.start.atMs}`)}:`;
 
-/** The pieces of the stream's last try. */
+/** The pieces of the stream's last attempt. */
 function piecesOf(run: Run, operation: Operation): string[] {
   if (!operation.hasPieces) return [];
   const { stream } = streamOf(run, operation);
@@ -54,20 +54,20 @@ function outcomeOf(run: Run, operation: Operation): Outcome<Value> & Delivery {
 
 /**
  * One call of a run's function in an executor. The executor learns only what is durable, so nothing that follows from a
- * step can begin before a majority of the holders has the step.
+ * step can begin before a majority of the replicas has the step.
  */
 export class Execution {
   readonly number: number;
   readonly run: Run;
   readonly executor: Executor;
   /** The steps that work, by key. */
-  readonly tries = new Map<string, Try>();
+  readonly tries = new Map<string, Attempt>();
   readonly #parts: ExecutionParts;
   /** The steps that the executor waits to begin. */
   readonly #requested = new Set<Operation>();
   /** Those of them that `advance` has not looked at. The others can begin only after a waking. */
   #newlyRequested: Operation[] = [];
-  /** The steps whose try was discarded, until the next one begins. */
+  /** The steps whose attempt was discarded, until the next one begins. */
   readonly #discarded = new Set<Operation>();
   /** By key: the callbacks that wait for the report of a new operation. */
   readonly #awaitingOpen = new Map<string, (() => void)[]>();
@@ -106,7 +106,7 @@ export class Execution {
     this.#sendWhenDurable({ type: 'begin', execution: number, ...about, operations });
   }
 
-  /** Whether the first order of this run went to the executor's queue. That waits for the holders, like every order. */
+  /** Whether the first order of this run went to the executor's queue. That waits for the replicas, like every order. */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
@@ -122,7 +122,7 @@ export class Execution {
   }
 
   /**
-   * Whether only discarded tries are left. They may go on for long, and their steps may wait for days, so the execution
+   * Whether only discarded attempts are left. They may continue for long, and their steps may wait for days, so the execution
    * is dropped, which aborts them, and the run is replayed.
    */
   get isStale(): boolean {
@@ -130,10 +130,10 @@ export class Execution {
   }
 
   /**
-   * The step's try has missed an answer for lack of budget. A framework may swallow that error, so neither the result
-   * nor the failure of the try counts, and its further requests are refused.
+   * The step's attempt has missed an answer for lack of budget. A framework may swallow that error, so neither the result
+   * nor the failure of the attempt counts, and its further requests are refused.
    */
-  discardTry(key: string): void {
+  discardAttempt(key: string): void {
     const { step } = this.tries.get(key) ?? {};
     if (step === undefined) return;
     this.tries.delete(key);
@@ -154,7 +154,7 @@ export class Execution {
     this.#newlyRequested = [];
     for (const step of steps) {
       if (step.closed !== undefined || !mayBegin(run, step) || !this.#requested.delete(step)) continue;
-      beginTry(this.#parts.journal, run, step);
+      beginAttempt(this.#parts.journal, run, step);
       this.#discarded.delete(step);
       this.#noteTry(step);
       const { key, tries, failures, earlierTries } = step;

@@ -88,8 +88,8 @@ export class Executions {
     return execution && (execution.isIdle ? 'waiting' : 'running');
   }
 
-  discardTry(run: Run, key: string): void {
-    this.#byRun.get(run)?.discardTry(key);
+  discardAttempt(run: Run, key: string): void {
+    this.#byRun.get(run)?.discardAttempt(key);
   }
 
   /** A run has new records. */
@@ -110,7 +110,7 @@ export class Executions {
     queue?.add(run);
   }
 
-  /** Begins the queued runs that have room. A run that only waits gives its place up. */
+  /** Begins the queued runs that have capacity. A run that only waits gives its place up. */
   beginQueued(): void {
     if (this.#cancelPause !== undefined) return;
     for (const lane of this.#lanes.values()) {
@@ -201,7 +201,7 @@ export class Executions {
     const { execution, open } = this.#byNumber.get(report.execution) ?? {};
     if (execution === undefined || open !== from) return;
     execution.onReport(report);
-    // A request that waited for this report may have found no room in the budget, which has dropped the execution.
+    // A request that waited for this report may have found no capacity in the budget, which has dropped the execution.
     if (!this.#byNumber.has(execution.number)) return this.#init.settle(true);
     this.#noteIdle(execution);
     if (from.isWorn && report.type === 'done' && execution.tries.size === 0) this.#move(execution);

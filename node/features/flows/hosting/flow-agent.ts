@@ -14,7 +14,7 @@ import { ConclaveError, errors, toErrorBody } from '../../../kernel/model/errors
 import { fromBytes, toBytes } from '../../../lib/text.ts';
 import { recordsToMigrate } from '../../../migrations/journal.ts';
 import { recoverBudget } from '../journal/budget.ts';
-import { obey } from '../journal/commands.ts';
+import { executeCommand } from '../journal/commands.ts';
 import { Journal, type JournalInit } from '../journal/journal.ts';
 import { codeOf, fireDue, reviewBudget } from '../journal/lifecycle.ts';
 import {
@@ -217,7 +217,7 @@ export class FlowAgent implements NodeAgent {
   /** Tasks are told apart by their ids, which no client can choose. */
   #handle(task: string, kind: TaskKind, text: string): unknown {
     const journal = this.#journal;
-    if (kind.type === 'command') return this.#obey(JSON.parse(text) as Command);
+    if (kind.type === 'command') return this.#executeCommand(JSON.parse(text) as Command);
     if (kind.type === 'timer') {
       this.#timerMs = undefined;
       fireDue(journal);
@@ -234,19 +234,19 @@ export class FlowAgent implements NodeAgent {
     if (reason !== undefined) return errors.bodyMalformed({ reason });
     const flow = this.#manifest.flows[0]?.name ?? '';
     const run = isId(task) ? task : codeOf(task);
-    const started = obey(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
+    const started = executeCommand(journal, this.#manifest, { kind: 'start', run, flow, input: text, by: 'task' });
     return started instanceof ConclaveError ? started : { flow, run };
   }
 
-  #obey(command: Command): CommandResult {
+  #executeCommand(command: Command): CommandResult {
     if (command.kind === 'start' && command.newest !== undefined && !this.#journal.runs.has(command.run)) {
       const fenced = this.#fence.check(command.newest);
       if (fenced !== undefined) return { ok: false, error: toErrorBody(fenced.error), newest: fenced.newest };
     }
-    const obeyed = obey(this.#journal, this.#manifest, command);
-    if (obeyed instanceof ConclaveError) return { ok: false, error: toErrorBody(obeyed) };
+    const outcome = executeCommand(this.#journal, this.#manifest, command);
+    if (outcome instanceof ConclaveError) return { ok: false, error: toErrorBody(outcome) };
     this.#review();
-    return { ok: true, run: this.#views.summary(obeyed.run), isNew: obeyed.isNew };
+    return { ok: true, run: this.#views.summary(outcome.run), isNew: outcome.isNew };
   }
 
   /**
@@ -371,7 +371,7 @@ export class FlowAgent implements NodeAgent {
     const [number, key = '', tries] = header.split('/');
     const execution = this.#executions.get(Number(number));
     const working = execution?.tries.get(key);
-    // The code of a failed try may go on. Its requests would count as further ones of the present try, and be paid again.
+    // The code of a failed attempt may continue. Its requests would count as further ones of the present attempt, and be paid again.
     const isPresent = working !== undefined && Number(tries) === working.step.tries;
     return execution && isPresent && !execution.run.isInterrupted
       ? this.#modelCalls.begin(execution.run, working, request)

@@ -4,7 +4,7 @@ import { fromBytes, toBytes } from '../../../lib/text.ts';
 import type { FlowPorts } from './ports.ts';
 
 const payload = toBytes('null');
-/** While this many flushes wait for their holders, further records gather for the next one. */
+/** While this many flushes wait for their replicas, further records gather for the next one. */
 const underWayMax = 2;
 const ttlMs = 30_000;
 const retryMs = 100;
@@ -38,7 +38,7 @@ export class Flushes {
     this.#token = ports.unique();
   }
 
-  /** Calls `done` when all records so far are on a majority of the holders. Calls keep their order. */
+  /** Calls `done` when all records so far are on a majority of the replicas. Calls keep their order. */
   whenDurable(done: () => void): void {
     this.#waiting.push({ step: this.#stepped + 1, done });
     this.request();

@@ -15,7 +15,7 @@ interface Asked {
 
 /**
  * The queries that wait at an agent: for news of a run, or for the next step, since an answer may show only records that
- * a step has taken. The core limits their number.
+ * a step has taken. The node limits their number.
  */
 export class Followers {
   readonly #journal: Journal;

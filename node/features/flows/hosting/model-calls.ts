@@ -4,7 +4,7 @@ import type { Journal } from '../journal/journal.ts';
 import { endIfTooLarge, keepAnswer, reviewBudget } from '../journal/lifecycle.ts';
 import type { Operation, Reservation, Run } from '../journal/run.ts';
 import { type CallDemand, type Demand, type ModelCall, usualOutputMax, type Verdict } from '../model/model-call.ts';
-import { keyPrefixOf, type Try } from './execution.ts';
+import { type Attempt, keyPrefixOf } from './execution.ts';
 import type { Executions } from './executions.ts';
 import type { Flushes } from './flushes.ts';
 import type { FlowPorts } from './ports.ts';
@@ -105,12 +105,12 @@ interface ModelCallsInit {
   settle(): void;
 }
 
-/** After an upgrade or a restart on this node, the next try of a step takes over the calls of models that are under way. */
+/** After an upgrade or a restart on this node, the next attempt of a step takes over the calls of models that are in flight. */
 const takeOverWithinMs = 10_000;
 /** A step whose answer was cut reserves all that is left. */
 const afterCutOutputMax = 2 ** 31 - 1;
 
-/** The calls that the steps of one flow agent make through the model gateway: their kept answers and reservations. */
+/** The calls that the steps of one flow agent make through the model gateway: their checkpointed answers and reservations. */
 export class ModelCalls {
   readonly #init: ModelCallsInit;
   readonly #open: OpenCalls;
@@ -126,8 +126,8 @@ export class ModelCalls {
     this.#open = new OpenCalls(init.ports);
   }
 
-  /** A step may ask the same twice, for two opinions. Each try gets the kept answers to equal requests in their order. */
-  begin(run: Run, { step, requests }: Try, hash: string): ModelCall {
+  /** A step may ask the same twice, for two opinions. Each attempt gets the checkpointed answers to equal requests in their order. */
+  begin(run: Run, { step, requests }: Attempt, hash: string): ModelCall {
     const { journal, flushes, executions, ports } = this.#init;
     let occurrence = 0;
     while (requests.has(`${hash}.${occurrence}`)) occurrence += 1;
@@ -151,7 +151,7 @@ export class ModelCalls {
           journal.write(run, { t: 'cut', key: step.key, request, outputTokens });
           if (!isOpen(run, step)) return;
           pause(journal, run, this.#ask(run, step, demandOf(demand, step, request)));
-          executions.discardTry(run, step.key);
+          executions.discardAttempt(run, step.key);
         }),
       isWanted: () =>
         ports.nowMs() < this.#wantedUntilMs &&
@@ -164,7 +164,7 @@ export class ModelCalls {
       charge: (usage) => void this.#change(run, () => addUsage(journal, run, step.key, usage)),
       keep: (answer, usage, done) => {
         const isWritten = this.#change(run, () => {
-          // An answer that was too large is kept as the empty value, so each try pays for its own.
+          // An answer that was too large is kept as the empty value, so each attempt pays for its own.
           if (!step.answers?.get(request)) keepAnswer(journal, run, { key: step.key, request, answer, usage });
           this.#keeping.add(done);
           flushes.whenDurable(() => this.#keeping.delete(done) && done(true));
@@ -186,7 +186,7 @@ export class ModelCalls {
         this.#init.flushes.whenDurable(() => done({ outputMin: demand.outputMin, outputMax: demand.outputMax }));
         continue;
       }
-      if (isPaused) this.#init.executions.discardTry(run, key);
+      if (isPaused) this.#init.executions.discardAttempt(run, key);
       done({ refusal: denial ?? 'spent' });
     }
     if (waiting?.size === 0) this.#waiting.delete(run);

@@ -85,7 +85,7 @@ interface Stretch {
 
 type Row = Stretch & Pick<ChartRow, 'run' | 'depth' | 'state'> & { step: OperationView };
 
-/** A stretch without a step takes at most this share of the room that the steps take, or that of this time. */
+/** A stretch without a step takes at most this share of the width that the steps take, or that of this time. */
 const idleShareMax = 0.25;
 const idleMsMin = 250;
 
@@ -122,7 +122,7 @@ function activeIn({ step, fromMs, toMs }: Row): Stretch[] {
   }));
 }
 
-/** A time axis on which a wait of days leaves room for steps of seconds. */
+/** A time axis on which a wait of days leaves space for steps of seconds. */
 function axisOf(whole: Stretch, work: readonly Stretch[]) {
   const idle: Stretch[] = [];
   let atMs = whole.fromMs;

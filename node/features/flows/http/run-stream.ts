@@ -11,7 +11,7 @@ type ReadPage = (after: number) => Promise<EventPage>;
 
 /**
  * Lets the followers of a run that are at the same position share one query. A page may have 1 MiB, and a copy for each
- * follower would overflow the connection to the agent's host. Only queries under way take memory.
+ * follower would overflow the connection to the agent's host. Only queries in flight take memory.
  */
 class SharedPages {
   /** By position and run. `number` counts the queries from 1 as they begin. */

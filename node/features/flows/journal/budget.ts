@@ -17,7 +17,7 @@ const raisesMax = 1_000;
 /** Sums of dollars are rounded, which must not refuse a call that fits exactly. */
 const tolerance = 1e-12;
 
-/** The budget with all that persons have added to it. */
+/** The budget with all that people have added to it. */
 export function limitOf({ start: { budget }, allowance }: Run): Budget | undefined {
   if (budget === undefined) return undefined;
   const limit = { ...budget };
@@ -90,7 +90,7 @@ export function writeOff(journal: Journal, run: Run, reservation: Reservation): 
   release(journal, run, reservation);
 }
 
-/** Releases what a step or, without `key`, any step of the run has asked for. Calls under way keep their reservations. */
+/** Releases what a step or, without `key`, any step of the run has asked for. Calls in flight keep their reservations. */
 export function withdraw(journal: Journal, run: Run, key?: string): void {
   for (const reservation of run.reservations?.values() ?? []) {
     const isWithdrawn = reservation.state !== 'granted' && reservation.key === (key ?? reservation.key);
@@ -98,7 +98,7 @@ export function withdraw(journal: Journal, run: Run, key?: string): void {
   }
 }
 
-/** A new instance of the agent has none of the calls that the run's steps had under way or waiting. */
+/** A new instance of the agent has none of the calls that the run's steps had in flight or waiting. */
 export function recoverBudget(journal: Journal, run: Run): void {
   for (const reservation of run.reservations?.values() ?? []) {
     if (isOwn(run, reservation) && !reservation.isPaused) writeOff(journal, run, reservation);
@@ -106,9 +106,9 @@ export function recoverBudget(journal: Journal, run: Run): void {
 }
 
 /**
- * Passes on the reservations for which the run's own budget has room, in their order. A call gets all the output that
+ * Passes on the reservations for which the run's own budget has capacity, in their order. A call gets all the output that
  * the budget has left, so it waits for the open ones rather than take a lower cap beside them. Returns the one for
- * which the budget has no room although no other call is open.
+ * which the budget has no capacity although no other call is open.
  */
 export function passReservations(journal: Journal, run: Run): Reservation | undefined {
   const limit = limitOf(run) ?? {};
@@ -157,7 +157,7 @@ function outputWithin(limit: Budget, used: Usage, { input, perToken, outputMax }
   return output;
 }
 
-/** Says what the run has spent of its budget, and what the call that found no room needs. */
+/** Says what the run has spent of its budget, and what the call that found no capacity needs. */
 export function shortageText(run: Run, demand: Demand): string {
   const { tokens, usd } = limitOf(run) ?? {};
   const need = costOf(demand, demand.outputMin);

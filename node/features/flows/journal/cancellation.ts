@@ -121,8 +121,8 @@ function failuresToRepeat(run: Run): string[] {
 }
 
 /**
- * Lets a run that failed or was cancelled go on. Its cancellation is taken back unless a clean-up has begun, which may
- * have undone what the kept steps did. Otherwise, and after a failure, the run goes on with being cancelled.
+ * Lets a run that failed or was cancelled continue. Its cancellation is taken back unless a clean-up has begun, which may
+ * have undone what the checkpointed steps did. Otherwise, and after a failure, the cancellation continues.
  */
 export function retryRun(journal: Journal, run: Run): void {
   const { end, cancellation } = run;

@@ -11,10 +11,10 @@ import type { Run } from './run.ts';
 
 type CommandOf<K extends Command['kind']> = Extract<Command, { kind: K }>;
 /** `isNew`: false if the command had taken effect before. */
-type Obeyed = { run: Run; isNew: boolean } | ConclaveError;
+type CommandOutcome = { run: Run; isNew: boolean } | ConclaveError;
 
 /** Carries out what a user asks. */
-export function obey(journal: Journal, manifest: Manifest, command: Command): Obeyed {
+export function executeCommand(journal: Journal, manifest: Manifest, command: Command): CommandOutcome {
   if (command.kind === 'start') return start(journal, manifest, command);
   if (command.kind === 'answer') return answer(journal, command);
   const run = journal.runs.get(command.run);
@@ -28,7 +28,7 @@ export function obey(journal: Journal, manifest: Manifest, command: Command): Ob
   return isNew instanceof ConclaveError ? isNew : { run, isNew };
 }
 
-function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'start'>): Obeyed {
+function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'start'>): CommandOutcome {
   const { kind: _, newest: __, run: id, ...given } = command;
   const { flow, input } = given;
   const known = journal.runs.get(id);
@@ -45,7 +45,7 @@ function start(journal: Journal, { flows, code }: Manifest, command: CommandOf<'
 
 const hasEnded = (run: Run): string => (run.end?.status === 'cancelled' ? 'was cancelled' : `has ${run.end?.status}`);
 
-function answer(journal: Journal, { approval, approved, by, comment, request }: CommandOf<'answer'>): Obeyed {
+function answer(journal: Journal, { approval, approved, by, comment, request }: CommandOf<'answer'>): CommandOutcome {
   const asked = journal.approvals.get(readApprovalId(approval).code);
   if (asked === undefined) return flowErrors.approvalUnknown({ approval });
   const { run, operation } = asked;
@@ -54,7 +54,7 @@ function answer(journal: Journal, { approval, approved, by, comment, request }: 
   if (operation.closed !== undefined) {
     const before = JSON.parse(operation.closed.value as string) as ApprovalAnswer;
     const isAlike = before.approved === approved && before.by === by;
-    // Several persons may have tokens of one name, so only the same request counts as a repetition.
+    // Several people may have tokens of one name, so only the same request counts as a repetition.
     if (isAlike && (before.comment ?? '') === (comment ?? '') && operation.closed.request === request)
       return { run, isNew: false };
     const given = before.by === null ? 'has timed out' : `was ${before.approved ? 'given' : 'refused'} by ${before.by}`;

@@ -11,20 +11,20 @@ interface SendWindowLimits {
   inFlightMax: number;
 }
 
-/** All messages under way fit into the half of an agent's mailbox that the tasks of clients may fill. */
+/** All messages in flight fit into the half of an agent's mailbox that the tasks of clients may fill. */
 const inFlightMaxDefault = 48;
 const inFlightBytesMax = 192 * 1024;
-/** A whole window of such messages leaves room for the largest one. */
+/** A whole window of such messages leaves space for the largest one. */
 const smallBytesMax = 2 * 1024;
 
 const receiverOf = (link: Link): string => peerOf(link)?.agent ?? '';
 
 /**
- * Decides which links of an agent may send. Only an answer frees the room of a message, and an agent without a majority
+ * Decides which links of an agent may send. Only an answer frees a message's share of the window, and an agent without a majority
  * gives none. So each receiver gets at most as much as then stays free for the others.
  */
 export class SendWindow {
-  /** The links that have notes and no message under way, by receiver. The receiver that was served last comes last. */
+  /** The links that have notes and no message in flight, by receiver. The receiver that was served last comes last. */
   readonly #waiting = new Map<string, Set<Link>>();
   readonly #countMax: number;
   readonly #inFlight = { count: 0, bytes: 0 };
@@ -47,7 +47,7 @@ export class SendWindow {
     if (links?.delete(link) && links.size === 0) this.#waiting.delete(receiver);
   }
 
-  /** Counts the message that a link has under way, or takes it off. */
+  /** Counts the message that a link has in flight, or takes it off. */
   count(link: Link, sign: 1 | -1): void {
     const bytes = sign * (link.inFlight?.bytes ?? 0);
     this.#inFlight.count += sign;
@@ -56,9 +56,9 @@ export class SendWindow {
     this.#byteShares.add(receiverOf(link), bytes);
   }
 
-  /** Yields the links whose next message has room. The caller writes the record `sent` before it takes the next one. */
+  /** Yields the links whose next message has capacity. The caller writes the record `sent` before it takes the next one. */
   *sendable<Message extends { bytes: number }>(nextOf: (link: Link) => Message): Generator<[Link, Message]> {
-    // While a receiver finds no room for even one message, those behind it take only one small one, so that it gets its turn.
+    // While a receiver finds no capacity for even one message, those behind it take only one small one, so that it gets its turn.
     let isCrowded = false;
     for (const [receiver, links] of [...this.#waiting]) {
       for (const link of links) {
@@ -131,7 +131,7 @@ export class Journal {
   readonly called = new Set<Run>();
   /** The runs that have reservations. Such a run is not forgotten, since it has to pass on their costs and releases. */
   readonly reserving = new Set<Run>();
-  /** The called runs that this instance has failed for lack of room, and whose callers may not know that yet. */
+  /** The called runs that this instance has failed for lack of capacity, and whose callers may not know that yet. */
   readonly refused = new Set<Run>();
   /** The runs with new records. The agent clears this. */
   readonly changed = new Set<Run>();
@@ -182,7 +182,7 @@ export class Journal {
     const run = this.#restoring?.get(serial);
     // Cleaning has removed the beginning of the run.
     if (run === undefined) return this.log.forget(serial, bytes);
-    // A host with an earlier program brings a forgotten run back, and may have acknowledged a retry of it.
+    // A host with an earlier release brings a forgotten run back, and may have acknowledged a retry of it.
     this.#restoredForgotten.delete(run);
     this.#apply(run, record, bytes);
   }
@@ -310,7 +310,7 @@ export class Journal {
     this.#push({ atMs: this.nowMs() + forMs, run: link.run.id, key: link.name, isLink: true });
   }
 
-  /** An operation that closes early leaves its entry behind, so the heap is weeded whenever it has doubled. */
+  /** An operation that closes early leaves its entry behind, so the heap is pruned whenever it has doubled. */
   #push(due: Omit<Due, 'sequence'>): void {
     this.#dues.push({ ...due, sequence: ++this.#dueCount });
     if (this.#dues.size < this.#dueSizeMax) return;

@@ -150,7 +150,7 @@ export function closeOperation(journal: Journal, run: Run, operation: Operation,
   endIfTooLarge(journal, run);
 }
 
-export function beginTry(journal: Journal, run: Run, step: Operation): void {
+export function beginAttempt(journal: Journal, run: Run, step: Operation): void {
   const isRestart = step.hasPieces === true;
   journal.write(run, { t: 'tried', key: step.key });
   if (isRestart) tellParent(journal, run, { kind: 'stream', event: { type: 'restarted', ...streamOf(run, step) } });
@@ -201,7 +201,7 @@ export function delayStep(
 
 /**
  * After a retry the readers need what a called run has streamed before it learned of the failure. That holds for a
- * failure at a full agent, too. Only a run that is too large by itself never goes on.
+ * failure at a full agent, too. Only a run that is too large by itself never continues.
  */
 const takesStreams = ({ limits }: Journal, run: Run): boolean =>
   run.end?.status !== 'succeeded' && run.bytes <= limits.runBytesMax;
@@ -266,7 +266,7 @@ export function answerApproval(
 }
 
 /**
- * Passes on reservations. If the budget has no room for the next one, the run asks a person or fails. A run that has ended
+ * Passes on reservations. If the budget has no capacity for the next one, the run asks a person or fails. A run that has ended
  * still serves the runs that it called, as far as its budget goes.
  */
 export function reviewBudget(journal: Journal, run: Run): void {
@@ -313,7 +313,7 @@ export function fireDue(journal: Journal): void {
 
 /**
  * The runs that this one called and still waits for are cancelled. After a failure they do not clean up, as the run's own
- * branches do not: a retry lets them all go on.
+ * branches do not: a retry lets them all continue.
  */
 export function endRun(journal: Journal, run: Run, end: RunEnd): void {
   if (run.end !== undefined) return;

@@ -41,8 +41,8 @@ export type Reply = { reply: { run: string; link: string } } & (
 
 const messageBytesMax = 48 * 1024;
 /**
- * Each try writes two records, so the pause after a fruitless one grows: it is about a fifth of the time that the link has
- * waited. That makes some 60 tries in the first five days, and then one a day.
+ * Each attempt writes two records, so the pause after a failed one grows: it is about a fifth of the time that the link has
+ * waited. That makes some 60 attempts in the first five days, and then one a day.
  */
 const pause = { msMin: 1_000, growth: 1.2, msMax: 86_400_000 };
 
@@ -112,7 +112,7 @@ function loseReservations(journal: Journal, run: Run, link: string): void {
   reviewBudget(journal, run);
 }
 
-/** The run has been cancelled before, so this is a step that cleans up. It must not go on as if it had an answer. */
+/** The run has been cancelled before, so this is a step that cleans up. It must not continue as if it had an answer. */
 function onDenied(journal: Journal, run: Run, reservation: Reservation, denial: Denial): void {
   deny(journal, run, reservation, denial);
   if (denial !== 'spent' || !isStep(run.operation(reservation.key))) return;
@@ -124,19 +124,19 @@ const loseCall = (journal: Journal, run: Run, key: string, message: string): voi
 
 /**
  * The size of the unfinished runs up to which a called run begins. It is above that for users' runs, which need their
- * calls to end, and leaves room for the runs to grow.
+ * calls to end, and leaves capacity for the runs to grow.
  */
 const calledBytesMaxOf = ({ limits }: Journal): number =>
   Math.floor((limits.unfinishedBytesMax + limits.unfinishedBytesHardMax) / 2);
 
-/** The runs that fill the agent may all wait for calls, so a call that waited for room could wait for ever. */
+/** The runs that fill the agent may all wait for calls, so a call that waited for capacity could wait for ever. */
 function refuse(journal: Journal, run: Run): void {
   const message = `The unfinished runs of ${run.agent} take more than ${calledBytesMaxOf(journal)} bytes. Retry the run when that agent has room, and deploy more agents for later calls.`;
   failRun(journal, run, { name: 'LimitExceeded', message });
   journal.refused.add(run);
 }
 
-/** A refused run takes room until its caller has heard of its end. No other run has to end for that. */
+/** A refused run takes space until its caller has heard of its end. No other run has to end for that. */
 function canRefuse({ refused, limits }: Journal): boolean {
   let bytes = 0;
   for (const run of refused) {
@@ -160,7 +160,7 @@ export function receive(journal: Journal, sender: string, envelope: Envelope): R
   // A user may have given the id of a forgotten run to a new one, and a restored copy of an agent has the same runs.
   if (run === undefined || peer?.run !== from || peer.agent !== sender) return 'gone';
   const { heard, notes: unanswered } = run.link(name);
-  // A restore of one of the two agents leaves a gap. So does a forgotten run that an earlier program brought back.
+  // A restore of one of the two agents leaves a gap. So does a forgotten run that an earlier release brought back.
   if (first > heard) {
     // The called run ends at this answer, and its end would not be heard either.
     if (name !== toParent && run.end === undefined)
@@ -227,7 +227,7 @@ function onVerdict(journal: Journal, run: Run, note: Extract<Note, { kind: 'gran
 /** A failure does not count if this run has ended or was retried since the call: the child is then retried as well. */
 function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Note, { kind: 'end' }>): void {
   const call = run.operation(link);
-  // No retry lets such a run go on, and the results of its calls would fill the agent.
+  // No retry lets such a run continue, and the results of its calls would fill the agent.
   if (run.end !== undefined && run.bytes > journal.limits.runBytesMax) return;
   const rounding = roundingOf(run.start.code, end.value);
   if (end.error === undefined)
@@ -238,7 +238,7 @@ function onChildEnded(journal: Journal, run: Run, link: string, end: Extract<Not
 
 /**
  * Asks after the runs at agents which seem to be deleted. Such a called run would never answer, nor release what it has
- * reserved, and such a caller would never cancel its call. A link with notes under way asks as well, since the agent may
+ * reserved, and such a caller would never cancel its call. A link with notes in flight asks as well, since the agent may
  * have answered those before it was deleted.
  */
 export function pingLostCalls(journal: Journal, exists: (agent: string, created?: number) => boolean): void {
@@ -273,7 +273,7 @@ export function* linkedAgents({ called, callsAt, reserving }: Journal): Generato
 
 /**
  * The journal for a copy of an agent under another name. The notes that wait in it belong to the original, so each gets
- * the answer that a copy gets from any run: `gone`. No other answer would come for a message under way, since a copy has
+ * the answer that a copy gets from any run: `gone`. No other answer would come for a message in flight, since a copy has
  * no pending messages. And a `start` that the copy sent would begin the original's call again.
  *
  * Throws if the bytes are no journal.

@@ -41,7 +41,7 @@ export class RecordLog {
   #partial: Uint8Array = noBytes;
   #forgotten = new Set<number>();
   #garbageBytes = 0;
-  /** The cleaning under way. Owners that are forgotten meanwhile wait for the next one, which begins at the front. */
+  /** The cleaning in progress. Owners that are forgotten meanwhile wait for the next one, which begins at the front. */
   #cleaning: { owners: Set<number>; segment: number } | undefined;
 
   constructor(limits: Partial<RecordLogLimits> = {}) {

@@ -86,7 +86,7 @@ export interface Opening {
   kind: OperationKind;
   name: string;
   dueMs?: number;
-  /** The first try of a step has begun already. */
+  /** The first attempt of a step has begun already. */
   isBegun?: true;
   child?: Child;
   approval?: { code: string; details: Value; isForBudget?: true };
@@ -105,7 +105,7 @@ export type RunRecord =
   /** An approval below the call `key` was opened or closed. */
   | { t: 'relayed'; key: string; event: QuestionEvent }
   | { t: 'threw'; key: string; error: Failure; dueMs: number; counts: boolean }
-  /** The pause of a step between two tries is over. */
+  /** The pause of a step between two attempts is over. */
   | { t: 'woke'; key: string }
   /** `signal`: the id of the event that the operation has taken. */
   | ({ t: 'closed'; atMs: number; key: string; signal?: string } & Closing)
@@ -115,7 +115,7 @@ export type RunRecord =
   | { t: 'signalled'; name: string; id: string; value: Value }
   /** A model call asks for a reservation. `key`: its step, or the call through which the request came. */
   | { t: 'demanded'; id: string; key: string; demand: Demand }
-  /** The run's own budget has room for this output. `passed`: the reservation waits for the budgets above. */
+  /** The run's own budget has capacity for this output. `passed`: the reservation waits for the budgets above. */
   | { t: 'reserved'; id: string; state: 'passed' | 'granted'; outputMax: number }
   | { t: 'paused'; id: string }
   | { t: 'unreserved'; id: string; denial?: Denial }

@@ -29,9 +29,9 @@ export interface Operation extends Omit<Opening, 'dueMs'> {
   atMs: number;
   dueMs?: number | undefined;
   tries: number;
-  /** The tries before an operator's retry last opened it again. */
+  /** The attempts before an operator's retry last opened it again. */
   earlierTries?: number;
-  /** The failed tries that count against the retries of a step, and the last failure. */
+  /** The failed attempts that count against the retries of a step, and the last failure. */
   failures: number;
   lastFailure?: Failure;
   /** Of a call: the run's `retries` when the child was last retried. */
@@ -98,7 +98,7 @@ export function peerOf({ run, name }: Link): { agent: string; run: string; link:
 
 export const isStep = ({ kind }: Pick<Operation, 'kind'>): boolean => kind === 'step' || kind === 'stream';
 
-/** A step makes no attempt while one of its calls has found no room. */
+/** A step makes no attempt while one of its calls has found no capacity. */
 export const mayBegin = (run: Run, step: Operation): boolean =>
   step.dueMs === undefined && !run.reservations?.values().some(({ key, isPaused }) => isPaused && key === step.key);
 
@@ -132,7 +132,7 @@ export class Run {
   hasBegun = false;
   cancellation: Cancellation | undefined;
   isSuspended = false;
-  /** How often a step has found room in a budget or ended its pause. */
+  /** How often a step has found capacity in a budget or ended its pause. */
   wakings = 0;
   /** Executors that crashed with this run since it last made progress. */
   crashes = 0;
@@ -232,7 +232,7 @@ function wake(run: Run): void {
   run.wakings += 1;
 }
 
-/** The interrupted operations go on, but for the calls that have their result or have found no flow. */
+/** The interrupted operations continue, but for the calls that have their result or have found no flow. */
 function uncancel(run: Run): void {
   run.cancellation = undefined;
   for (const operation of run.outcomes) {

@@ -34,7 +34,7 @@ export class Schedules {
     this.#manifest = manifest;
     this.#host = host;
     for (const { name, schedule } of manifest.flows) {
-      // The node that accepted the schedule may have a later program, or know more time zones.
+      // The node that accepted the schedule may have a later release, or know more time zones.
       const wrong = schedule && whatIsWrongWithSchedule(schedule, journal.nowMs());
       if (wrong === undefined) continue;
       this.#unusable.add(name);

@@ -72,19 +72,19 @@ export type ToExecutor<V> =
       /** The operations that earlier executions have opened. The outcomes that they have follow, in their order. */
       operations: { key: string; kind: OperationKind; name: string; isClosed: boolean }[];
     }
-  /** The operation is over, durably. The executor lets the function go on until it waits, and then takes the next. */
+  /** The operation is over, durably. The executor lets the function continue until it waits, and then takes the next. */
   | ({ type: 'outcome'; execution: number; key: string } & Outcome<V> & Delivery)
   /**
-   * The run is being cancelled. Until an outcome with `cancelled` arrives, streams are aborted, each try of a step has its
+   * The run is being cancelled. Until an outcome with `cancelled` arrives, streams are aborted, each attempt of a step has its
    * signal aborted and five seconds to end, and `idle` does not wait for the outcomes of steps.
    */
   | { type: 'interrupt'; execution: number; reason: string }
   /**
-   * The step may begin its try with this number. `failures`: the tries so far that count against its retries.
-   * `earlierTries`: the tries before an operator's retry, which count against no limit.
+   * The step may begin its attempt with this number. `failures`: the attempts so far that count against its retries.
+   * `earlierTries`: the attempts before an operator's retry, which count against no limit.
    */
   | { type: 'go'; execution: number; key: string; try: number; failures: number; earlierTries?: number }
-  /** The execution is over: the executor aborts its steps with the reason, and never lets the function go on. */
+  /** The execution is over: the executor aborts its steps with the reason, and never lets the function continue. */
   | { type: 'drop'; execution: number; reason: string }
   /** An executor that does not answer is ended. It also has to end when its input does. */
   | { type: 'ping' };
@@ -101,15 +101,15 @@ export type FromExecutor<V> =
   | { type: 'worn'; stuck: number[] }
   /**
    * Sent for each new operation, and for each step that `begin` listed as not closed. A new step
-   * begins its first try at once; every other try waits for `go`.
+   * begins its first attempt at once; every other attempt waits for `go`.
    */
   | { type: 'open'; execution: number; key: string; operation: OperationSpec<V> }
   /** The function no longer waits for this event or timer. An `outcome` follows, which may still be an ordinary one. */
   | { type: 'withdraw'; execution: number; key: string }
   | { type: 'piece'; execution: number; key: string; text: string }
-  /** A step has its result. The function goes on only after the `outcome`. */
+  /** A step has its result. The function continues only after the `outcome`. */
   | { type: 'done'; execution: number; key: string; value: V }
-  /** A try has failed. With `again`, a `go` follows after that time; otherwise an `outcome`. */
+  /** An attempt has failed. With `again`, a `go` follows after that time; otherwise an `outcome`. */
   | { type: 'threw'; execution: number; key: string; error: Failure; again?: { afterMs: number; counts: boolean } }
   /** No step works, and the function waits for its operations. `seen`: the number of `outcome`, `go` and `interrupt` so far. */
   | { type: 'idle'; execution: number; seen: number }

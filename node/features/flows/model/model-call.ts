@@ -64,9 +64,9 @@ export type Verdict =
 export interface ModelCall {
   run: string;
   flow: string;
-  /** The same in each try of the step, on any node, and different for every other request. */
+  /** The same in each attempt of the step, on any node, and different for every other request. */
   key: string;
-  /** The answer that an earlier try has paid for. The gateway then asks no provider. */
+  /** The answer that an earlier attempt has paid for. The gateway then asks no provider. */
   kept: Value | undefined;
   /** The span of the step, if the run has a trace. */
   traceparent: string | undefined;
@@ -79,26 +79,26 @@ export interface ModelCall {
    */
   admit(demand: CallDemand | undefined, done: (verdict: Verdict) => void): () => void;
   /**
-   * The cap of `outputTokens` has cut the answer short. Counts its cost and discards the try, whatever that reports. The
-   * step is tried again once the budgets have room for a longer answer; until then the run fails or asks a person.
+   * The cap of `outputTokens` has cut the answer short. Counts its cost and discards the attempt, whatever that reports. The
+   * step is tried again once the budgets have capacity for a longer answer; until then the run fails or asks a person.
    */
   cut(demand: CallDemand, outputTokens: number, usage: Usage): void;
   /**
-   * Keeps a finished answer beside the run, and counts its cost, also after the try has ended. `done` follows when the
+   * Keeps a finished answer beside the run, and counts its cost, also after the attempt has ended. `done` follows when the
    * answer is durable, or with false when the agent has left this node.
    */
   keep(answer: Value, usage: Usage, done: (isKept: boolean) => void): void;
-  /** Counts the cost of an answer that did not finish, also after the try has ended. */
+  /** Counts the cost of an answer that did not finish, also after the attempt has ended. */
   charge(usage: Usage): void;
-  /** False once no try will ask for the answer: the step or its run is over, or the try has failed or timed out. */
+  /** False once no attempt will ask for the answer: the step or its run is over, or the attempt has failed or timed out. */
   isWanted(): boolean;
-  /** The request has no answer to keep, so a repetition in this try is the same call. */
+  /** The request has no answer to keep, so a repetition in this attempt is the same call. */
   abandon(): void;
 }
 
 /**
  * Finds the call that a request of an agent is. `step`: the value of the `StepHeader`; `request`: a hash of path and body.
- * `over`: the try that sent the request works no longer. `unattributed`: a flow has sent it, and it names no step.
+ * `over`: the attempt that sent the request works no longer. `unattributed`: a flow has sent it, and it names no step.
  * Undefined: the agent is no flow.
  */
 export type BeginModelCall = (

@@ -6,7 +6,7 @@ import type { Value } from './value.ts';
 export const endStatuses = ['succeeded', 'failed', 'cancelled'] as const;
 export type EndStatus = (typeof endStatuses)[number];
 /**
- * `queued`: the flow's `parallel` leaves no room yet. `waiting`: the run only waits for its operations. `cancelling`: the
+ * `queued`: the flow's `parallel` leaves no capacity yet. `waiting`: the run only waits for its operations. `cancelling`: the
  * run or one that it called cleans up.
  */
 export const runStatuses = ['queued', 'running', 'waiting', 'cancelling', ...endStatuses] as const;
@@ -32,7 +32,7 @@ export interface RunSummary {
   /** With that of the runs that it called. */
   usage: Usage;
   operations: number;
-  /** How often the run went on after an end; missing for none. */
+  /** How often the run continued after an end; missing for none. */
   retries?: number;
   /** The time from those ends to their retries. */
   haltedMs?: number;
@@ -56,7 +56,7 @@ export interface OperationView {
   dueMs?: number;
   tries: number;
   usage: Usage;
-  /** Of a step that is not closed: the failure of its last try. */
+  /** Of a step that is not closed: the failure of its last attempt. */
   error?: Failure;
   /** The run that a call began. */
   child?: RunAddress & { type: string };
@@ -76,7 +76,7 @@ export interface Halts {
 export interface RunDetail extends RunSummary {
   input: Value;
   result?: Value;
-  /** With all that persons have added to it. */
+  /** With all that people have added to it. */
   budget?: Budget;
   traceparent?: string;
   /** The position of the latest event. */
@@ -99,7 +99,7 @@ export interface ApprovalView {
 /** The events that the readers of a run's callers get too. `stream` names one `run.stream`. */
 export type StreamEvent =
   | { type: 'piece'; stream: string; name: string; text: string }
-  /** The earlier pieces of this stream are void: a new try begins, or the run succeeds without the stream's end. */
+  /** The earlier pieces of this stream are invalid: a new attempt begins, or the run succeeds without the stream's end. */
   | { type: 'restarted'; stream: string; name: string }
   /** An attempt of the step `name` in `run` has failed for a new reason, and the next one begins at `dueMs`. */
   | { type: 'delayed'; atMs: number; run: string; name: string; dueMs: number; error: Failure };

@@ -1,3 +1,4 @@
+// The entry of dist/a2a.mjs. The SDK reads and writes JSON-RPC; a task is a run, and all that is known of it comes from the journal.
 import type { ServerResponse } from 'node:http';
 import type {
   CancelTaskRequest,
@@ -192,7 +193,6 @@ async function drain(updates: AsyncIterator<unknown>): Promise<void> {
   while (!(await updates.next()).done);
 }
 
-// The entry of dist/a2a.mjs.
 const waitingMax = 1_024;
 const streamTimes = { heartbeatMs: 5_000, stalledMsMax: 60_000 };
 

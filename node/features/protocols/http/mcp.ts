@@ -1,3 +1,4 @@
+// The entry of dist/mcp.mjs. A tool is a route, and a call is a request to it with the client's token.
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import {
@@ -194,8 +195,6 @@ export function requestOf(
   }
   return { url: query.size > 0 ? `${url}?${query}` : url, ...(route.body && { payload: JSON.stringify(body) }) };
 }
-
-// The entry of dist/mcp.mjs.
 
 /** More would fill a model's context. */
 const resultLengthMax = 256 * 1024;

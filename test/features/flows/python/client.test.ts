@@ -111,7 +111,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(asked[0]?.headers.authorization).toBe('Bearer secret');
   });
 
-  test('text goes on without gap or repetition after a cut, a frozen node and new tries', async () => {
+  test('text continues without gap or repetition after a cut, a frozen node and new tries', async () => {
     answers = [
       json({ position: 0 }),
       stream(`${event(1, 'piece', 'one ')}${event(2, 'piece', 'two ').slice(0, -5)}`, cut),
@@ -175,7 +175,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(await run(program, await twoNodes())).toEqual(['one', 'void report', 'two', 'E_STOCK']);
   });
 
-  test('a list is asked for until it is whole, and one that has no room for all approvals warns', async () => {
+  test('a list is asked for until it is whole, and one that has no capacity for all approvals warns', async () => {
     answers = [json({ runs: [2], next: 'n' }), refusal(503, 'listIncomplete'), json({ runs: [3], next: null })];
     answers.push(json({ approvals: [], more: true }), json({ approvals: [4], more: true }));
     const program = `
@@ -220,7 +220,7 @@ describe.skipIf(python === undefined)('the client in Python (needs python3)', ()
     expect(asked.slice(1).map(({ node, line }) => `${node} ${line.split('?')[1]}`)).toEqual(expected);
   });
 
-  test('no error says that nothing was changed after a try that may have taken effect', async () => {
+  test('no error says that nothing was changed after an attempt that may have taken effect', async () => {
     const unchanged = (status: number) =>
       json({ error: { code: 'refused', message: 'No. Nothing was changed.' } }, status);
     answers = [refusal(504, 'outcomeUnknown'), unchanged(401), cut, ...Array(9).fill(unchanged(503))];

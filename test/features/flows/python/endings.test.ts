@@ -118,7 +118,7 @@ describe.skipIf(python === undefined)('races, cancellations and finally in Pytho
     expect(ends).toEqual(['down', 'done', 'The run was cancelled by ann.']);
   });
 
-  test('a run goes on in a new process if its own dropped function holds a lock', async () => {
+  test('a run continues in a new process if its own dropped function holds a lock', async () => {
     const run = await start('locks');
     await cluster.suspended(run, 1);
     await send(run, 'go');
@@ -140,7 +140,7 @@ describe.skipIf(python === undefined)('races, cancellations and finally in Pytho
     await cancel(run, true);
   });
 
-  test('code that an earlier release has packed gets the fixes, and its open runs go on', async () => {
+  test('code that an earlier release has packed gets the fixes, and its open runs continue', async () => {
     const old = new PythonCluster();
     onTestFinished(() => old.processes.forEach((child) => child.kill('SIGKILL')));
     const packed = await readFile(join(import.meta.dirname, 'packed-with-executor.json.br'));

@@ -216,7 +216,7 @@ describe.skipIf(python === undefined)('flows in Python (needs python3)', () => {
     expect(await cluster.end(run)).toEqual(outcome);
   });
 
-  test('a retry opens a failed operation again although another branch went on before the failure arrived', async () => {
+  test('a retry opens a failed operation again although another branch continued before the failure arrived', async () => {
     const run = await start('overtakes');
     await cluster.suspended(run, 2);
     cluster.nowMs += 61_000;

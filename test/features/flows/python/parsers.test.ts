@@ -88,7 +88,7 @@ describe.skipIf(python === undefined)('the pure parts of the Python package (nee
       expect(again, JSON.stringify(one)).toEqual(nextTry(one, one) ?? null);
   });
 
-  test('the text of a stream is that of its last try, and starts anew only if a try says something else', async () => {
+  test('the text of a stream is that of its last attempt, and starts anew only if an attempt says something else', async () => {
     const pieces = fc.array(fc.constantFrom('a', 'aa', 'aaa', 'a', 'ab'), { maxLength: 4 });
     for (const [tries, answer] of await answers('shown', fc.array(pieces, { minLength: 1, maxLength: 3 }))) {
       const [[page, cleared], texts] = [answer as [string, number], tries.map((one) => one.join(''))];
