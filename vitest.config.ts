@@ -24,7 +24,7 @@ const programs = [
   'test/{deploy,docker,examples}/**/*.test.ts',
   'test/host/{confinement,containers,processes,threads,worker-process}/**/*.test.ts',
   'test/host/{agents-end,runner-by-kind,unicode,worker-contract}.test.ts',
-  'test/features/flows/{host,python}/*.test.ts',
+  'test/features/flows/{host/executor-*,python/*}.test.ts',
   'test/features/registrants/host/remote-runner.test.ts',
   'test/cli/local-cluster/*.test.ts',
   'test/cli/commands/sim.test.ts',
