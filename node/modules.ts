@@ -1,5 +1,6 @@
 import { agents } from './agents/module.ts';
 import { accounts } from './features/accounts/module.ts';
+import { backup } from './features/backup/module.ts';
 import { blobs } from './features/blobs/module.ts';
 import { flows } from './features/flows/module.ts';
 import { gateway } from './features/gateway/module.ts';
@@ -15,11 +16,13 @@ import { Registry } from './kernel/registry.ts';
 
 /**
  * The pure part of each feature. Hooks are called, and records are restored, in this order. Add new modules at the end,
- * since an interrupted restore skips the batches of records by their numbers.
+ * since an interrupted restore skips the batches of records by their numbers. `backup` has no records, and has to be
+ * asked before any module that creates agents on use.
  */
 const list = [
   nodes,
   agents,
+  backup,
   kv,
   tokens,
   accounts,

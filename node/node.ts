@@ -4,6 +4,7 @@ import { DeletionGuard } from './agents/controllers/deletion-guard.ts';
 import { Manager } from './agents/controllers/manager.ts';
 import { TimeoutsController } from './agents/controllers/timeouts-controller.ts';
 import { Hosting, type HostingEvents, runnerEvents } from './agents/hosting/hosting.ts';
+import { MessageHold } from './agents/hosting/message-hold.ts';
 import { pastStates } from './agents/model/inspection.ts';
 import { Holder } from './agents/replication/holder.ts';
 import { restore } from './agents/replication/restored.ts';
@@ -13,10 +14,6 @@ import { Queries } from './agents/requests/code-queries.ts';
 import { Views } from './agents/requests/views.ts';
 import { MailWakeups } from './agents/tasks/delivery.ts';
 import { queuedTask } from './agents/tasks/task-queue.ts';
-import { Backups } from './features/backup/cut/backups.ts';
-import { MessageHold } from './features/backup/cut/message-hold.ts';
-import { Restores } from './features/backup/restore/restores.ts';
-import type { ScheduledBackups } from './features/backup/schedule.ts';
 import { RegistrantProbes } from './features/registrants/probes.ts';
 import type { Registrant } from './features/registrants/registrant.ts';
 import type { ModuleMessageType } from './kernel/declared.ts';
@@ -185,10 +182,8 @@ export class Node {
   readonly #guard: DeletionGuard;
   readonly #operator: Operator;
   readonly #views: Views;
-  readonly #restores: Restores;
   readonly #requests: Requests;
   readonly #queries: Queries;
-  readonly #backups: Backups;
   readonly #hold = new MessageHold();
   readonly #membership: Membership;
   readonly #removed: RemovedNodes;
@@ -261,8 +256,6 @@ export class Node {
     const operator = new Operator(context, decisions, manager, this.#fitness);
     this.#operator = operator;
     this.#queries = new Queries(context, hosting);
-    this.#restores = new Restores(context, decisions, manager, holder, this.#codeProposals, guard);
-    this.#backups = this.#createBackups();
     this.#requests = this.#createRequests();
     this.#startModules(init);
 
@@ -281,8 +274,6 @@ export class Node {
       views: this.#views,
       operator: this.#operator,
       autonomy: this.#autonomy,
-      backups: this.#backups,
-      restores: this.#restores,
       keys: this.#keys,
       features: this.#features,
       events: this.#taskEvents,
@@ -303,7 +294,8 @@ export class Node {
       guard: this.#guard,
       loads: this.#loads,
       entryNodes: this.#requests.entryNodes,
-      restores: this.#restores,
+      holder: this.#holder,
+      hold: this.#hold,
       builtinTypes,
     };
     this.#features.start({
@@ -312,20 +304,9 @@ export class Node {
       peers: this.#peers,
       fitness: this.#fitness,
       ask: this.#ask,
-      agents,
-    });
-  }
-
-  #createBackups(): Backups {
-    return new Backups({
-      context: this.#context,
-      state: this.#decisions.state,
-      hosting: this.#hosting,
-      holder: this.#holder,
-      hold: this.#hold,
       hasRoute: (node) => this.#requests.routes.hopTo(node) !== undefined,
-      hearsQuorum: () => this.#decisions.hearsQuorum(),
-      ask: (operation, done) => this.#ask(operation, done as Done),
+      verifyingKeys: () => this.#keys.inUse.verifying,
+      agents,
     });
   }
 
@@ -386,12 +367,6 @@ export class Node {
   /** Whether this cluster is a site, whose home has deployed the agent or moved it here. */
   isOfHome(agent: string): boolean {
     return this.#decisions.state.home.agents.has(agent);
-  }
-
-  /** The schedule of backups with its outcomes, if this node leads. Each change is a new object. */
-  backupsToTake(): ScheduledBackups | undefined {
-    const { state, leader } = this.#decisions;
-    return state.backups && leader === this.#context.self ? state.backups : undefined;
   }
 
   /** The factor by which this node waits longer, since it or its leader runs late; 1 in a small cluster. */
@@ -489,10 +464,8 @@ export class Node {
     this.#membership.tick();
     this.#hosting.tick();
     this.#autonomy.tick();
-    this.#backups.tick();
     this.#requests.tick();
     this.#queries.tick();
-    this.#restores.uploads.tick();
     this.#guard.tick();
     this.#exits.tick();
     this.#timeouts.reconcile();
@@ -700,10 +673,13 @@ export class Node {
     replicate: (from, body) => this.#holder.replicate(body, (answer) => this.#sendTo(from, replicated(answer))),
     stateOffer: (from, body) => this.#holder.offer(from, body, (answer) => this.#sendTo(from, replicated(answer))),
     stateFetch: (from, body) => {
-      if (!this.#restores.uploads.onFetch(from, body)) this.#hosting.onFetch(from, body);
+      const pieces = this.#features.replicationOf(body.agent)?.onFetch(from, body);
+      if (pieces === undefined) this.#hosting.onFetch(from, body);
+      else this.#context.out.sendUrgent(from, { type: 'statePieces', body: pieces });
     },
     statePieces: (from, body) => this.#hosting.onPieces(from, body),
-    replicated: (from, body) => (this.#hosting.get(body.agent) ?? this.#restores.uploads).onReplicated(from, body),
+    replicated: (from, body) =>
+      (this.#hosting.get(body.agent) ?? this.#features.replicationOf(body.agent))?.onReplicated(from, body),
     confirm: (from, body) => this.#sendTo(from, { type: 'confirmed', body: this.#holder.confirm(body) }),
     holdersReport: (from, body) => this.#manager.term.onHoldersReport(from, body),
     confirmed: (from, body) => this.#hosting.get(body.agent)?.onConfirmed(from, body),
@@ -790,8 +766,8 @@ export class Node {
     patience: () => this.#decisions.raft.sharedPatience,
     isAtSite: () => this.#decisions.state.home.record !== undefined,
     isRestored: (agent) => {
-      const { restore, agents } = this.#decisions.state;
-      return restore !== undefined && agents.get(agent)?.origin?.id === restore.id;
+      const { pause, agents } = this.#decisions.state;
+      return pause.origin !== undefined && agents.get(agent)?.origin?.id === pause.origin;
     },
     wakeups: this.#mailWakeups,
     resolve: (to, unsent, from) => this.#addressing.resolve(to, unsent, from),
@@ -846,17 +822,13 @@ export class Node {
     if (changesMembers(applied.kind)) {
       const { node } = applied.details;
       this.#membership.onMembersChanged(this.#detector, this.#loads, typeof node === 'string' ? node : undefined);
-      this.#backups.pins.onMembersChanged();
     }
     if (applied.kind === 'memberJoined') {
       this.#detector.clearSuspicion(String(applied.details.node));
       this.#peers.resetBackoff(String(applied.details.node));
     }
     if (applied.kind === 'memberRemoved') this.#removed.shutOut([String(applied.details.node)]);
-    if (applied.kind === 'memberDead') {
-      this.#membership.onDead(String(applied.details.node));
-      this.#backups.onDead(String(applied.details.node));
-    }
+    if (applied.kind === 'memberDead') this.#membership.onDead(String(applied.details.node));
     if (applied.kind === 'drainBegun') this.#membership.noteStop();
     if (applied.kind === 'forkDeleted') {
       const { agent, branch, number } = applied.details;
@@ -885,7 +857,6 @@ export class Node {
     this.#addressing.forget();
     this.#keys.touch();
     this.#membership.onMembersChanged(this.#detector, this.#loads);
-    this.#backups.pins.onMembersChanged();
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
     this.#autonomy.onSnapshotInstalled();

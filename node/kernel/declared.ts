@@ -27,7 +27,6 @@ export type Declaration = EntriesOf<Field<'operations'>>;
 export type ModuleOperation<D = Declaration> = D extends { type: infer T } ? { type: T } & TypeIn<D, 'input'> : never;
 export type ModuleResults = { [D in Declaration as D['type']]: TypeIn<D, 'output'> };
 export type ModuleCommand = TypeIn<Modules, 'command'>;
-export type ModuleRecord = TypeIn<Field<'records'>, 'record'>;
 export type ModuleMessageType = Extract<Field<'messages'>, readonly string[]>[number];
 export type ModuleErrorCode = KeysOf<Field<'errors'>>;
 export type ModuleEventCode = KeysOf<Field<'events'>>;

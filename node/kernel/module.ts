@@ -3,13 +3,16 @@ import type { Autonomy } from '../agents/branches/autonomy.ts';
 import type { DeletionGuard } from '../agents/controllers/deletion-guard.ts';
 import type { Manager } from '../agents/controllers/manager.ts';
 import type { Hosting } from '../agents/hosting/hosting.ts';
+import type { MessageHold } from '../agents/hosting/message-hold.ts';
 import type { NodeCode } from '../agents/model/node-code.ts';
+import type { ClusterPause } from '../agents/model/restored-agent.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
 import type { AgentToPlace } from '../agents/placement/placement.ts';
+import type { Holder } from '../agents/replication/holder.ts';
+import type { Replication } from '../agents/replication/replication.ts';
 import type { CodeProposals } from '../agents/requests/code-proposals.ts';
 import type { Queries } from '../agents/requests/code-queries.ts';
 import type { Views } from '../agents/requests/views.ts';
-import type { Restores } from '../features/backup/restore/restores.ts';
 import type { Controller, PerTerm } from './controller.ts';
 import type { ModuleMessageType, Typed, TypeIn } from './declared.ts';
 import type { Context } from './interface/context.ts';
@@ -84,6 +87,8 @@ export type Module<D extends Declared, Command extends { kind: string } = never>
     systemType?: SystemType<ClusterState>;
     /** Present if the module's host runs the agents whose source is a `nodeCodeSource` with the module's name. */
     nodeCode?: NodeCode;
+    /** Provides `ClusterState.pause`. At most one module does. */
+    pause?(state: StateOf<D>): ClusterPause;
     codec?: Codec<Command & { atMs: number }>;
     /** Called once, when the node starts. */
     start(kernel: Kernel<StateOf<D>>): Hooks<OperationsOf<D>, Command>;
@@ -102,6 +107,9 @@ export interface Kernel<State = ClusterState> {
   fitness: Fitness;
   /** Performs an operation, on whichever node can. */
   ask(operation: Operation, done: Done): void;
+  /** Whether an operation can be sent to that node now, directly or through another. */
+  hasRoute(node: NodeId): boolean;
+  verifyingKeys(): string[];
   agents: AgentServices;
 }
 
@@ -129,7 +137,9 @@ export interface AgentServices {
   loads: LoadBoard;
   /** Asks the other nodes for the tasks that wait there. */
   entryNodes: EntryNodes;
-  restores: Pick<Restores, 'afterProposed' | 'status'>;
+  /** The replicas on this node. */
+  holder: Holder;
+  hold: MessageHold;
   /** The code of the types that are built into the program, by name. */
   builtinTypes: ReadonlyMap<string, string> | undefined;
 }
@@ -207,6 +217,8 @@ export interface Hooks<Operations = Record<never, never>, Command = never> {
   onStep?(agent: string): void;
   /** May create an unknown agent that a request names. The error, returned if it does, has the request sent again. */
   createOnUse?(agent: string, operation: Operation): ConclaveError | undefined;
+  /** The copy that the module makes of the state of an agent without an instance here. It gets the replicas' messages. */
+  replicationOf?(agent: string): Replication | undefined;
   /** Messages to that node may be lost. */
   onDisconnected?(node: NodeId): void;
   /** Refuses the changes that a requester asks for, both at the entry node and at the leader. */
@@ -321,6 +333,13 @@ export class RunningModules {
     return this.#hooks
       .values()
       .map((hooks) => hooks.createOnUse?.(agent, operation))
+      .find(Boolean);
+  }
+
+  replicationOf(agent: string): Replication | undefined {
+    return this.#hooks
+      .values()
+      .map((hooks) => hooks.replicationOf?.(agent))
       .find(Boolean);
   }
 

@@ -2,7 +2,8 @@ import { type Static, type TObject, type TProperties, type TSchema, Type } from 
 import type { Typed } from './declared.ts';
 import { consistencies } from './interface/consistency.ts';
 import type { Right, Role } from './model/requester.ts';
-import type { OperationKind, RecordChecks } from './registry.ts';
+import type { OperationKind, RecordChecks, Registry } from './registry.ts';
+import { noModules } from './registry.ts';
 import { checkOf, optional, text } from './schema.ts';
 
 /**
@@ -84,7 +85,7 @@ export function defineOperation<
     kind: K;
     input: Input;
     /** A condition between fields that are each valid. Returns what is wrong, as `field: rule`. */
-    rule?(input: Static<TObject<NoInfer<Input>>>): string | undefined;
+    rule?(input: Static<TObject<NoInfer<Input>>>, modules: Registry): string | undefined;
     output: Output;
     route?: Route;
   },
@@ -96,7 +97,9 @@ export function defineOperation<
     ...(rest.kind === 'query' && { consistency: input['consistency'] ?? consistency }),
   } as FieldsOf<K, Input>;
   const checkFields = checkOf(fields);
-  const check: OperationKind['check'] = rule ? (given) => checkFields(given) ?? rule(given as never) : checkFields;
+  const check: OperationKind['check'] = rule
+    ? (given, modules = noModules) => checkFields(given) ?? rule(given as never, modules)
+    : checkFields;
   return { ...rest, fields, route: route as Route, check };
 }
 

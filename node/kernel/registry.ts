@@ -1,4 +1,5 @@
 import { type NodeCode, nodeCodeOf } from '../agents/model/node-code.ts';
+import type { ClusterPause } from '../agents/model/restored-agent.ts';
 import type { SystemType } from '../agents/model/system-types.ts';
 import type { Fields } from '../lib/json.ts';
 import { type ConclaveError, type ErrorDescription, errors } from './model/errors.ts';
@@ -54,7 +55,7 @@ export interface OperationKind {
   isUrgent?: true;
   /** Each attempt of a request gives the input other random bytes, so a retry is recognised by its URL and body. */
   isSalted?: true;
-  check: (input: Fields) => string | undefined;
+  check: (input: Fields, modules?: Registry) => string | undefined;
 }
 
 /** The check of each kind of record. */
@@ -117,6 +118,7 @@ export interface AnyModule extends Partial<SliceOwner> {
   gate?: Gate<never, never>;
   systemType?: SystemType<never>;
   nodeCode?: NodeCode;
+  pause?(state: never): ClusterPause;
   apply?: Readonly<Record<string, (state: never, command: never, index: number, cluster: never) => Applied>>;
   onLogEvent?(state: never, event: never, level: EventLevel): void;
   onAudited?(state: never, change: AuditedChange, settings: Settings): void;

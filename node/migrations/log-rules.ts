@@ -3,6 +3,7 @@ import { nodeCodeOf, nodeCodeSource } from '../agents/model/node-code.ts';
 import { pruned } from '../agents/registry/type-version.ts';
 import { restoreKeys } from '../features/backup/restore/cluster-restore-apply.ts';
 import type { RestoredKeys } from '../features/backup/restore/restore.ts';
+import { backupOf } from '../features/backup/state.ts';
 import { textForHome } from '../features/sites/model/limits.ts';
 import { errors, toErrorBody } from '../kernel/model/errors.ts';
 import type { Slice, Table } from '../kernel/registry.ts';
@@ -124,7 +125,7 @@ export const rules: readonly Rule[] = [
       const gateway = gatewayOf(state);
       const { secrets, providers } = gateway;
       const records = command.records.map((record) =>
-        record.kind === 'secret' && secrets.some((known) => isSameSecret(known, record))
+        record.kind === 'secret' && secrets.some((known) => isSameSecret(known, record as typeof record & StoredSecret))
           ? { ...record, isForProvider: false }
           : record,
       );
@@ -213,10 +214,11 @@ export const rules: readonly Rule[] = [
     below: 12,
     apply(state, command, next) {
       const decided = next(command);
-      if (decided.news === undefined || state.restore === undefined) return decided;
+      const backup = backupOf(state);
+      if (decided.news === undefined || backup.restore === undefined) return decided;
       if (command.kind === 'restoreBegin') {
-        const { isPaused: _, brought: __, ...restore } = state.restore;
-        state.restore = restore;
+        const { isPaused: _, brought: __, ...restore } = backup.restore;
+        backup.restore = restore;
       }
       if (command.kind === 'restoreEnd') {
         const { keys, inUse, atMs } = command as typeof command & { keys: RestoredKeys; inUse: string[] };

@@ -11,8 +11,13 @@ interface Snapshot {
 /** `steps[n - 1]` turns a snapshot of format `n` into one of format `n + 1`. The last step leads to `snapshotFormat`. */
 const steps: readonly ((snapshot: Snapshot) => Snapshot)[] = [
   // Format 1 is that of the releases 256b772 to eefb72b7. They left out log version 1, and the first had no audit trail.
-  ({ head: { trail, ...head }, rest }) => ({
-    head: { logVersion: 1, ...head, observability: trail ?? { kinds: [], gapThrough: head['index'] } },
+  ({ head: { trail, backups: scheduled, restore, ...head }, rest }) => ({
+    head: {
+      logVersion: 1,
+      ...head,
+      backup: (scheduled ?? restore) && { scheduled, restore },
+      observability: trail ?? { kinds: [], gapThrough: head['index'] },
+    },
     rest,
   }),
 ];

@@ -74,7 +74,7 @@ export class GroupController {
     const isResting = this.#context.nowMs >= this.#missedMs + pauseLimits.msMin;
     if (isResting && agents.takeChanges(this)?.size !== 0) this.#searchPauses.clear();
     // A group would fill the places of agents that are still to be restored with new ones.
-    if (this.#decisions.state.restore?.isDone === false) return;
+    if (this.#decisions.state.pause.whyIncomplete() !== undefined) return;
     for (const group of this.#decisions.state.groups.values()) this.#correct(group);
   }
 

@@ -1,4 +1,3 @@
-import { clearAbandonedRestore } from '../../features/backup/restore/abandoned-restore.ts';
 import { LeaseController } from '../../features/registrants/leases.ts';
 import { type Controller, PerTerm } from '../../kernel/controller.ts';
 import type { Context } from '../../kernel/interface/context.ts';
@@ -320,7 +319,6 @@ export class Controllers implements Controller {
     );
     this.plans.tick();
     this.drains.tick();
-    clearAbandonedRestore(this.#init.decisions);
     this.deletions.tick();
     this.rebalancer.tick();
   }

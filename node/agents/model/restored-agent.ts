@@ -34,3 +34,40 @@ export interface RestoredAgent extends Omit<AgentSpec, 'agentType'> {
   formerly: number[];
   marks?: AgentMarks | undefined;
 }
+
+/** Number of an agent's earlier incarnations whose messages are still recognised. */
+export const formerlyMax = 8;
+
+/** Where an agent comes from that did not begin with `init`. */
+export interface Origin {
+  /** The id of the restore or move. */
+  readonly id: string;
+  /**
+   * Log indexes at which its earlier incarnations were created, oldest first. Messages in its outbox may bear them, so
+   * receivers keep their results.
+   */
+  readonly formerly: readonly number[];
+}
+
+/** An agent that is not placed yet, because its checkpoint or the rest of its cluster is on the way. */
+export interface Arrival {
+  readonly step?: StepName | undefined;
+  /** The numbers of its code's version there and here, if they differ. */
+  readonly renumbered?: { from: number; to: number } | undefined;
+}
+
+/** What agents know of the restore of a whole cluster. A module provides it, as a view of the replicated state. */
+export interface ClusterPause {
+  /** The `Origin.id` of the agents with which the cluster was restored. */
+  readonly origin: string | undefined;
+  /** Why no agent runs and none is created, and how to go on; undefined if they may. Called for every task. */
+  whyPaused(): string | undefined;
+  /** Why the cluster lacks agents that it may still get, so that nothing may take their names or places; else undefined. */
+  whyIncomplete(): string | undefined;
+}
+
+export const neverPaused: ClusterPause = {
+  origin: undefined,
+  whyPaused: () => undefined,
+  whyIncomplete: () => undefined,
+};

@@ -1,7 +1,6 @@
 import { Type } from 'typebox';
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
-import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Call, type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';
@@ -105,7 +104,7 @@ export function groupView(state: ClusterState, group: GroupRecord, reasonOf = lo
   const view = viewOf(group, state.agents.ofGroup(group.group), reasonOf);
   const needsChange = view.agents.length !== view.replicas || view.outdated > 0;
   // The leader changes no group during a restore, and adds no agents while that is paused.
-  const restoring = needsChange ? (unfinishedRestore(state) ?? whyClusterPaused(state)) : undefined;
+  const restoring = needsChange ? (state.pause.whyIncomplete() ?? whyClusterPaused(state)) : undefined;
   return restoring === undefined ? view : { ...view, reason: restoring };
 }
 

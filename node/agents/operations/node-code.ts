@@ -1,10 +1,10 @@
 import { Type } from 'typebox';
-import { type Origin, restoreLimits } from '../../features/backup/restore/restore.ts';
 import type { Handlers, Kernel } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { text, textUpTo, typed } from '../../kernel/schema.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import { type NodeCodeType, nodeCodeOf } from '../model/node-code.ts';
+import { formerlyMax, type Origin } from '../model/restored-agent.ts';
 import { isAnswering } from '../registry/agent-silence.ts';
 import { isInert } from '../registry/pauses.ts';
 import { atHost } from './fields.ts';
@@ -36,8 +36,7 @@ export const nodeCodeHandlers = ({ state, agents }: Kernel): Handlers<typeof nod
 });
 
 /** A full list of earlier incarnations may have lost its first entries. */
-const firstCreatedOf = ({ formerly }: Origin): number =>
-  formerly.length < restoreLimits.formerlyMax ? (formerly[0] ?? 0) : 0;
+const firstCreatedOf = ({ formerly }: Origin): number => (formerly.length < formerlyMax ? (formerly[0] ?? 0) : 0);
 
 /** The types that run this part of the node's program. All nodes list the agents of a type in the same order. */
 export function nodeCodeTypes(state: ClusterState, code: string): NodeCodeType[] {

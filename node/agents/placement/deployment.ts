@@ -1,6 +1,5 @@
 import { mixOf } from '../../../strategies/mix.ts';
 import { strategies } from '../../../strategies/registry.ts';
-import type { TypeRoom } from '../../features/backup/restore/restore.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { typesMaxOf } from '../../kernel/state/cluster-limits.ts';
@@ -9,7 +8,7 @@ import type { Draft } from '../../kernel/state/command.ts';
 import type { Deployment } from '../model/agent-spec.ts';
 import { hasCode, neededCapabilities, type TypeRuntime } from '../model/agent-type.ts';
 import { remoteNeeds } from '../model/remote-spec.ts';
-import { spareTypes } from '../registry/type-version.ts';
+import { spareTypes, type TypeRoom } from '../registry/type-version.ts';
 import type { AgentToPlace } from './placement.ts';
 
 /** What the agents of a deployment need of their node, before any of them exists. */

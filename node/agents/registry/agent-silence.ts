@@ -1,4 +1,3 @@
-import { unfinishedRestore } from '../../features/backup/restore/restore-apply.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { whyNoRoomForAgent } from '../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
@@ -38,7 +37,7 @@ export function whySilent(state: ClusterState, id: string): string | undefined {
 
 function whyNotCreated(state: ClusterState, id: string): string | undefined {
   const type = state.modules.systemTypeOf(id);
-  return type && (unfinishedRestore(state) ?? whyNoRoomForAgent(state, type.name));
+  return type && (state.pause.whyIncomplete() ?? whyNoRoomForAgent(state, type.name));
 }
 
 function reasonOf(state: ClusterState, id: string): string | undefined {

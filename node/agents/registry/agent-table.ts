@@ -1,12 +1,11 @@
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { Arrival, Origin } from '../../features/backup/restore/restore.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import { type AgentLoss, isOvertaken } from '../model/agent-loss.ts';
 import type { AgentSpec, CrashLoop, GroupMark } from '../model/agent-spec.ts';
 import type { BranchEntry, EpochParent } from '../model/branch.ts';
 import type { LastMove, Migration, MigrationEnd } from '../model/migration.ts';
 import type { RemoteSpec } from '../model/remote-spec.ts';
-import type { Pause } from '../model/restored-agent.ts';
+import type { Arrival, Origin, Pause } from '../model/restored-agent.ts';
 import type { Upgrade } from '../model/rollout.ts';
 
 /** Where an agent runs: its host, its epoch and its holders. */

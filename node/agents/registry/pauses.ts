@@ -2,7 +2,7 @@ import type { Gate } from '../../kernel/registry.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 
 /** True from the begin of a whole restore until it is resumed or abandoned. The cluster creates no other agents meanwhile. */
-export const isClusterPaused = ({ restore }: ClusterState): boolean => restore?.isPaused === true;
+export const isClusterPaused = ({ pause }: ClusterState): boolean => pause.whyPaused() !== undefined;
 
 /** Whether a restored agent waits for its resumption. Storage agents never do: reads of paused agents depend on them. */
 export const isPaused = (state: ClusterState, { id, pause }: AgentRecord): boolean =>
@@ -12,13 +12,7 @@ export const isPaused = (state: ClusterState, { id, pause }: AgentRecord): boole
 export const isInert = ({ pause }: AgentRecord): boolean => pause === 'copy';
 
 /** Why the restored cluster is paused, and how to continue; undefined if it is not paused. */
-export function whyClusterPaused({ restore }: ClusterState): string | undefined {
-  if (restore?.isPaused !== true) return undefined;
-  if (restore.isAbandoned) return `the restore of ${restore.id} is abandoned, and its agents are being deleted`;
-  if (!restore.isDone)
-    return `the restore of ${restore.id} is not finished: run "conclave restore" with its file again, or with "--abandon"`;
-  return `the cluster is paused after the restore of ${restore.id}: "conclave restore --resume" lets it run`;
-}
+export const whyClusterPaused = ({ pause }: ClusterState): string | undefined => pause.whyPaused();
 
 /**
  * Why none of the agent's code may run, and how to continue; undefined if the code may run. Such an agent is placed and
@@ -43,6 +37,6 @@ const gatesOf = ({ modules }: ClusterState) => modules.gates as readonly Gate<Cl
 
 /** The parts of the state, besides an agent's record, whose replacement may change the answer of `whyPaused`. */
 export const pauseInputs = (state: ClusterState): unknown[] => [
-  state.restore,
+  whyClusterPaused(state),
   ...gatesOf(state).flatMap((gate) => gate.inputs(state)),
 ];

@@ -1,4 +1,3 @@
-import type { TypeRoom } from '../../features/backup/restore/restore.ts';
 import { type ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentRecord, ClusterState, TypeRecord } from '../../kernel/state/cluster-state.ts';
@@ -146,6 +145,13 @@ function unusedTypes({ agents, groups, types, sites }: ClusterState): string[] {
     agents.hasType(type) || declared.has(type) || sites.versionsAway(type).length > 0;
   const unused = [...types.values()].filter(({ type, rollout }) => rollout === undefined && !isUsed(type));
   return unused.sort((a, b) => a.defined - b.defined).map(({ type }) => type);
+}
+
+/** The room that the next command needs in the table of types. */
+export interface TypeRoom {
+  wanted: string[];
+  /** At a site, a type of home may evict only other types of home. */
+  isOfHome?: true;
 }
 
 /** The unused types that may be evicted for the wanted ones, oldest first. */

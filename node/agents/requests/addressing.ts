@@ -1,4 +1,3 @@
-import { agentsRestoring } from '../../features/backup/restore/restore-apply.ts';
 import type { SiteStatus } from '../../features/sites/model/account.ts';
 import type { Context } from '../../kernel/interface/context.ts';
 import type { LoadBoard } from '../../kernel/membership/load-board.ts';
@@ -22,7 +21,7 @@ function groupMembersIn(status: SiteStatus | undefined): ReadonlySet<string> {
 }
 
 const changing: ReadonlySet<string> = new Set([
-  agentsRestoring,
+  'agentsRestoring',
   'agentsCreated',
   'agentDeleted',
   'restoreResumed',

@@ -1,3 +1,4 @@
+import { backupOf } from '../../features/backup/state.ts';
 import { registrantName } from '../../features/registrants/remote-placement.ts';
 import { isJoined } from '../../features/sites/model/site.ts';
 import { homeLine, moveFields } from '../../features/sites/site-agent-views.ts';
@@ -93,6 +94,7 @@ export class Views {
   counts(cluster: string, wallMs: number): CountsView {
     const { state, raft, counter } = this.#decisions;
     this.#census ??= new AgentCensus(state);
+    const scheduled = backupOf(state)?.scheduled;
     return {
       ...this.#summary(cluster),
       agents: this.#census.byStatus((agent) => {
@@ -109,9 +111,9 @@ export class Views {
         pending: pending.length,
         agents: status?.agents.length ?? 0,
       })),
-      backup: state.backups && {
-        ageMs: Math.max(0, wallMs - state.backups.wholeMs),
-        hasFailed: state.backups.failure !== undefined,
+      backup: scheduled && {
+        ageMs: Math.max(0, wallMs - scheduled.wholeMs),
+        hasFailed: scheduled.failure !== undefined,
       },
     };
   }

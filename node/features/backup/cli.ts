@@ -11,7 +11,7 @@ import { passphraseOption } from './cli/passphrase.ts';
 import { type TakeOptions, takeBackup } from './cli/take-backup.ts';
 import { isS3, listBackups } from './host/stores/location.ts';
 import type { BackupsAnswer, ScheduleAnswer } from './http.ts';
-import type { scheduleLimits } from './schedule.ts';
+import type { scheduleLimits } from './limits.ts';
 
 interface ScheduleOptions {
   cron?: string;

@@ -1,118 +1,24 @@
 import type { ServerResponse } from 'node:http';
-import { type Static, Type } from 'typebox';
-import { flag, list, number, orNull, text } from '../../http/json/fields.ts';
+import { type Static, type TObject, Type } from 'typebox';
+import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import type { JsonOf } from '../../http/route-types.ts';
 import { type Api, base, perform, type Route, rawHeaders, thrown } from '../../http/routes/route.ts';
+import type { OperationOf } from '../../kernel/interface/operation.ts';
 import { type ErrorBody, errors } from '../../kernel/model/errors.ts';
-import { type BackupSchedule, type ScheduledBackups, scheduleLimits } from './schedule.ts';
+import { described, flag, Id, list, number, optional, text, whole } from '../../kernel/schema.ts';
+import { fromJson, noBytes } from '../../lib/text.ts';
+import { backupErrors } from './codes.ts';
+import { scheduleLimits } from './limits.ts';
+import { backup } from './module.ts';
+import { type Output, operations, restoreStepTypes } from './operations.ts';
+import type { BackupSchedule } from './state.ts';
 
 const { textLengthMax, everyMsMin, keepMax } = scheduleLimits;
-/** A client that reads nothing for this long would keep the checkpoints in the nodes' memory, ms. */
+/** A client that reads nothing for this long would keep the checkpoints pinned in the nodes' memory. */
 const stalledMs = 120_000;
 
-const MayBePartial = Type.Optional(Type.Boolean({ description: 'go on without agents whose state cannot be read' }));
-const TakeBody = Type.Object(
-  {
-    partial: MayBePartial,
-    unsafe_link_keys: Type.Optional(
-      Type.Boolean({ description: "include the keys of sites' links; for a client that encrypts the file" }),
-    ),
-  },
-  { additionalProperties: false },
-);
-
-const Text = (description: string) => Type.String({ minLength: 1, maxLength: textLengthMax, description });
-const ScheduleBody = Type.Object(
-  {
-    cron: Type.Optional(Text('five fields; give this or `every_ms`')),
-    time_zone: Type.Optional(Text('IANA name, for `cron`; UTC when omitted')),
-    every_ms: Type.Optional(Type.Integer({ minimum: everyMsMin, maximum: 366 * 86_400_000 })),
-    to: Text('an absolute path on the nodes, or `s3://bucket/prefix?endpoint=…&region=…`'),
-    keep: Type.Integer({ minimum: 1, maximum: keepMax, default: 7 }),
-    encrypt: Type.Optional(
-      Type.Boolean({ description: "with the passphrase in each node's file of secrets; the default" }),
-    ),
-    unsafe_unencrypted: Type.Optional(Type.Boolean({ description: 'store all data in the clear' })),
-    partial: MayBePartial,
-  },
-  { additionalProperties: false },
-);
-
-const Schedule = Type.Object({
-  cron: orNull(text()),
-  time_zone: orNull(text()),
-  every_ms: orNull(number()),
-  to: text(),
-  keep: number(),
-  encrypt: flag(),
-  partial: flag(),
-  due_ms: orNull(number(), 'when the next backup is due; in the past while it is being taken'),
-  last: orNull(
-    Type.Object({ name: text(), bytes: number(), taken_ms: number(), missing: number('agents that it lacks') }),
-    'the last scheduled backup that was stored',
-  ),
-  failure: orNull(Type.Object({ at_ms: number(), reason: text() }), 'set if the last scheduled backup failed'),
-});
-const ScheduleAnswer = Type.Object({ schedule: orNull(Schedule) });
-export type ScheduleAnswer = Static<typeof ScheduleAnswer>;
-
-const BackupsAnswer = Type.Object({
-  backups: list(
-    Type.Object({
-      location: text('the argument for `conclave restore`'),
-      cluster: text(),
-      due_ms: number(),
-      bytes: number(),
-      partial: flag(),
-    }),
-  ),
-});
-export type BackupsAnswer = Static<typeof BackupsAnswer>;
-
-function scheduleIn({
-  cron,
-  time_zone,
-  every_ms,
-  to,
-  keep,
-  unsafe_unencrypted: isPlain = false,
-  encrypt = !isPlain,
-  partial = false,
-}: Static<typeof ScheduleBody>): BackupSchedule {
-  if (encrypt === isPlain)
-    throw errors.bodyMalformed({
-      reason: 'backups are encrypted unless "unsafe_unencrypted" is true, and "encrypt" says otherwise',
-    });
-  const rest = { to, keep, encrypt, partial };
-  if (cron !== undefined && every_ms === undefined) return { when: { cron, timeZone: time_zone ?? 'UTC' }, ...rest };
-  if (every_ms !== undefined && (cron ?? time_zone) === undefined) return { when: { everyMs: every_ms }, ...rest };
-  throw errors.bodyMalformed({ reason: 'a schedule has either "cron", perhaps with "time_zone", or "every_ms"' });
-}
-
-async function scheduleJson(
-  api: Api,
-  { backups }: { backups?: ScheduledBackups | undefined },
-): Promise<ScheduleAnswer> {
-  if (backups === undefined) return { schedule: null };
-  const { schedule, last, failure } = backups;
-  const { when, ...rest } = schedule;
-  return {
-    schedule: {
-      cron: 'cron' in when ? when.cron : null,
-      time_zone: 'cron' in when ? when.timeZone : null,
-      every_ms: 'everyMs' in when ? when.everyMs : null,
-      ...rest,
-      due_ms: (await api.backups()).dueMs(backups) ?? null,
-      last: last ? { name: last.name, bytes: last.bytes, taken_ms: last.takenMs, missing: last.missing } : null,
-      failure: failure ? { at_ms: failure.atMs, reason: failure.reason } : null,
-    },
-  };
-}
-
-const unusable =
-  ({ nodeName: node }: Api) =>
-  (error: Error): never => {
-    throw errors.scheduleUnusable({ node, reason: error.message });
-  };
+const role = 'admin';
+const partial = optional(flag('go on without agents whose state cannot be read'));
 
 /** Resolves when the bytes have left; false if the client is gone, or has stopped reading. */
 function send(response: ServerResponse, bytes: Uint8Array): Promise<boolean> {
@@ -142,22 +48,20 @@ async function sendAll(response: ServerResponse, first: Uint8Array, rest: AsyncG
   }
 }
 
-const schedulePath = `${base}/backups/schedule`;
-
-/** The routes that take a backup, and those about scheduled backups. */
-export const backupRoutes: readonly Route[] = [
+const takeRoute = defineRoute(
+  backup,
+  { partial, unsafeLinkKeys: optional(flag("include the keys of sites' links; for a client that encrypts the file")) },
   {
     method: 'POST',
     url: `${base}/backups`,
-    role: 'admin',
+    role,
     summary: 'Takes a backup, and streams it as the answer',
     description:
       "The file is not encrypted, and has all of the cluster's data. If the backup fails after its first bytes, the " +
       'connection is closed before the end of the answer, and the file has no trailer.',
-    body: TakeBody,
+    body: ['partial', 'unsafeLinkKeys'],
     errors: ['backupFailed', 'agentsUnreadable'],
-    async handle(api, request, reply) {
-      const { partial = false, unsafe_link_keys: hasLinkKeys = false } = request.body as Static<typeof TakeBody>;
+    async handle({ partial = false, unsafeLinkKeys: hasLinkKeys = false }, api, _request, reply) {
       const file = (await api.backups()).take({ partial, hasLinkKeys });
       const first = await file.next().catch((error: { body?: ErrorBody }) => {
         throw error.body === undefined ? error : thrown(error.body);
@@ -167,48 +71,212 @@ export const backupRoutes: readonly Route[] = [
       await sendAll(reply.raw, first.value, file);
     },
   },
-  {
-    method: 'GET',
-    url: `${base}/backups`,
-    role: 'admin',
-    summary: 'Lists the backups in the store of the schedule, newest first',
-    description: 'The node that is asked reads the store. Without a schedule the list is empty.',
-    answer: BackupsAnswer,
-    errors: ['scheduleUnusable'],
-    async handle(api): Promise<BackupsAnswer> {
-      const { backups } = await perform(api, { type: 'backupSchedule', consistency: 'leader' });
-      return { backups: backups ? await (await api.backups()).list(backups.schedule.to).catch(unusable(api)) : [] };
+);
+
+const Text = (description: string) => Type.String({ minLength: 1, maxLength: textLengthMax, description });
+const scheduleFields = {
+  cron: optional(Text('five fields; give this or `every_ms`')),
+  timeZone: optional(Text('IANA name, for `cron`; UTC when omitted')),
+  everyMs: optional(Type.Integer({ minimum: everyMsMin, maximum: 366 * 86_400_000 })),
+  to: Text('an absolute path on the nodes, or `s3://bucket/prefix?endpoint=…&region=…`'),
+  keep: Type.Integer({ minimum: 1, maximum: keepMax, default: 7 }),
+  encrypt: optional(flag("with the passphrase in each node's file of secrets; the default")),
+  unsafeUnencrypted: optional(flag('store all data in the clear')),
+  partial,
+};
+
+function scheduleIn(given: Static<TObject<typeof scheduleFields>>): BackupSchedule {
+  const { cron, timeZone, everyMs, to, keep, unsafeUnencrypted = false, partial = false } = given;
+  const { encrypt = !unsafeUnencrypted } = given;
+  if (encrypt === unsafeUnencrypted)
+    throw errors.bodyMalformed({
+      reason: 'backups are encrypted unless "unsafe_unencrypted" is true, and "encrypt" says otherwise',
+    });
+  const rest = { to, keep, encrypt, partial };
+  if (cron !== undefined && everyMs === undefined) return { when: { cron, timeZone: timeZone ?? 'UTC' }, ...rest };
+  if (everyMs !== undefined && (cron ?? timeZone) === undefined) return { when: { everyMs }, ...rest };
+  throw errors.bodyMalformed({ reason: 'a schedule has either "cron", perhaps with "time_zone", or "every_ms"' });
+}
+
+const ScheduleAnswer = Type.Object({
+  schedule: optional(
+    Type.Object({
+      cron: optional(text()),
+      timeZone: optional(text()),
+      everyMs: optional(number()),
+      to: text(),
+      keep: number(),
+      encrypt: flag(),
+      partial: flag(),
+      dueMs: optional(number('when the next backup is due; in the past while it is being taken')),
+      last: optional(
+        Type.Object(
+          { name: text(), bytes: number(), takenMs: number(), missing: number('agents that it lacks') },
+          { description: 'the last scheduled backup that was stored' },
+        ),
+      ),
+      failure: optional(
+        Type.Object({ atMs: number(), reason: text() }, { description: 'set if the last scheduled backup failed' }),
+      ),
+    }),
+  ),
+});
+export type ScheduleAnswer = JsonOf<typeof ScheduleAnswer>;
+
+async function shown(api: Api, { backups }: Output<'backupSchedule'>): Promise<Static<typeof ScheduleAnswer>> {
+  if (backups === undefined) return {};
+  const { schedule, last, failure } = backups;
+  return { schedule: { ...schedule, ...schedule.when, dueMs: (await api.backups()).dueMs(backups), last, failure } };
+}
+
+const BackupsAnswer = Type.Object({
+  backups: list(
+    Type.Object({
+      location: text('the argument for `conclave restore`'),
+      cluster: text(),
+      // The command line prints the same objects when it reads a store itself.
+      due_ms: number(),
+      bytes: number(),
+      partial: flag(),
+    }),
+  ),
+});
+export type BackupsAnswer = Static<typeof BackupsAnswer>;
+
+const unusable =
+  ({ nodeName: node }: Api) =>
+  (error: Error): never => {
+    throw backupErrors.scheduleUnusable({ node, reason: error.message });
+  };
+
+const readSchedule = (api: Api) => perform(api, { type: 'backupSchedule', consistency: 'leader' });
+const ofSchedule = { url: `${base}/backups/schedule`, role, answer: ScheduleAnswer } as const;
+
+const scheduleRoutes = [
+  defineRoute(
+    backup,
+    {},
+    {
+      method: 'GET',
+      url: `${base}/backups`,
+      role,
+      summary: 'Lists the backups in the store of the schedule, newest first',
+      description: 'The node that is asked reads the store. Without a schedule the list is empty.',
+      answer: BackupsAnswer,
+      errors: ['scheduleUnusable'],
+      async handle(_input, api) {
+        const { backups } = await readSchedule(api);
+        return { backups: backups && (await (await api.backups()).list(backups.schedule.to).catch(unusable(api))) };
+      },
     },
-  },
+  ),
+  defineRoute(
+    backup,
+    {},
+    {
+      ...ofSchedule,
+      method: 'GET',
+      summary: 'Returns the schedule of backups with its last outcomes',
+      handle: async (_input, api) => shown(api, await readSchedule(api)),
+    },
+  ),
+  defineRoute(backup, scheduleFields, {
+    ...ofSchedule,
+    method: 'PUT',
+    summary: 'Sets the schedule by which the leader takes backups',
+    description: 'The node that is asked first tries the store with an empty file. The log rises to version 4.',
+    body: ['cron', 'timeZone', 'everyMs', 'to', 'keep', 'encrypt', 'unsafeUnencrypted', 'partial'],
+    errors: ['scheduleUnusable'],
+    async handle(input, api) {
+      const schedule = scheduleIn(input);
+      await (await api.backups()).check(schedule).catch(unusable(api));
+      return shown(api, await perform(api, { type: 'setBackupSchedule', schedule }));
+    },
+  }),
+  defineRoute(
+    backup,
+    {},
+    {
+      ...ofSchedule,
+      method: 'DELETE',
+      summary: 'Ends scheduled backups; those in the store stay',
+      handle: async (_input, api) => shown(api, await perform(api, { type: 'setBackupSchedule' })),
+    },
+  ),
+];
+
+const stepTypes = [...restoreStepTypes, 'restoreTies'] as const;
+type StepOperation = OperationOf<(typeof stepTypes)[number]>;
+
+function stepIn(body: unknown): StepOperation {
+  try {
+    return fromJson(JSON.stringify(body)) as StepOperation;
+  } catch {
+    throw errors.bodyMalformed({ reason: 'its bytes are not in base 64' });
+  }
+}
+
+/** The body is the operation itself, which the node validates, so the conventions for bodies do not apply. */
+const stepRoute: Route = {
+  ...defineRoute(
+    backup,
+    {},
+    {
+      method: 'POST',
+      url: `${base}/restore/steps`,
+      role,
+      summary: 'Carries out one step of `conclave restore`',
+      description:
+        'The other fields of a step are records of the replicated state, which the command takes from a backup. They ' +
+        'may change between releases. A step may be repeated.',
+      answer: operations.restoreAgents.output,
+      errors: [
+        'clusterNotEmpty',
+        'clusterPaused',
+        'restoreRefused',
+        'agentExists',
+        'agentSealed',
+        'workUnfinished',
+        'agentsTooMany',
+        'versionsTooMany',
+        'commandInvalid',
+      ],
+      handle: (_input, api, request) => perform<StepOperation['type']>(api, stepIn(request.body)),
+    },
+  ),
+  body: Type.Object({ type: Type.Enum(stepTypes) }),
+};
+
+const checkpointRoute = defineRoute(
+  backup,
   {
-    method: 'GET',
-    url: schedulePath,
-    role: 'admin',
-    summary: 'Returns the schedule of backups with its last outcomes',
-    answer: ScheduleAnswer,
-    handle: async (api) => scheduleJson(api, await perform(api, { type: 'backupSchedule', consistency: 'leader' })),
+    agent: described(Id, 'name of the agent'),
+    id: described(Id, 'the id under which the agent is restored'),
+    offset: whole('where this part begins'),
+    total: whole('size of the whole checkpoint'),
   },
   {
     method: 'PUT',
-    url: schedulePath,
-    role: 'admin',
-    summary: 'Sets the schedule by which the leader takes backups',
-    description: 'The node that is asked first tries the store with an empty file. The log rises to version 4.',
-    body: ScheduleBody,
-    answer: ScheduleAnswer,
-    errors: ['scheduleUnusable'],
-    async handle(api, request) {
-      const schedule = scheduleIn(request.body as Static<typeof ScheduleBody>);
-      await (await api.backups()).check(schedule).catch(unusable(api));
-      return scheduleJson(api, await perform(api, { type: 'setBackupSchedule', schedule }));
-    },
+    url: `${base}/restore/checkpoints/:name`,
+    role,
+    summary: 'Sends a part of the checkpoint of an agent that is being restored',
+    description: 'An empty body asks how far the checkpoint is.',
+    path: ['agent'],
+    query: ['id', 'offset', 'total'],
+    takesBytes: true,
+    answer: operations.restoreState.output,
+    names: { isStored: 'stored' },
+    errors: ['restoreRefused'],
+    handle: (place, api, { body }) =>
+      perform(api, { type: 'restoreState', ...place, bytes: (body ?? noBytes) as Uint8Array }),
   },
-  {
-    method: 'DELETE',
-    url: schedulePath,
-    role: 'admin',
-    summary: 'Ends scheduled backups; those in the store stay',
-    answer: ScheduleAnswer,
-    handle: async (api) => scheduleJson(api, await perform(api, { type: 'setBackupSchedule' })),
-  },
+);
+
+/** `conclave restore` reads and verifies the file itself, and sends its contents to the first three routes. */
+export const backupRoutes: readonly Route[] = [
+  routeOf(backup, 'restoreStatus'),
+  stepRoute,
+  checkpointRoute,
+  takeRoute,
+  ...scheduleRoutes,
 ];

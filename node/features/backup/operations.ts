@@ -1,139 +1,237 @@
-import type { DeletionConsent } from '../../agents/model/branch.ts';
-import { groupOperations } from '../../agents/operations/groups.ts';
-import { auditTextLengthMax } from '../../features/observability/audit-trail.ts';
-import type { ModuleRecord } from '../../kernel/declared.ts';
-import {
-  type Check,
-  checkConsent,
-  checkConsistency,
-  isId,
-  isIndex,
-  isText,
-} from '../../kernel/interface/operation-check.ts';
+import { type Static, Type } from 'typebox';
+import type { RestoredAgent, RestoredCode } from '../../agents/model/restored-agent.ts';
+import { consent, TtlMs } from '../../agents/operations/fields.ts';
+import type { TypeIn } from '../../kernel/declared.ts';
 import { publicKeyPattern, retiredKeysMax } from '../../kernel/model/keys.ts';
-import { isTimeoutProfile, limits } from '../../kernel/model/settings.ts';
-import type { Registry } from '../../kernel/registry.ts';
-import { type Fields, isListOf, isObject } from '../../lib/json.ts';
+import { limits } from '../../kernel/model/settings.ts';
+import { defineOperation } from '../../kernel/operation.ts';
 import {
-  type AgentsRestoration,
-  type ClusterRestore,
-  type RestoredKeys,
-  type RestoredRecord,
-  type RestoreSource,
-  type RestoreTarget,
-  restoreLimits,
-} from './restore/restore.ts';
-import { checkCode, checkRestoredAgent } from './restore/restored-checks.ts';
+  between,
+  bytes,
+  checkedBy,
+  described,
+  flag,
+  Id,
+  list,
+  number,
+  optional,
+  text,
+  textUpTo,
+  typed,
+  whole,
+} from '../../kernel/schema.ts';
+import { type Cut, type CutAnswer, cutSteps } from './cut/cut.ts';
+import { restoreLimits, scheduleLimits } from './limits.ts';
+import type { RestoredRecord } from './restore/restore.ts';
+import {
+  checkAccessRecord,
+  checkCode,
+  checkRecord,
+  checkRestoredAgent,
+  firstProblem,
+} from './restore/restored-checks.ts';
+import type { ScheduledBackups } from './state.ts';
 
-export type RestoreOperation =
+const Text = textUpTo(scheduleLimits.textLengthMax);
+
+/** Taking a backup; `cut/` has the protocol. `backup` is the id of a `Cut`. */
+const cutOperations = {
+  backupBegin: defineOperation({
+    kind: 'call',
+    runsOn: 'self',
+    input: { partial: flag(), hasLinkKeys: optional(flag()), ttlMs: TtlMs },
+    output: typed<Cut>(),
+  }),
+  backupEnd: defineOperation({ kind: 'call', runsOn: 'self', input: { backup: Text }, output: Type.Object({}) }),
+  /** From the coordinator to each member. `agents` is for `release`. `index`: the coordinator's when the attempt began. */
+  backupStep: defineOperation({
+    kind: 'call',
+    runsOn: 'target',
+    input: {
+      node: Id,
+      backup: Text,
+      step: Type.Enum([...cutSteps]),
+      agents: Type.Array(Id),
+      index: whole(),
+      ttlMs: TtlMs,
+    },
+    output: typed<CutAnswer>(),
+  }),
+  /** Reads an agent's checkpoint from `offset` on; see `CheckpointBytes`. */
+  backupPiece: defineOperation({
+    kind: 'call',
+    runsOn: 'target',
+    isUrgent: true,
+    input: { node: Id, backup: Text, agent: Id, offset: whole() },
+    output: typed<Uint8Array>(),
+  }),
+};
+
+const Schedule = Type.Object({
+  when: Type.Union([
+    Type.Object({ cron: Text, timeZone: Text }),
+    Type.Object({ everyMs: between(scheduleLimits.everyMsMin, 2 ** 45) }, { additionalProperties: false }),
+  ]),
+  to: Text,
+  keep: between(1, scheduleLimits.keepMax),
+  encrypt: flag(),
+  partial: flag(),
+});
+
+const ScheduleView = typed<{ cluster: string; backups?: ScheduledBackups | undefined }>();
+
+const scheduleOperations = {
+  backupSchedule: defineOperation({ kind: 'query', runsOn: 'self', input: {}, output: ScheduleView }),
+  /** Without a schedule, scheduled backups end. */
+  setBackupSchedule: defineOperation({
+    kind: 'command',
+    input: { schedule: optional(Schedule) },
+    output: ScheduleView,
+  }),
+  /** The outcome of the backup that was due at `dueMs`, by the schedule that was set at `setMs`. */
+  recordBackup: defineOperation({
+    kind: 'command',
+    input: {
+      setMs: whole(),
+      dueMs: whole(),
+      outcome: Type.Union([
+        Type.Object(
+          { name: Text, bytes: whole(), takenMs: whole(), missing: whole() },
+          { additionalProperties: false },
+        ),
+        Type.Object({ reason: Text }),
+      ]),
+    },
+    output: ScheduleView,
+  }),
+};
+
+const Status = Type.Object(
+  {
+    cluster: text(),
+    contents: optional(text('what keeps the cluster from being empty')),
+    restore: optional(
+      Type.Object(
+        {
+          id: text('of the backup'),
+          cluster: text('of the backup'),
+          takenMs: number(),
+          isDone: flag('`false`: the restored agents wait for the end'),
+          isPaused: flag('nothing runs until the restore is resumed'),
+          isAbandoned: flag('its agents are being deleted'),
+        },
+        { description: 'the last restore of a whole cluster' },
+      ),
+    ),
+    agent: optional(
+      Type.Object(
+        {
+          created: number('log index of its creation'),
+          origin: optional(text('the id under which it was restored')),
+          isArriving: flag('it waits for its checkpoint, or for the end of the restore'),
+          isPaused: flag('it was restored by itself, and is not resumed yet'),
+        },
+        { description: 'the agent that the query names' },
+      ),
+    ),
+  },
+  { title: 'Restore' },
+);
+export type RestoreStatus = Static<typeof Status>;
+
+const PublicKeys = Type.Array(Type.String({ pattern: publicKeyPattern.source }), { maxItems: retiredKeysMax });
+/** Their checks depend on the program's modules, so they are in each operation's `rule`. */
+const records = typed<RestoredRecord[]>();
+
+const endOfPause = () =>
+  defineOperation({
+    kind: 'command',
+    input: { id: Id, name: optional(Id), created: optional(whole()) },
+    rule: ({ name, created }) => (name !== undefined && created === undefined ? 'id or agent' : undefined),
+    output: Status,
+  });
+
+/** The steps of `conclave restore`, each of which may be repeated. `restore/restore.ts` explains their commands. */
+const restoreSteps = {
+  /** Begins the restore of a whole cluster, or continues it. Unused types are evicted to make room for `types`. */
+  restoreBegin: defineOperation({
+    kind: 'command',
+    input: {
+      source: Type.Object({ id: Id, cluster: Id, index: whole(), takenMs: whole() }),
+      types: optional(Type.Array(Id, { maxItems: limits.typesMax })),
+    },
+    output: Status,
+  }),
+  restoreRecords: defineOperation({
+    kind: 'command',
+    input: { id: Id, batch: whole(), records },
+    rule: (input, modules) => firstProblem(input.records, 'records', (record) => checkRecord(record, modules)),
+    output: Status,
+  }),
   /** Creates the records of agents, which are placed once `restoreState` has brought their checkpoints. */
-  | ({ type: 'restoreAgents' } & AgentsRestoration & DeletionConsent)
-  /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
-  | { type: 'restoreState'; agent: string; id: string; offset: number; total: number; bytes: Uint8Array }
-  /** Begins the restore of a whole cluster, or resumes it. `types`: the names of the backup's types, for which room is made. */
-  | { type: 'restoreBegin'; source: RestoreSource; types?: string[] | undefined }
-  | { type: 'restoreRecords'; id: string; batch: number; records: RestoredRecord[] }
+  restoreAgents: defineOperation({
+    kind: 'command',
+    input: {
+      id: Id,
+      above: whole(),
+      replaces: optional(whole()),
+      ...consent,
+      code: checkedBy<RestoredCode>(checkCode),
+      agents: checkedBy<RestoredAgent[]>((agents) => firstProblem(agents, 'agents', checkRestoredAgent)),
+    },
+    output: Type.Object({ awaited: list(text(), 'the agents of this step whose checkpoints are due') }),
+  }),
   /** Lets the leader place the restored agents, which stay paused. */
-  | { type: 'restoreEnd'; id: string }
+  restoreEnd: defineOperation({ kind: 'command', input: { id: Id }, output: Status }),
   /** Lets accounts of the old cluster log in and, with `keys`, its tokens count. */
-  | { type: 'restoreAccess'; id: string; records: RestoredRecord[]; keys?: RestoredKeys | undefined }
-  /** Ends the pause. */
-  | ({ type: 'restoreResume' } & RestoreTarget)
+  restoreAccess: defineOperation({
+    kind: 'command',
+    input: { id: Id, records, keys: optional(Type.Object({ verifying: PublicKeys, retired: PublicKeys })) },
+    rule: (input, modules) => firstProblem(input.records, 'records', (record) => checkAccessRecord(record, modules)),
+    output: Status,
+  }),
+  restoreResume: endOfPause(),
   /** Deletes what is restored and still paused. */
-  | ({ type: 'restoreAbandon' } & RestoreTarget)
-  /** With `name`, also says what has that name. */
-  | { type: 'restoreStatus'; name?: string | undefined; consistency: 'linearizable' };
-
-export interface RestoreStatus {
-  cluster: string;
-  restore: Omit<ClusterRestore, 'brought'> | undefined;
-  /** What keeps the cluster from being empty, in words; undefined if it is empty. */
-  contents: string | undefined;
-  /** `origin`: the id under which the agent was restored. */
-  agent?: { created: number; origin: string | undefined; isArriving: boolean; isPaused: boolean } | undefined;
-}
-
-export interface RestoreResults {
-  /** `awaited`: the agents whose checkpoints the cluster does not have yet. */
-  restoreAgents: { awaited: string[] };
-  /** `next`: the offset at which the sender continues. */
-  restoreState: { next: number; isStored: boolean };
-  restoreBegin: RestoreStatus;
-  restoreRecords: RestoreStatus;
-  restoreEnd: RestoreStatus;
-  restoreAccess: RestoreStatus;
-  restoreResume: RestoreStatus;
-  restoreAbandon: RestoreStatus;
-  restoreStatus: RestoreStatus;
-}
-
-const firstProblem = (list: unknown, what: string, check: Check): string | undefined => {
-  if (!isListOf(list, restoreLimits.recordsMax, isObject)) return `${what}: at most ${restoreLimits.recordsMax}`;
-  return (list as Fields[]).map(check).find((problem) => problem !== undefined);
+  restoreAbandon: endOfPause(),
 };
 
-const recordChecks: Record<Exclude<RestoredRecord, ModuleRecord>['kind'], Check> = {
-  code: ({ code, numbers = {} }) =>
-    isObject(numbers) && Object.values(numbers).every((one) => isIndex(one ?? 0)) ? checkCode(code) : 'version',
-  group: ({ group }) => (isObject(group) && isIndex(group.since) ? groupOperations.setGroup.check(group) : 'group'),
-  request: ({ request, agents, contentHash = 0 }) =>
-    isText(request, 256) && isListOf(agents, limits.deployCountMax, isId) && isIndex(contentHash)
-      ? undefined
-      : 'request',
-  change({ change }) {
-    if (!isObject(change) || !isIndex(change.index) || typeof change.atMs !== 'number') return 'change';
-    const { kind, text, requester } = change;
-    return isId(kind) && isText(text, auditTextLengthMax) && isText(requester, 1_024) ? undefined : 'change';
-  },
-  rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
-  timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),
+export type RestoreStepType = keyof typeof restoreSteps;
+export const restoreStepTypes = Object.keys(restoreSteps) as RestoreStepType[];
+
+export const operations = {
+  ...cutOperations,
+  ...scheduleOperations,
+  ...restoreSteps,
+  /** A part of the wire's `Checkpoint` of an agent, which has `total` bytes. An empty part only asks for the progress. */
+  restoreState: defineOperation({
+    kind: 'call',
+    input: {
+      agent: Id,
+      id: Id,
+      offset: whole(),
+      total: between(0, restoreLimits.checkpointBytesMax),
+      bytes: bytes(restoreLimits.partBytesMax),
+    },
+    rule: ({ offset, total, bytes }) => (offset + bytes.byteLength <= total ? undefined : 'offset'),
+    output: Type.Object({
+      next: number('the offset at which to continue; 0 again after a change of the leader'),
+      isStored: flag("a majority of the agent's holders has the checkpoint"),
+    }),
+  }),
+  restoreStatus: defineOperation({
+    kind: 'query',
+    input: { name: optional(described(Id, 'name of an agent')) },
+    output: Status,
+    route: {
+      method: 'GET',
+      url: '/api/v1/cluster/restore',
+      role: 'admin',
+      summary: 'Tells whether the cluster is empty, and how far a restore is',
+      query: ['name'],
+      names: { name: 'agent', isDone: 'done', isPaused: 'paused', isAbandoned: 'abandoned', isArriving: 'arriving' },
+    },
+  }),
 };
 
-const byKind =
-  (checks: Record<string, Check>): Check =>
-  (f) =>
-    Object.hasOwn(checks, String(f.kind)) ? checks[String(f.kind)]?.(f) : 'kind of record';
-
-const arePublicKeys = (keys: unknown): boolean =>
-  isListOf(keys, retiredKeysMax, (key) => typeof key === 'string' && publicKeyPattern.test(key));
-
-const checkTarget: Check = ({ id, name, created }) =>
-  isId(id) && (name === undefined || (isId(name) && isIndex(created))) ? undefined : 'id or agent';
-
-export const restoreChecks = {
-  restoreAgents(f) {
-    if (!isId(f.id)) return 'id';
-    if (!isIndex(f.above)) return 'epoch';
-    if (!isIndex(f.replaces ?? 0)) return 'index of the replaced agent';
-    return checkConsent(f) ?? checkCode(f.code) ?? firstProblem(f.agents, 'agents', checkRestoredAgent);
-  },
-  restoreState({ agent, id, offset, total, bytes }) {
-    const { partBytesMax, checkpointBytesMax } = restoreLimits;
-    if (!isId(agent) || !isId(id)) return 'agent or id';
-    if (!isIndex(total) || Number(total) > checkpointBytesMax) return `total: at most ${checkpointBytesMax} bytes`;
-    if (!(bytes instanceof Uint8Array) || bytes.byteLength > partBytesMax) return `part: at most ${partBytesMax} bytes`;
-    return isIndex(offset) && Number(offset) + bytes.byteLength <= Number(total) ? undefined : 'offset';
-  },
-  restoreBegin({ source: s, types = [] }) {
-    if (!isListOf(types, limits.typesMax, isId)) return 'types';
-    return isObject(s) && isId(s.id) && isId(s.cluster) && isIndex(s.index) && isIndex(s.takenMs)
-      ? undefined
-      : 'source';
-  },
-  restoreRecords({ id, batch, records }, modules) {
-    const check: Check = (f) => (modules.ofRecord(f.kind)?.records.get(f.kind) ?? byKind(recordChecks))(f);
-    return isId(id) && isIndex(batch) ? firstProblem(records, 'records', check) : 'id';
-  },
-  restoreEnd: ({ id }) => (isId(id) ? undefined : 'id'),
-  restoreAccess({ id, records, keys = { verifying: [], retired: [] } }, modules) {
-    if (!isId(id)) return 'id';
-    if (!isObject(keys) || !arePublicKeys(keys.verifying) || !arePublicKeys(keys.retired)) return 'keys';
-    return firstProblem(records, 'records', (f) => {
-      const module = modules.ofRecord(f.kind);
-      return module?.backup.merge?.grantsAccess === undefined ? 'kind of record' : module.records.get(f.kind)?.(f);
-    });
-  },
-  restoreResume: checkTarget,
-  restoreAbandon: checkTarget,
-  restoreStatus: (f) => (f.name === undefined || isId(f.name) ? checkConsistency(f) : 'name'),
-} satisfies Record<RestoreOperation['type'], (fields: Fields, modules: Registry) => string | undefined>;
+export type Input<T extends keyof typeof operations> = TypeIn<(typeof operations)[T], 'input'>;
+export type Output<T extends keyof typeof operations> = TypeIn<(typeof operations)[T], 'output'>;

@@ -37,7 +37,7 @@ const afterEffect = <View>(view: View | undefined) => view ?? errors.outcomeUnkn
 
 function handlersOf(
   at: SiteParts,
-  { entryNodes, restores }: AgentServices,
+  { entryNodes }: AgentServices,
   agentRequests: SiteAgentRequests,
 ): Hooks<typeof operations, Command>['handle'] {
   const { state } = at.decisions;
@@ -77,7 +77,7 @@ function handlersOf(
       propose({ kind: 'homeLeave' }, () => parted);
     },
 
-    restoreTies: (input, { by, done }) => takeOverTies(at, restores, input, by, done),
+    restoreTies: (input, { by, done }) => takeOverTies(at, input, by, done),
   };
 }
 

@@ -5,13 +5,13 @@ import type { Context } from '../../kernel/interface/context.ts';
 import type { Done, OperationOf, OperationType } from '../../kernel/interface/operation.ts';
 import type { Decisions } from '../../kernel/log/decisions.ts';
 import { errors, refusal, toErrorBody } from '../../kernel/model/errors.ts';
-import type { AgentServices } from '../../kernel/module.ts';
 import { conclude, refuseInLog } from '../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
+import { afterProposed, restoreStatusOf } from '../backup/restore/restores.ts';
 import type { Sites } from './link/sites.ts';
 import { intentsOf, redeemable } from './log/site-apply.ts';
 import { whyNotTakeOver, withoutOwners } from './log/ties.ts';
@@ -186,15 +186,15 @@ export function readHome({ decisions, sites }: SiteParts): HomeView | undefined 
 const takingNames: ReadonlySet<Draft['kind']> = new Set(['agentsCreate', 'agentsRestore', 'groupSet', 'siteInvite']);
 
 export function takeOverTies(
-  { decisions }: SiteParts,
-  restores: AgentServices['restores'],
+  { context, decisions }: SiteParts,
   { id, ties }: Input<'restoreTies'>,
   by: Serial,
   done: Done<'restoreTies'>,
 ): void {
-  const onResult = (result: Result): void => done(result.ok ? { ok: true, result: restores.status() } : result);
+  const onResult = (result: Result): void =>
+    done(result.ok ? { ok: true, result: restoreStatusOf(context.out.cluster, decisions.state) } : result);
   const interferes = ({ kind }: Draft): boolean => takingNames.has(kind);
-  restores.afterProposed(interferes, by, onResult, () => {
+  afterProposed(decisions, interferes, by, onResult, () => {
     const reason = whyNotTakeOver(decisions.state, ties);
     if (reason !== undefined) return conclude(decisions, errors.restoreRefused({ reason }), by, onResult);
     const left = ties.map((tie) => withoutOwners(decisions.state, tie));

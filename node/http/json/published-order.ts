@@ -5,6 +5,7 @@ type Followers = Readonly<Record<string, readonly string[]>>;
 
 export const errorOrder: Followers = {
   scopeForbids: ['secretUnknown', 'providerUnknown', 'accountUnknown', 'accountExists', 'tokenUnknown'],
+  agentExists: ['clusterNotEmpty'],
   planOutdated: ['keyUnknown', 'keyChanged', 'kvFull'],
   nodeNameTaken: ['homeIsSelf', 'homeRefuses', 'homeForeign', 'homeUnreachable'],
   resultDropped: [
@@ -17,7 +18,7 @@ export const errorOrder: Followers = {
     'circuitOpen',
   ],
   remoteSiteUnknown: ['siteExists'],
-  agentSealed: ['homeUnknown', 'homeExists'],
+  agentSealed: ['homeUnknown', 'homeExists', 'backupFailed', 'scheduleUnusable', 'agentsUnreadable'],
 };
 
 export const eventOrder: Followers = {
@@ -32,7 +33,19 @@ export const eventOrder: Followers = {
     'tokenListed',
     'tokenRevoked',
   ],
-  agentRestored: ['sitesRestored'],
+  rebalanceStopped: [
+    'indexRaised',
+    'restoreBegun',
+    'recordsRestored',
+    'agentsRestoring',
+    'agentRestored',
+    'sitesRestored',
+    'clusterRestored',
+    'accessRestored',
+    'restoreResumed',
+    'restoreCleared',
+    'restoreAbandoned',
+  ],
   registrantNetworks: [
     'siteInvited',
     'siteJoined',
@@ -62,6 +75,7 @@ export const eventOrder: Followers = {
     'homeAllowanceSet',
     'homeLeft',
   ],
+  homeLeft: ['backupBegan', 'backupScheduleChanged', 'backupDone', 'backupPartial', 'backupFailed'],
   backupFailed: ['webhookChanged', 'webhookFailing', 'webhookEventsLost'],
 };
 

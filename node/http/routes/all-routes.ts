@@ -1,7 +1,6 @@
 import { Type } from 'typebox';
 import { invitationRoutes } from '../../features/access/http.ts';
 import { accountRoutes } from '../../features/accounts/http.ts';
-import { restoreRoutes } from '../../features/backup/http/restore-routes.ts';
 import { backupRoutes } from '../../features/backup/http.ts';
 import { blobRoutes } from '../../features/blobs/http.ts';
 import { flowDeployRoutes } from '../../features/flows/http/deployment.ts';
@@ -68,7 +67,6 @@ export const allRoutes: readonly Route[] = [
   auditRoute,
   ...tokenRoutes,
   ...keyRoutes,
-  ...restoreRoutes,
   ...backupRoutes,
   ...protocolRoutes,
   {

@@ -28,7 +28,7 @@ const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Containers', /\/cluster\/(registrants|discovery)/],
   ['Hub'],
   ['Events'],
-  ['Backups', /\/cluster\/(backups|restore)/],
+  ['Backups'],
   ['Keys and values'],
   ['A2A and MCP', /^\/(a2a|mcp|\.well-known)/],
 ];

@@ -8,9 +8,6 @@ import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents
 import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
 import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';
 import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
-import type { CutOperation, CutResults } from '../../features/backup/cut/cut.ts';
-import type { RestoreOperation, RestoreResults } from '../../features/backup/operations.ts';
-import type { ScheduleOperation, ScheduleResults } from '../../features/backup/schedule.ts';
 import type { RegistrantOperation, RegistrantResults } from '../../features/registrants/operations.ts';
 import type { RegistrantState } from '../../features/registrants/registrant.ts';
 import type { HomeLine } from '../../features/sites/model/home.ts';
@@ -49,10 +46,7 @@ export type Operation =
   /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
   | { type: 'retireKeys'; kind: KeyKind; spares?: string }
   | RegistrantOperation
-  | RestoreOperation
   | MoveOperation
-  | CutOperation
-  | ScheduleOperation
   | ModuleOperation;
 
 export type TaskOperation = OperationOf<'task'>;
@@ -297,13 +291,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results
-  extends ModuleResults,
-    SealedResults,
-    CutResults,
-    ScheduleResults,
-    RegistrantResults,
-    RestoreResults {
+export interface Results extends ModuleResults, SealedResults, RegistrantResults {
   invite: InvitationView;
   invitations: InvitationView[];
   invitationKey: InvitationKey;

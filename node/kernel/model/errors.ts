@@ -132,15 +132,6 @@ const definitions = {
     'the name of the new agent is taken',
     (d) => `There is already an agent "${d.agent}". Nothing was changed. Choose another name or delete that one.`,
   ),
-  clusterNotEmpty: define<{ contents: string; restoring?: string }>(
-    409,
-    'a whole backup is restored only into an empty cluster',
-    (d) =>
-      `The cluster is not empty: it has ${d.contents}. Nothing was changed. ` +
-      (d.restoring === undefined
-        ? 'Restore into a new cluster, or restore one agent with "--agent".'
-        : `Finish the restore of ${d.restoring} with its file, or give it up with "conclave restore --abandon".`),
-  ),
   clusterPaused: define<{ reason: string }>(
     409,
     'a restored cluster gets no new agents until it is resumed',
@@ -585,27 +576,6 @@ const definitions = {
     (d) =>
       `A move of agent "${d.agent}" between home and a site has not ended. Nothing was changed. ` +
       `"conclave agent ${d.agent}" shows what it waits for.`,
-  ),
-  // Backups.
-  backupFailed: define<{ reason: string }>(
-    503,
-    'a node that a backup needs is not available',
-    (d) => `The backup failed: ${d.reason}. Nothing was changed. See "conclave status", and take it again.`,
-  ),
-  scheduleUnusable: define<{ node: string; reason: string }>(
-    409,
-    'the node cannot use the times or the store of a schedule of backups',
-    (d) =>
-      `${d.node} cannot use the schedule: ${d.reason}. Nothing was changed. Check the times, the store, and the ` +
-      "secrets in the node's CONCLAVE_BACKUP_SECRETS_FILE.",
-  ),
-  agentsUnreadable: define<{ agents: { name: string; reason: string }[]; count: number }>(
-    409,
-    'a backup cannot read the state of some agents',
-    (d) =>
-      `The backup cannot read ${d.agents.map(({ name, reason }) => `"${name}" (${reason})`).join(', ')}` +
-      `${d.count > d.agents.length ? ` and ${d.count - d.agents.length} more` : ''}. Nothing was changed. Bring the ` +
-      'nodes back, or allow a backup without these agents by "--partial".',
   ),
   // Messages between nodes, and internal errors.
   messageInvalid: define<{ reason: string }>(

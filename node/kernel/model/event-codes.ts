@@ -194,25 +194,6 @@ export const eventCodes = {
   rebalanceBegun: reported('info', 'agents move to emptier nodes'),
   rebalanceEnded: reported('info', 'the moves of a rebalance are complete'),
   rebalanceStopped: reported('info', 'the moves of a rebalance were cancelled, with the reason'),
-  // Restores.
-  indexRaised: cluster('info', 'log indexes and epochs continue above those of another cluster', { outlivesLog: true }),
-  restoreBegun: cluster(
-    'warn',
-    'a backup is being restored, and its agents wait. If it does not end, run `conclave restore` again',
-    { outlivesLog: true },
-  ),
-  recordsRestored: cluster('info', 'types, groups, keys or other records of a backup were restored'),
-  agentsRestoring: cluster('info', 'agents were created that wait for their checkpoints, perhaps in place of others'),
-  agentRestored: cluster('info', "a majority of an agent's holders has its restored checkpoint"),
-  clusterRestored: cluster('info', 'the restore of a backup is complete; the cluster is paused until it is resumed', {
-    outlivesLog: true,
-  }),
-  accessRestored: cluster('info', "an operator has let the old cluster's tokens and accounts count", {
-    outlivesLog: true,
-  }),
-  restoreResumed: cluster('info', 'a restored cluster or agent runs', { outlivesLog: true }),
-  restoreCleared: cluster('info', 'the rest of an abandoned restore is deleted, and the cluster is no longer paused'),
-  restoreAbandoned: cluster('info', 'a paused restore is given up, and its agents are deleted', { outlivesLog: true }),
   // Groups and versions.
   groupSet: cluster('info', 'a group was declared or changed'),
   groupDeleted: cluster('info', 'a group was deleted with its agents'),
@@ -246,12 +227,6 @@ export const eventCodes = {
   registrantReturned: cluster('info', 'an inactive container sends heartbeats again'),
   registrantRemoved: cluster('info', 'a container was deregistered, or forgotten after an hour of silence'),
   registrantNetworks: cluster('info', 'a node may call containers in other networks than before, or is gone'),
-  // Backups.
-  backupBegan: node('info', 'a backup has its cut, and is read through this node'),
-  backupScheduleChanged: cluster('info', 'an operator set or ended the schedule of backups'),
-  backupDone: cluster('info', 'a scheduled backup is stored'),
-  backupPartial: cluster('warn', 'a scheduled backup is stored without some agents: see `conclave status`'),
-  backupFailed: cluster('error', 'a scheduled backup failed, with the reason: fix that before the next one is due'),
 } as const satisfies Record<string, EventRow>;
 
 export type EventCode = keyof typeof eventCodes | ModuleEventCode;

@@ -12,11 +12,6 @@ import {
   withdrawInvitation,
 } from '../../core/requests/access/invitations.ts';
 import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from '../../core/requests/access/keys.ts';
-import { backupChecks } from '../../features/backup/backup-checks.ts';
-import { recordBackup, scheduleOf, setBackupSchedule } from '../../features/backup/backup-schedule.ts';
-import type { Backups } from '../../features/backup/cut/backups.ts';
-import { restoreChecks } from '../../features/backup/operations.ts';
-import type { Restores } from '../../features/backup/restore/restores.ts';
 import { registrantChecks } from '../../features/registrants/operations.ts';
 import { moveChecks } from '../../features/sites/move-operations.ts';
 import { atSite } from '../../features/sites/state/site-names.ts';
@@ -64,9 +59,7 @@ export interface Parts {
   operator: Operator;
   hosting: Hosting;
   hostAsks: HostAsks;
-  backups: Backups;
   keys: KeyRotation;
-  restores: Restores;
   features: RunningModules;
   /** Answers for an agent that this node does not know. */
   refuseUnknown(agent: string, done: (outcome: Outcome<never>) => void): void;
@@ -193,9 +186,6 @@ const ifThere =
   (operation, at, info, done) => {
     const { agent } = operation as unknown as { agent: string };
     if (isThere(agent, at)) return handle(operation, at, info, done);
-    // The backup may have an agent of that name, which could then not be restored.
-    if (at.decisions.state.modules.systemTypeOf(agent) && at.restores.isUnderWay)
-      return done(refusal(errors.agentNotReady({ agent })));
     const notYet = at.features.createOnUse(agent, operation);
     if (notYet !== undefined) done(refusal(notYet));
     else at.refuseUnknown(agent, done);
@@ -246,29 +236,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     handle: (operation, { operator }, _info, done) => operator.registry.heartbeat(operation, done),
   },
 
-  restoreAgents: command(restoreChecks.restoreAgents, ({ restores }, ...info) => restores.declare(...info)),
-  restoreBegin: command(restoreChecks.restoreBegin, ({ restores }, ...info) => restores.begin(...info)),
-  restoreRecords: command(restoreChecks.restoreRecords, ({ restores }, ...info) => restores.addRecords(...info)),
-  restoreEnd: command(restoreChecks.restoreEnd, ({ restores }, ...info) => restores.end(...info)),
-  restoreAccess: command(restoreChecks.restoreAccess, ({ restores, keys }, operation, by, done) =>
-    restores.addAccess(operation, keys.inUse.verifying, by, done),
-  ),
-  restoreResume: command<'restoreResume'>(restoreChecks.restoreResume, ({ restores }, ...info) =>
-    restores.endPause(...info),
-  ),
-  restoreAbandon: command<'restoreAbandon'>(restoreChecks.restoreAbandon, ({ restores }, ...info) =>
-    restores.endPause(...info),
-  ),
-  restoreStatus: query(restoreChecks.restoreStatus, 'leader', ({ name }, { restores }) => ({
-    ok: true,
-    result: restores.status(name),
-  })),
-  restoreState: {
-    check: restoreChecks.restoreState,
-    target: 'leader',
-    does: 'other',
-    handle: (part, { restores }, _info, done) => restores.uploads.receive(part, done),
-  },
   sealedStep: {
     check: moveChecks.sealedStep,
     target: hostOf,
@@ -280,34 +247,6 @@ const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: 
     target: hostOf,
     does: 'readsAgent',
     handle: ifThere((operation, { hostAsks }, _info, done) => hostAsks.readSealedPiece(operation, done)),
-  },
-  backupSchedule: query(backupChecks.backupSchedule, 'self', (_, at) => scheduleOf(at)),
-  setBackupSchedule: command(backupChecks.setBackupSchedule, setBackupSchedule),
-  recordBackup: command(backupChecks.recordBackup, recordBackup),
-  backupBegin: {
-    check: backupChecks.backupBegin,
-    target: 'self',
-    does: 'other',
-    handle: (operation, { backups }, { request }, done) => backups.begin(request, operation, done),
-  },
-  backupEnd: {
-    check: backupChecks.backupEnd,
-    target: 'self',
-    does: 'other',
-    handle: ({ backup }, { backups }, _info, done) => done(backups.end(backup)),
-  },
-  backupStep: {
-    check: backupChecks.backupStep,
-    target: ({ node }) => node,
-    does: 'other',
-    handle: (operation, { backups }, _info, done) => backups.pins.step(operation, done),
-  },
-  backupPiece: {
-    check: backupChecks.backupPiece,
-    target: ({ node }) => node,
-    does: 'other',
-    isUrgent: true,
-    handle: (operation, { backups }, _info, done) => done(backups.pins.piece(operation)),
   },
 };
 

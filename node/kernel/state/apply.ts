@@ -50,10 +50,6 @@ import {
 import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
 import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';
 import { removalAppliers } from '../../core/state-machine/access/removal-apply.ts';
-import { backupAppliers } from '../../features/backup/backup-apply.ts';
-import { clusterRestoreAppliers } from '../../features/backup/restore/cluster-restore-apply.ts';
-import { pauseAppliers } from '../../features/backup/restore/pause-apply.ts';
-import { restoreAppliers } from '../../features/backup/restore/restore-apply.ts';
 import { registrantAppliers } from '../../features/registrants/apply.ts';
 import {
   evicting,
@@ -119,15 +115,11 @@ const appliers: Appliers = {
   ...closureAppliers,
   ...rebalanceAppliers,
   ...registrantAppliers,
-  ...backupAppliers,
   ...goneMembersAppliers,
   ...invitationAppliers,
   ...removalAppliers,
   ...exitReasonAppliers,
   ...keyAppliers,
-  ...restoreAppliers,
-  ...clusterRestoreAppliers,
-  ...pauseAppliers,
   agentRecover: applyAcceptLoss,
   timeoutsSet: applyTimeoutsSet,
   memberJoin: applyJoin,

@@ -4,12 +4,10 @@ import type { GroupRecord } from '../../agents/model/agent-spec.ts';
 import type { NamedRequest, RememberedRequest } from '../../agents/model/asked-before.ts';
 import type { RebalanceOrders } from '../../agents/model/migration.ts';
 import type { PlannedMove } from '../../agents/model/plan.ts';
+import { type ClusterPause, neverPaused } from '../../agents/model/restored-agent.ts';
 import type { Rollout, RolloutEnd, RunnableCode, TypeVersion } from '../../agents/model/rollout.ts';
-import type { AgentRecord, Placement } from '../../agents/registry/agent-table.ts';
-import { AgentTable, NumberedNames } from '../../agents/registry/agent-table.ts';
+import { type AgentRecord, AgentTable, NumberedNames, type Placement } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import type { ClusterRestore } from '../../features/backup/restore/restore.ts';
-import type { ScheduledBackups } from '../../features/backup/schedule.ts';
 import { RegistrantTable } from '../../features/registrants/table.ts';
 import { HomeState } from '../../features/sites/state/home-state.ts';
 import { MoveTable } from '../../features/sites/state/move-table.ts';
@@ -79,7 +77,6 @@ export class ClusterState {
    * this (ADR 66, 81).
    */
   skipped = 0;
-  restore: ClusterRestore | undefined;
   /** The cluster version: a node needs a program that knows it to apply the log as the others do. */
   logVersion: number = firstLogVersion;
   /** Number of placements so far that put an agent on a new host; `round_robin` chooses the next node by it. */
@@ -120,8 +117,6 @@ export class ClusterState {
    */
   readonly requests = new Map<string, RememberedRequest>();
   readonly retried = new RetriedCommands();
-  /** Undefined without a schedule. */
-  backups: ScheduledBackups | undefined;
   readonly history: EventHistory;
   readonly registrants = new RegistrantTable();
   /** The remote sites of this cluster, and the home of which it is a site. */
@@ -138,12 +133,16 @@ export class ClusterState {
   /** The modules and the limits of the program; not part of a snapshot. */
   readonly modules: Registry;
   quotas: Quotas;
+  /** A view of a slice. */
+  readonly pause: ClusterPause;
 
   constructor(modules = noModules, quotas: Quotas = limits) {
     this.modules = modules;
     this.quotas = quotas;
     this.history = new EventHistory(modules);
     for (const [name, module] of modules.slices) this.slices[name] = module.state(quotas);
+    const pausing = modules.list.find(({ pause }) => pause !== undefined);
+    this.pause = pausing?.pause?.(this.slices[pausing.name] as never) ?? neverPaused;
   }
 
   /** The slice of a module that this state was made with. */

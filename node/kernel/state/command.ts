@@ -10,8 +10,6 @@ import type { RolloutCommand } from '../../agents/model/rollout.ts';
 import type { TopicsCommand } from '../../agents/registry/topics.ts';
 import type { InvitationCommand } from '../../core/model/access/invitation.ts';
 import type { RemovalCommand } from '../../core/model/access/removal.ts';
-import type { RestoreCommand } from '../../features/backup/restore/restore.ts';
-import type { ScheduleCommand } from '../../features/backup/schedule.ts';
 import type { RegistrantCommand } from '../../features/registrants/registrant.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { noModules, type Registry } from '../../kernel/registry.ts';
@@ -123,11 +121,9 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | RebalanceCommand
   | { kind: 'timeoutsSet'; profile: TimeoutProfile }
   | RegistrantCommand
-  | RestoreCommand
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | ModuleCommand
-  | ScheduleCommand
   | KeyCommand
   | ExitReasonCommand
   /**

@@ -4,7 +4,6 @@ import type { PlannedMove } from '../../agents/model/plan.ts';
 import type { Upgrade } from '../../agents/model/rollout.ts';
 import { AgentTable } from '../../agents/registry/agent-table.ts';
 import { Reservations } from '../../agents/registry/reservations.ts';
-import type { ScheduledBackups } from '../../features/backup/schedule.ts';
 import type { StoredRegistrants } from '../../features/registrants/table.ts';
 import type { SiteMove } from '../../features/sites/model/move.ts';
 import type { StoredHome } from '../../features/sites/state/home-state.ts';
@@ -50,7 +49,6 @@ interface Head {
   rebalance?: ClusterState['rebalance'];
   timeouts?: ClusterState['timeouts'];
   audit: readonly Report[];
-  backups?: ScheduledBackups | undefined;
   logVersion: number;
   registrants?: StoredRegistrants | undefined;
   sites?: StoredSites | undefined;
@@ -60,7 +58,6 @@ interface Head {
   keys?: ClusterKeys | undefined;
   /** Left out when it is 0. */
   skipped?: number | undefined;
-  restore?: ClusterState['restore'];
   retried?: StoredResult[] | undefined;
   /** Left out when there are none. */
   closed?: [string, number][] | undefined;
@@ -175,7 +172,6 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     rebalance,
     timeouts: state.timeouts,
     audit: history.reports,
-    backups: state.backups,
     logVersion: state.logVersion,
     registrants: state.registrants.encode(),
     sites: state.sites.encode(),
@@ -183,7 +179,6 @@ function headAfterRequests(state: ClusterState): AfterRequests {
     siteMoves: state.siteMoves.encode(),
     keys: state.keys === noKeys ? undefined : state.keys,
     skipped: state.skipped > 0 ? state.skipped : undefined,
-    restore: state.restore,
     retried: state.retried.encode(),
     closed: state.closedAgents.size > 0 ? [...state.closedAgents] : undefined,
   };
@@ -342,7 +337,6 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   loadSlices(state, decoded);
   state.index = head.index;
   state.skipped = head.skipped ?? 0;
-  state.restore = head.restore;
   state.retried.load(head.retried);
   state.placementCount = head.turn;
   state.placedIndex = head.placedIndex;
@@ -361,7 +355,6 @@ export function adoptState(state: ClusterState, decoded: DecodedState): void {
   fill(state.voters, head.voters);
   state.voterNote = head.voterNote;
   state.rebalance = head.rebalance;
-  state.backups = head.backups;
   state.timeouts = head.timeouts;
   state.history.load(head.audit);
   state.logVersion = head.logVersion;

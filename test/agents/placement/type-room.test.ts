@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
 import { needsRoom } from '../../../node/agents/placement/deployment.ts';
-import type { TypeRoom } from '../../../node/features/backup/restore/restore.ts';
+import type { TypeRoom } from '../../../node/agents/registry/type-version.ts';
 import { restoreAppliers } from '../../../node/features/backup/restore/restore-apply.ts';
+import { BackupState } from '../../../node/features/backup/state.ts';
 import { limits } from '../../../node/kernel/model/settings.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Draft } from '../../../node/kernel/state/command.ts';
@@ -59,6 +60,6 @@ test.each<[number, TypeRoom, string[]]>([
   const state = stateWith(free);
   state.home.types.add('t7');
   const before = [...state.types.keys()];
-  restoreAppliers.typesForget(state, { kind: 'typesForget', ...room, atMs: 0 });
+  restoreAppliers.typesForget(new BackupState(), { kind: 'typesForget', ...room, atMs: 0 }, 1, state);
   expect(before.filter((type) => !state.types.has(type))).toEqual(forgotten);
 });

@@ -3,6 +3,7 @@ import type { Applied } from '../../../node/kernel/state/applied.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 import type { Command, Draft } from '../../../node/kernel/state/command.ts';
+import { modules } from '../../../node/modules.ts';
 
 const decision = { strategy: 'least_loaded', node: undefined, ranked: [], rejected: [] };
 
@@ -13,7 +14,7 @@ export class Log {
   readonly #apply: (state: ClusterState, command: Command, index: number) => Applied;
 
   /** The arguments are those of another state machine, such as that of a release. */
-  constructor(state = new ClusterState(), applyCommand = apply) {
+  constructor(state = new ClusterState(modules), applyCommand = apply) {
     this.state = state;
     this.#apply = applyCommand;
     const profile = { name: 'n1', addresses: [], site: 'a', capabilities: [], admin: '', agentsMax: 100 };

@@ -10,7 +10,7 @@ import { createNodeBackups } from '../../../node/features/backup/host/node-backu
 import { BackupsOnDemand } from '../../../node/features/backup/host/on-demand.ts';
 import { type ScheduleHost, takeNextBackup } from '../../../node/features/backup/host/scheduled-backup.ts';
 import { backupName } from '../../../node/features/backup/host/stores/names.ts';
-import type { BackupSchedule, ScheduledBackups } from '../../../node/features/backup/schedule.ts';
+import type { BackupSchedule, ScheduledBackups } from '../../../node/features/backup/state.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import { cutOf } from './cut.ts';
 

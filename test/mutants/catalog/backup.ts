@@ -17,7 +17,7 @@ export const backup: readonly Mutant[] = [
     area,
     what: 'A new cluster goes on from the index of the backup, as etcd without --bump-revision, and repeats epochs of the old one.',
     file: 'node/features/backup/restore/restores.ts',
-    edits: [{ from: 'indexAfterBackup(source, this.#context.wallMs)', to: 'source.index' }],
+    edits: [{ from: 'indexAfterBackup(source, context.wallMs)', to: 'source.index' }],
     foundAfter: 7,
   },
 ];

@@ -5,9 +5,8 @@ import { plural } from '../../../cli/output/output.ts';
 import type { StatusLine } from '../../../cli/output/progress-view.ts';
 import type { AgentCheckpoint } from '../host/restore/checkpoints.ts';
 import type { OpenedBackup } from '../host/restore/opened-backup.ts';
-import type { RestoreJson } from '../http/restore-routes.ts';
 import { waitingLines } from './restore-pause.ts';
-import type { Restoring, Waiting } from './restoring.ts';
+import type { RestoreJson, Restoring, Waiting } from './restoring.ts';
 
 /** The end of a restore is refused if nodes that had checkpoints were lost. These are sent again, in so many rounds. */
 const roundsMax = 3;

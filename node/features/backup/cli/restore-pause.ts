@@ -1,8 +1,7 @@
 import { CommandRefused } from '../../../cli/output/command-error.ts';
 import { plural } from '../../../cli/output/output.ts';
-import type { RestoreJson } from '../http/restore-routes.ts';
 import type { RestoreTarget } from '../restore/restore.ts';
-import type { Restoring, Waiting } from './restoring.ts';
+import type { RestoreJson, Restoring, Waiting } from './restoring.ts';
 
 const waitingToldMax = 10;
 

@@ -1,11 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../../cli/client/client.ts';
+import { callRoute } from '../../../cli/client/declared-routes.ts';
 import { CallRefused, CommandRefused } from '../../../cli/output/command-error.ts';
+import type { AnswerOf } from '../../../http/route-types.ts';
 import type { AgentCheckpoint } from '../host/restore/checkpoints.ts';
 import type { Step } from '../host/restore/opened-backup.ts';
-import type { PartJson, RestoreJson, StepJson } from '../http/restore-routes.ts';
+import type { Output } from '../operations.ts';
 import type { RestoreTarget } from '../restore/restore.ts';
-import type { BackupSchedule } from '../schedule.ts';
+import type { BackupSchedule } from '../state.ts';
 
 const partBytes = 512 * 1024;
 /** Checkpoints on their way at a time, so that they share the syncs of the disks. A larger one goes alone. */
@@ -21,6 +23,8 @@ const startsWithinMs = 10_000;
 /** The same for the deletion of an abandoned restore's agents, ms. */
 const deletesWithinMs = 60_000;
 const lookEveryMs = 200;
+
+export type RestoreJson = AnswerOf<'GET /api/v1/cluster/restore'>;
 
 /** An agent that does not answer, with the reason. */
 export interface Waiting {
@@ -39,12 +43,12 @@ export class Restoring {
   }
 
   status(agent?: string): Promise<RestoreJson> {
-    return this.#client.get(agent === undefined ? '/restore' : `/restore?agent=${encodeURIComponent(agent)}`);
+    return callRoute(this.#client, 'GET /api/v1/cluster/restore', { query: { agent } });
   }
 
   /** Resolves with the agents whose checkpoints are due. */
   async step(step: Step & Partial<RestoreTarget>): Promise<readonly string[]> {
-    return (await repeated(() => this.#client.post<StepJson>('/restore/steps', step))).awaited;
+    return (await repeated(() => this.#client.post<Output<'restoreAgents'>>('/restore/steps', step))).awaited;
   }
 
   /** The cluster first tries the store, as for any new schedule. */
@@ -58,7 +62,9 @@ export class Restoring {
     const deadlineMs = performance.now() + storedWithinMs;
     for (let offset = 0; performance.now() < deadlineMs;) {
       const part = checkpoint.subarray(offset, offset + partBytes);
-      const { next, stored } = await repeated(() => this.#client.put<PartJson>(`${path}&offset=${offset}`, part));
+      const { next, stored } = await repeated(() =>
+        this.#client.put<{ next: number; stored: boolean }>(`${path}&offset=${offset}`, part),
+      );
       if (stored) return;
       offset = next;
     }

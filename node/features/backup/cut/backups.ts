@@ -1,18 +1,16 @@
 import { reportLocally } from '../../../kernel/interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Done, Outcome } from '../../../kernel/interface/operation.ts';
 import { type ErrorBody, errors, refusal } from '../../../kernel/model/errors.ts';
+import type { Kernel } from '../../../kernel/module.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
-import { unfinishedRestore } from '../restore/restore-apply.ts';
-import { backupLimits } from './cut.ts';
+import { backupErrors } from '../codes.ts';
+import { backupLimits } from '../limits.ts';
+import type { Input } from '../operations.ts';
+import type { BackupState } from '../state.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from './cut-attempt.ts';
 import { cutTimes } from './cut-times.ts';
-import { Pins, type PinsInit } from './pins.ts';
-
-interface BackupsInit extends PinsInit, Omit<AttemptInit, 'hasLinkKeys'> {
-  hasRoute(node: NodeId): boolean;
-  hearsQuorum(): boolean;
-}
+import { Pins } from './pins.ts';
 
 /** A request for a backup that has no cut yet. */
 interface Wanted {
@@ -31,29 +29,29 @@ interface Wanted {
 const namedMax = 20;
 const renewEveryMs = backupLimits.leaseMs / 6;
 
-const failure = (reason: string): ErrorBody => refusal(errors.backupFailed({ reason })).error;
+const failure = (reason: string): ErrorBody => refusal(backupErrors.backupFailed({ reason })).error;
 
 /** The backups that are taken through this node, and its part in those of all nodes. */
 export class Backups {
   readonly pins: Pins;
-  readonly #init: BackupsInit;
+  readonly #kernel: Kernel<BackupState>;
   /** By request. */
   readonly #wanted = new Map<string, Wanted>();
   /** The backups that are being read, by id. */
   readonly #open = new Map<string, { attempt: CutAttempt; renewMs: number; untilMs: number }>();
 
-  constructor(init: BackupsInit) {
-    this.#init = init;
-    this.pins = new Pins(init);
+  constructor(kernel: Kernel<BackupState>) {
+    this.#kernel = kernel;
+    this.pins = new Pins(kernel);
   }
 
   /** A request that is known is a repetition. */
-  begin(request: string, { partial, hasLinkKeys, ttlMs }: OperationOf<'backupBegin'>, done: Done<'backupBegin'>): void {
+  begin(request: string, { partial, hasLinkKeys, ttlMs }: Input<'backupBegin'>, done: Done<'backupBegin'>): void {
     if (this.#wanted.has(request)) return;
     const max = backupLimits.takenMax;
     if (this.#wanted.size + this.#open.size >= max)
       return done(refusal(errors.backlogFull({ what: 'backups through this node', max })));
-    const { nowMs, settings } = this.#init.context;
+    const { nowMs, settings } = this.#kernel.context;
     const wanted: Wanted = {
       done,
       hasLinkKeys: hasLinkKeys === true,
@@ -77,17 +75,18 @@ export class Backups {
 
   /** A death makes every attempt void, so no message has to wait for the dead node's answer. */
   onDead(node: NodeId): void {
-    for (const { attempt } of this.#wanted.values()) attempt?.fail(`${nameOf(this.#init.state, node)} has died`);
+    for (const { attempt } of this.#wanted.values()) attempt?.fail(`${nameOf(this.#kernel.log.state, node)} has died`);
   }
 
   /** An attempt that has to fail would hold messages back for nothing. */
   #whyNotNow(): string | undefined {
-    const { context, state } = this.#init;
-    if (!this.#init.hearsQuorum() || state.sessionOf(context.self, context.start) === undefined)
+    const { context, log } = this.#kernel;
+    const { state } = log;
+    if (!log.hearsQuorum() || state.sessionOf(context.self, context.start) === undefined)
       return `${context.profile.name} is no member that hears a leader with a majority`;
-    const restoring = unfinishedRestore(state);
+    const restoring = this.#kernel.state.whyIncomplete();
     if (restoring !== undefined) return restoring;
-    const away = state.alive().find(({ node }) => !this.#init.hasRoute(node));
+    const away = state.alive().find(({ node }) => !this.#kernel.hasRoute(node));
     return away && `${context.profile.name} cannot reach ${away.profile.name}`;
   }
 
@@ -98,7 +97,8 @@ export class Backups {
       return;
     }
     wanted.attempts += 1;
-    const init = { ...this.#init, hasLinkKeys: wanted.hasLinkKeys };
+    const { context, log, ask } = this.#kernel;
+    const init = { context, state: log.state, ask: ask as AttemptInit['ask'], hasLinkKeys: wanted.hasLinkKeys };
     const attempt: CutAttempt = new CutAttempt(`${request}-${wanted.attempts}`, init, (outcome) =>
       this.#onAttempt(request, wanted, attempt, outcome),
     );
@@ -107,7 +107,7 @@ export class Backups {
   }
 
   #onAttempt(request: string, wanted: Wanted, attempt: CutAttempt, outcome: AttemptOutcome): void {
-    const { context } = this.#init;
+    const { context } = this.#kernel;
     const { nowMs } = context;
     wanted.attempt = undefined;
     wanted.nextMs = nowMs + cutTimes(context.settings).pauseMs;
@@ -121,7 +121,7 @@ export class Backups {
     if (missing.length > 0 && !mayLack) {
       attempt.end();
       wanted.error = refusal(
-        errors.agentsUnreadable({ agents: missing.slice(0, namedMax), count: missing.length }),
+        backupErrors.agentsUnreadable({ agents: missing.slice(0, namedMax), count: missing.length }),
       ).error;
       if (isFinal) this.#answer(request, { ok: false, error: wanted.error });
       return;
@@ -139,7 +139,7 @@ export class Backups {
   }
 
   tick(): void {
-    const { nowMs } = this.#init.context;
+    const { nowMs } = this.#kernel.context;
     this.pins.tick();
     for (const [request, wanted] of this.#wanted) {
       if (nowMs >= wanted.deadlineMs) this.#answer(request, { ok: false, error: wanted.error });

@@ -1,7 +1,7 @@
 import type { Kept } from '../../../agents/replication/holder.ts';
 import { Checkpoint } from '../../../kernel/wire/messages.ts';
 import { joined, noBytes } from '../../../lib/text.ts';
-import { backupLimits } from './cut.ts';
+import { backupLimits } from '../limits.ts';
 
 const lengthBytes = 4;
 

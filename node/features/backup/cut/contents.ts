@@ -1,11 +1,13 @@
-import type { ModuleRecord } from '../../../kernel/declared.ts';
-
-/** What the replicated state in a backup has, in numbers for people. Records that are `isInHeader` count by kind. */
-export interface BackupContents extends Partial<Record<`${ModuleRecord['kind']}s`, number>> {
+/** What the replicated state in a backup has, in numbers for people. */
+export interface BackupContents {
   /** Name, present version of the code and number of agents of each type. */
   types: { name: string; version: number; agents: number }[];
   agents: number;
   groups: number;
+  /** The records of the modules whose `BackupPart` is `isInHeader`. */
+  values?: number;
+  tokens?: number;
+  accounts?: number;
   /** Agents with a fork, or a branch that is not reconciled. A backup has only their main history. */
   branched: string[];
 }

@@ -4,11 +4,12 @@ import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { hasDroppedCode } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
-import { type ErrorBody, errors, toErrorBody } from '../../../kernel/model/errors.ts';
+import { type ErrorBody, toErrorBody } from '../../../kernel/model/errors.ts';
 import type { AgentRecord, ClusterState, Member, TypeRecord } from '../../../kernel/state/cluster-state.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
 import { StateEncoder } from '../../../kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
+import { backupErrors } from '../codes.ts';
 import { backupHead } from './backup-head.ts';
 import { contentsOf, type PinnedStep, stepOfHolders } from './chosen-steps.ts';
 import type { MissingAgent } from './contents.ts';
@@ -102,7 +103,7 @@ export class CutAttempt {
   }
 
   /** Ends the attempt without a cut. */
-  fail(reason: string, error = toErrorBody(errors.backupFailed({ reason }))): void {
+  fail(reason: string, error = toErrorBody(backupErrors.backupFailed({ reason }))): void {
     this.end();
     this.#done({ ok: false, error });
   }

@@ -1,27 +1,18 @@
-import type { Hosting } from '../../../agents/hosting/hosting.ts';
-import type { Holder, Kept } from '../../../agents/replication/holder.ts';
-import type { Context } from '../../../kernel/interface/context.ts';
-import type { Done, OperationOf, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Kept } from '../../../agents/replication/holder.ts';
+import type { Done, Outcome } from '../../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
-import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Kernel } from '../../../kernel/module.ts';
 import { RecentSet } from '../../../lib/recent.ts';
+import { backupErrors } from '../codes.ts';
+import { backupLimits } from '../limits.ts';
+import type { Input } from '../operations.ts';
 import { CheckpointBytes } from './checkpoint-bytes.ts';
 import type { AgentStep } from './contents.ts';
-import { backupLimits } from './cut.ts';
 import { cutTimes } from './cut-times.ts';
-import type { MessageHold } from './message-hold.ts';
-
-export interface PinsInit {
-  context: Context;
-  state: ClusterState;
-  hosting: Pick<Hosting, 'own'>;
-  holder: Pick<Holder, 'agents' | 'stepOf' | 'kept'>;
-  hold: MessageHold;
-}
 
 /** This node's part of one attempt. */
 interface Part {
-  /** The entry node's log index when the attempt began. If that node is too old to send it, this node's index. */
+  /** The entry node's log index when the attempt began. */
   index: number;
   holdUntilMs: number;
   leaseUntilMs: number;
@@ -50,16 +41,16 @@ const stepOf = (name: string, created: number, { epoch, sequence, state }: Kept)
 
 /** What a node does for a backup that any node takes: it holds messages back, pins checkpoints, and serves them. */
 export class Pins {
-  readonly #init: PinsInit;
+  readonly #kernel: Kernel<unknown>;
   readonly #parts = new Map<string, Part>();
   /** The latest attempts that ended: a `hold` that comes late must not begin one again. */
   readonly #ended = new RecentSet(endedMax);
 
-  constructor(init: PinsInit) {
-    this.#init = init;
+  constructor(kernel: Kernel<unknown>) {
+    this.#kernel = kernel;
   }
 
-  step({ backup, step, agents, index }: OperationOf<'backupStep'>, done: Done<'backupStep'>): void {
+  step({ backup, step, agents, index }: Input<'backupStep'>, done: Done<'backupStep'>): void {
     if (step === 'drop') {
       this.#drop(backup);
       return done(this.#answer([]));
@@ -67,38 +58,39 @@ export class Pins {
     if (step === 'hold' && !this.#parts.has(backup) && !this.#ended.has(backup)) {
       const max = backupLimits.pinnedMax;
       if (this.#parts.size >= max) return done(refusal(errors.backlogFull({ what: 'backups', max })));
-      this.#hold(backup, index ?? this.#init.state.index);
+      this.#hold(backup, index);
       // The request may have been delayed beyond a restart of its sender.
       this.onMembersChanged();
     }
     const part = this.#parts.get(backup);
     if (part === undefined) return done(this.#lost());
-    part.leaseUntilMs = this.#init.context.nowMs + backupLimits.leaseMs;
+    part.leaseUntilMs = this.#kernel.context.nowMs + backupLimits.leaseMs;
     if (step === 'capture' && part.released === undefined) this.#capture(backup, part, done);
     else done(this.#answer(step === 'release' ? this.#release(backup, part, agents) : []));
   }
 
-  piece({ backup, agent, offset }: OperationOf<'backupPiece'>): Outcome<'backupPiece'> {
+  piece({ backup, agent, offset }: Input<'backupPiece'>): Outcome<'backupPiece'> {
     const pin = this.#parts.get(backup)?.pins.get(agent);
     return pin === undefined ? this.#lost() : { ok: true, result: pin.piece(offset) };
   }
 
   #answer(steps: AgentStep[]): Outcome<'backupStep'> {
-    return { ok: true, result: { start: this.#init.context.start, index: this.#init.state.index, steps } };
+    return { ok: true, result: { start: this.#kernel.context.start, index: this.#kernel.log.state.index, steps } };
   }
 
   #lost(): Outcome<never> {
-    const reason = `${this.#init.context.profile.name} has restarted, has waited too long for the backup, or saw a node join, restart or die`;
-    return refusal(errors.backupFailed({ reason }));
+    const reason = `${this.#kernel.context.profile.name} has restarted, has waited too long for the backup, or saw a node join, restart or die`;
+    return refusal(backupErrors.backupFailed({ reason }));
   }
 
   #replicaStep(agent: string): string | undefined {
-    const step = this.#init.holder.stepOf(agent);
+    const step = this.#kernel.agents.holder.stepOf(agent);
     return step?.epoch ? `${step.epoch} ${step.sequence}` : undefined;
   }
 
   #hold(backup: string, index: number): void {
-    const { context, holder, hold } = this.#init;
+    const { context } = this.#kernel;
+    const { holder, hold } = this.#kernel.agents;
     const replicas = new Map<string, string>();
     for (const agent of holder.agents()) {
       const step = this.#replicaStep(agent);
@@ -120,7 +112,8 @@ export class Pins {
 
   /** Pins the newest step of each agent that runs here and has no pin yet, once that step is acknowledged. */
   #capture(backup: string, part: Part, done: Done<'backupStep'>): void {
-    const { context, hosting, hold } = this.#init;
+    const { context } = this.#kernel;
+    const { hosting, hold } = this.#kernel.agents;
     const { captured, reading, pins } = part;
     // An earlier request has been repeated or given up.
     part.asker = undefined;
@@ -151,7 +144,7 @@ export class Pins {
   /** Ends the hold, and pins the replicas of the named agents that have not changed since it began. */
   #release(backup: string, part: Part, agents: readonly string[]): AgentStep[] {
     if (part.released !== undefined) return part.released;
-    const { holder, hold } = this.#init;
+    const { holder, hold } = this.#kernel.agents;
     const released = agents.flatMap((name): AgentStep[] => {
       if (this.#replicaStep(name) !== part.replicas.get(name)) return [];
       const kept = holder.kept(name);
@@ -170,7 +163,7 @@ export class Pins {
    * entry node may no longer be there to end it.
    */
   onMembersChanged(): void {
-    const { members } = this.#init.state;
+    const { members } = this.#kernel.log.state;
     for (const [backup, { index, released }] of this.#parts)
       if (released === undefined && members.values().some(({ since }) => since > index)) this.#drop(backup);
   }
@@ -178,11 +171,11 @@ export class Pins {
   #drop(backup: string): void {
     this.#parts.delete(backup);
     this.#ended.add(backup);
-    this.#init.hold.end(backup);
+    this.#kernel.agents.hold.end(backup);
   }
 
   tick(): void {
-    const { nowMs } = this.#init.context;
+    const { nowMs } = this.#kernel.context;
     for (const [backup, part] of this.#parts) {
       if (nowMs >= (part.released === undefined ? part.holdUntilMs : part.leaseUntilMs)) this.#drop(backup);
       else if (part.asker !== undefined && nowMs >= part.asker.untilMs) this.#answerCapture(part);

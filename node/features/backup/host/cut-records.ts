@@ -1,7 +1,8 @@
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../kernel/model/errors.ts';
 import { resultsRangeIn } from '../cut/checkpoint-bytes.ts';
-import { backupLimits, type Cut, type CutOptions } from '../cut/cut.ts';
+import type { Cut, CutOptions } from '../cut/cut.ts';
+import { backupLimits } from '../limits.ts';
 import { ByteSource } from './file/byte-source.ts';
 import type { BackupKeys, BackupRecord } from './file/records.ts';
 

@@ -1,5 +1,5 @@
 import { Cron } from 'croner';
-import type { ScheduledBackups } from '../schedule.ts';
+import type { ScheduledBackups } from '../state.ts';
 
 function checkTimeZone(timeZone: string): void {
   try {

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
 import type { KeyFiles } from '../../../host/network/key-files.ts';
 import { fileText, isGarbled, withLineFeeds } from '../../../lib/file-text.ts';
-import type { BackupSchedule, ScheduledBackups } from '../schedule.ts';
+import type { BackupSchedule, ScheduledBackups } from '../state.ts';
 import { type Ask, beginCut, cutRecords, endCut } from './cut-records.ts';
 import { dueMsOf } from './due-times.ts';
 import { writeBackup } from './file/writer.ts';

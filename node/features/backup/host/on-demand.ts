@@ -1,4 +1,4 @@
-import type { ScheduledBackups } from '../schedule.ts';
+import type { ScheduledBackups } from '../state.ts';
 import type { createNodeBackups, NodeBackups, NodeBackupsInit } from './node-backups.ts';
 
 export interface BackupsOnDemandInit extends NodeBackupsInit {

@@ -1,10 +1,6 @@
-import {
-  type BackupSchedule,
-  type ScheduledBackups,
-  type ScheduledOutcome,
-  type StoredBackup,
-  scheduleLimits,
-} from '../schedule.ts';
+import { scheduleLimits } from '../limits.ts';
+import type { Input } from '../operations.ts';
+import type { BackupSchedule, ScheduledBackups, StoredBackup } from '../state.ts';
 import { beginCut, type CutSource, cutRecords, endCut, reasonIn } from './cut-records.ts';
 import { dueMsOf } from './due-times.ts';
 import { encrypted } from './file/encryption.ts';
@@ -78,7 +74,7 @@ async function take(
   backups: ScheduledBackups,
   dueMs: number,
   signal: AbortSignal,
-): Promise<ScheduledOutcome['outcome']> {
+): Promise<Input<'recordBackup'>['outcome']> {
   const followingMs = dueMsOf({ ...backups, doneThroughMs: dueMs }, dueMs) ?? Number.POSITIVE_INFINITY;
   for (let tries = 1; ; tries++) {
     try {

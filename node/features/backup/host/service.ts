@@ -1,5 +1,5 @@
 import type { CutOptions } from '../cut/cut.ts';
-import type { BackupSchedule, ScheduledBackups } from '../schedule.ts';
+import type { BackupSchedule, ScheduledBackups } from '../state.ts';
 import type { BackupJson } from './stores/location.ts';
 
 /** What the HTTP API needs of a node for backups. The runtime has it, in a bundle that is loaded at its first use. */

@@ -1,16 +1,16 @@
 import { withFileKeys } from '../../../core/state-machine/access/key-apply.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
-import type { ModuleRecord } from '../../../kernel/declared.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { retiredKeysMax, signingKeysMax } from '../../../kernel/model/keys.ts';
 import { defaultSettings, limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import type { CommandOf } from '../../../kernel/state/command.ts';
 import { applyTimeoutsSet } from '../../../kernel/state/timeouts-apply.ts';
-import type { Brought, RestoredKeys, RestoredRecord } from './restore.ts';
-import { arrived, awaitsState, isHeld } from './restore-apply.ts';
+import { backupErrors } from '../codes.ts';
+import { type Brought, backupOf } from '../state.ts';
+import type { KernelRecord, RestoreAppliers, RestoredKeys, RestoredRecord } from './restore.ts';
+import { arrived, awaitsState } from './restore-apply.ts';
 import { typeWithCode } from './restored-code.ts';
 
 const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
@@ -27,7 +27,8 @@ export const countOf = (state: ClusterState, module: BackedUpModule): number =>
  * merged do not count: an operator may need a token to restore at all.
  */
 export function contentsOf(state: ClusterState): string | undefined {
-  const { agents, deletedAgents, groups, restore, modules } = state;
+  const { agents, deletedAgents, groups, modules } = state;
+  const { restore } = backupOf(state);
   const counts: Record<string, number> = { agent: agents.size + deletedAgents.size, group: groups.size };
   for (const module of modules.backedUp)
     if (module.backup.merge === undefined) counts[module.backup.noun ?? firstKindOf(module)] = countOf(state, module);
@@ -38,14 +39,14 @@ export function contentsOf(state: ClusterState): string | undefined {
 
 type Restorer<K> = (
   state: ClusterState,
-  record: Extract<RestoredRecord, { kind: K }>,
+  record: Extract<KernelRecord, { kind: K }>,
   index: number,
 ) => ConclaveError | undefined | void;
 
 const full = (what: string): ConclaveError => errors.restoreRefused({ reason: `there is no room for more ${what}` });
 
 /** Each may be repeated. What this cluster has under the same name stays. */
-const restorers: { [K in Exclude<RestoredRecord, ModuleRecord>['kind']]: Restorer<K> } = {
+const restorers: { [K in KernelRecord['kind']]: Restorer<K> } = {
   code(state, { code, numbers }, index) {
     const found = typeWithCode(state, code, index);
     if (found instanceof Error) return found;
@@ -101,14 +102,15 @@ const nothingBrought = (state: ClusterState): Brought =>
 function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKeys: readonly string[] = []) {
   const before = namesIn(state);
   const error = add();
-  const { restore } = state;
+  const backup = backupOf(state);
+  const { restore } = backup;
   if (!restore?.isPaused) return error;
   const brought = { ...nothingBrought(state), ...restore.brought };
   for (const [kind, names] of Object.entries(namesIn(state))) {
     const known = new Set([...(before[kind] ?? []), ...(kind === 'keys' ? ownKeys : [])]);
     brought[kind] = [...(brought[kind] ?? []), ...names.filter((name) => !known.has(name))];
   }
-  state.restore = { ...restore, brought };
+  backup.restore = { ...restore, brought };
   return error;
 }
 
@@ -125,33 +127,33 @@ function restoreAll(state: ClusterState, records: readonly RestoredRecord[], ind
 
 /** Applies the commands that restore a whole cluster. Deterministic, like `apply`. */
 export const clusterRestoreAppliers = {
-  restoreBegin(state: ClusterState, { source }: CommandOf<'restoreBegin'>, index: number): Applied {
+  restoreBegin(backup, { source }, index, state) {
     const { id, cluster, takenMs } = source;
-    const { restore } = state;
-    const isResumed = isHeld(state, id);
+    const { restore } = backup;
+    const isResumed = backup.isRestoring(id);
     const problem = isResumed ? undefined : whyNotBegin(state);
     if (problem !== undefined) return { ok: false, error: problem };
     if (index <= source.index) return refuse(`the index ${source.index} of the backup is too high`);
     const batches = isResumed ? (restore?.batches ?? 0) : 0;
     const brought = (isResumed && restore?.brought) || nothingBrought(state);
-    state.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, isPaused: true, brought };
+    backup.restore = { id, cluster, index: source.index, takenMs, batches, isDone: false, isPaused: true, brought };
     const text = `the restore of ${id} ${isResumed ? 'is resumed' : 'begins'}; its agents wait for the end`;
     return accepted('restoreBegun', text, { id, from: cluster, takenMs });
   },
 
-  restoreRecords(state: ClusterState, { id, batch, records }: CommandOf<'restoreRecords'>, index: number): Applied {
-    const { restore } = state;
-    if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
+  restoreRecords(backup, { id, batch, records }, index, state) {
+    const { restore } = backup;
+    if (restore === undefined || !backup.isRestoring(id)) return notUnderWay(id);
     if (batch > restore.batches) return refuse(`batch ${restore.batches} of the records has to come first`);
     const error = bring(state, () => restoreAll(state, batch === restore.batches ? records : [], index));
     if (error) return { ok: false, error };
-    state.restore = { ...restore, ...state.restore, batches: Math.max(restore.batches, batch + 1) };
+    backup.restore = { ...restore, ...backup.restore, batches: Math.max(restore.batches, batch + 1) };
     return accepted('recordsRestored', `${records.length} records of ${id} are restored`, { id, batch });
   },
 
-  restoreAccess(state: ClusterState, command: CommandOf<'restoreAccess'>, index: number): Applied {
+  restoreAccess(backup, command, index, state) {
     const { id, records, keys, inUse, atMs } = command;
-    const { restore } = state;
+    const { restore } = backup;
     if (restore?.id !== id || !restore.isDone || restore.isAbandoned)
       return refuse(`the cluster is not restored from ${id}`);
     const add = () => restoreAll(state, records, index) ?? (keys && void restoreKeys(state, keys, inUse, atMs));
@@ -160,27 +162,27 @@ export const clusterRestoreAppliers = {
     return accepted('accessRestored', `tokens and accounts of ${id} count in this cluster`, { id });
   },
 
-  restoreEnd(state: ClusterState, { id }: CommandOf<'restoreEnd'>): Applied {
-    const { restore } = state;
+  restoreEnd(backup, { id }, _index, state) {
+    const { restore } = backup;
     if (restore?.id === id && restore.isDone) return unreported;
-    if (restore === undefined || !isHeld(state, id)) return notUnderWay(id);
+    if (restore === undefined || !backup.isRestoring(id)) return notUnderWay(id);
     const agents = [...state.agents.values()].filter(({ origin, arrival }) => origin?.id === id && arrival);
     const waiting = agents.find((agent) => awaitsState(state, agent));
     if (waiting !== undefined) return refuse(`the checkpoint of ${waiting.id} is missing`);
     for (const agent of agents) state.changeAgent(agent, arrived);
-    state.restore = { ...restore, isDone: true };
+    backup.restore = { ...restore, isDone: true };
     const { cluster: from, takenMs } = restore;
     const text = `the cluster is restored from ${id}, with ${agents.length} agents${restore.isPaused ? ', and paused' : ''}`;
     return accepted('clusterRestored', text, { id, from, takenMs, agents: agents.length });
   },
-};
+} satisfies Partial<RestoreAppliers>;
 
 /** Why no other restore of a whole cluster can begin; undefined if one can. */
 export function whyNotBegin(state: ClusterState): ConclaveError | undefined {
   const contents = contentsOf(state);
   if (contents === undefined) return undefined;
-  const { restore } = state;
-  return errors.clusterNotEmpty({
+  const { restore } = backupOf(state);
+  return backupErrors.clusterNotEmpty({
     contents,
     ...((restore?.isDone === false || restore?.isPaused) && { restoring: restore.id }),
   });

@@ -3,9 +3,9 @@ import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
-import type { CommandOf } from '../../../kernel/state/command.ts';
 import { noBytes } from '../../../lib/text.ts';
-import type { ClusterRestore, RestoreTarget } from './restore.ts';
+import type { ClusterRestore } from '../state.ts';
+import type { RestoreAppliers, RestoreTarget } from './restore.ts';
 
 const refuse = (reason: string, advice?: string): Applied => ({
   ok: false,
@@ -13,8 +13,8 @@ const refuse = (reason: string, advice?: string): Applied => ({
 });
 
 /** The agents that the leader deletes once the restore of the cluster is abandoned. */
-export const abandonedAgents = ({ agents, restore, modules }: ClusterState): IteratorObject<AgentRecord> =>
-  agents.values().filter(({ id, origin }) => origin?.id === restore?.id || modules.systemTypeOf(id)?.isStorage);
+export const abandonedAgents = ({ agents, pause, modules }: ClusterState): IteratorObject<AgentRecord> =>
+  agents.values().filter(({ id, origin }) => origin?.id === pause.origin || modules.systemTypeOf(id)?.isStorage);
 
 function agentOf({ agents }: ClusterState, { id, name = '', created }: RestoreTarget): AgentRecord | undefined {
   const record = agents.get(name);
@@ -57,38 +57,38 @@ function removeBrought(state: ClusterState, { brought }: ClusterRestore): void {
 
 /** Applies the commands that end the pause of a restored cluster or agent. Deterministic, like `apply`. */
 export const pauseAppliers = {
-  restoreResume(state: ClusterState, target: CommandOf<'restoreResume'>): Applied {
+  restoreResume(backup, target, _index, state) {
     if (target.name !== undefined) return resumeAgent(state, target);
     const { id } = target;
-    if (state.restore?.id !== id) return refuse(`the cluster is not restored from ${id}`);
-    const { isPaused, brought: _, ...restore } = state.restore;
+    if (backup.restore?.id !== id) return refuse(`the cluster is not restored from ${id}`);
+    const { isPaused, brought: _, ...restore } = backup.restore;
     if (!restore.isDone || restore.isAbandoned) return refuse(whyClusterPaused(state) ?? 'the restore is not finished');
     if (!isPaused) return unreported;
-    state.restore = restore;
+    backup.restore = restore;
     return accepted('restoreResumed', `the cluster that is restored from ${id} runs`, { id });
   },
 
-  restoreAbandon(state: ClusterState, target: CommandOf<'restoreAbandon'>, index: number): Applied {
+  restoreAbandon(backup, target, index, state) {
     if (target.name !== undefined) return abandonAgent(state, target, index);
     const { id } = target;
-    const { restore } = state;
+    const { restore } = backup;
     if (restore?.id !== id || restore.isAbandoned) return unreported;
     if (!restore.isPaused) {
       const reason = `the cluster has run since the restore of ${id}, which cannot be abandoned`;
       return refuse(reason, '"conclave down --volumes" deletes the cluster.');
     }
-    state.restore = { ...restore, isAbandoned: true };
+    backup.restore = { ...restore, isAbandoned: true };
     return accepted('restoreAbandoned', `the restore of ${id} is abandoned, and its agents are deleted`, { id });
   },
 
-  restoreForget(state: ClusterState, { id }: CommandOf<'restoreForget'>): Applied {
-    const { restore } = state;
+  restoreForget(backup, { id }, _index, state) {
+    const { restore } = backup;
     if (restore?.id !== id || !restore.isAbandoned || !abandonedAgents(state).next().done) return unreported;
     removeBrought(state, restore);
     state.groups.clear();
     // A deployment that is repeated under the name of its request would find its agents "created".
     state.requests.clear();
-    state.restore = undefined;
+    backup.restore = undefined;
     return accepted('restoreCleared', `what the abandoned restore of ${id} had brought is deleted`, { id });
   },
-};
+} satisfies Partial<RestoreAppliers>;

@@ -1,35 +1,21 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
 import { remoteSpecOf } from '../../../agents/model/remote-spec.ts';
+import type { RestoredAgent } from '../../../agents/model/restored-agent.ts';
 import { whyClusterPaused } from '../../../agents/registry/pauses.ts';
 import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
 import { spareTypes } from '../../../agents/registry/type-version.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
-import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
+import { accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import { agentsMaxOf, roomForAgents, typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { CommandOf } from '../../../kernel/state/command.ts';
 import { nameOf } from '../../../kernel/state/member-name.ts';
-import { type AgentsRestoration, type RestoredAgent, skippedIndexMax } from './restore.ts';
+import { backupOf } from '../state.ts';
+import { type AgentsRestoration, type RestoreAppliers, skippedIndexMax } from './restore.ts';
 import { typeWithCode } from './restored-code.ts';
 
-/** Kind of the event about new records of restored agents. */
-export const agentsRestoring = 'agentsRestoring';
-
 const namesToldMax = 8;
-
-/** Whether the agent belongs to the restore of a whole cluster that is not finished. */
-export const isHeld = ({ restore }: ClusterState, id: string | undefined): boolean =>
-  restore?.isDone === false && restore.id === id && !restore.isAbandoned;
-
-/** The restore of a whole cluster that is not finished, in words that say how to finish it; undefined if there is none. */
-export function unfinishedRestore(state: ClusterState): string | undefined {
-  const { restore } = state;
-  if (restore?.isAbandoned) return whyClusterPaused(state);
-  return restore?.isDone === false
-    ? `the restore of ${restore.id} is not finished (if it was interrupted, run "conclave restore" with its file again)`
-    : undefined;
-}
 
 /**
  * Whether the agent's checkpoint is needed. The holders of an agent that waits for the end of a restore may have been
@@ -65,7 +51,7 @@ export function whyNotRestore(
   command: AgentsRestoration,
   agents: RestoredAgent[],
 ): ConclaveError | undefined {
-  const paused = isHeld(state, command.id) ? undefined : whyClusterPaused(state);
+  const paused = backupOf(state).isRestoring(command.id) ? undefined : whyClusterPaused(state);
   if (paused !== undefined) return errors.clusterPaused({ reason: paused });
   const taken = takenName(state, command);
   if (taken !== undefined) return errors.agentExists({ agent: taken });
@@ -73,7 +59,7 @@ export function whyNotRestore(
   if (new Set(agents.map(({ name }) => name)).size < agents.length)
     return errors.restoreRefused({ reason: 'an agent is named twice' });
   const empty = agents.find(({ step }) => step === undefined);
-  if (empty === undefined || isHeld(state, command.id)) return undefined;
+  if (empty === undefined || backupOf(state).isRestoring(command.id)) return undefined;
   return errors.restoreRefused({ reason: `${empty.name} has no checkpoint` });
 }
 
@@ -96,8 +82,8 @@ function recordOf(state: ClusterState, command: Restoring, agent: RestoredAgent,
     reason: step === undefined ? waitsForRest : 'it waits for its checkpoint',
     decision: undefined,
     version: version === firstVersion ? undefined : version,
-    group: isHeld(state, id) ? marks?.group : inherited,
-    pause: marks?.pause ?? (command.pauses && !isHeld(state, id) ? 'original' : undefined),
+    group: backupOf(state).isRestoring(id) ? marks?.group : inherited,
+    pause: marks?.pause ?? (command.pauses && !backupOf(state).isRestoring(id) ? 'original' : undefined),
     remote: remote && remoteSpecOf(remote),
     origin: { id, formerly },
     arrival: { step, ...(version !== code.version && { renumbered: { from: code.version, to: version } }) },
@@ -111,14 +97,14 @@ export const arrived = { arrival: undefined, reason: 'deployed' } as const;
 
 /** Applies the commands that create agents from checkpoints. Deterministic, like `apply`. */
 export const restoreAppliers = {
-  indexRaise(state: ClusterState, { above, atMs }: CommandOf<'indexRaise'>, index: number): Applied {
+  indexRaise(_backup, { above, atMs }, index, state) {
     if (above <= index) return refuse(`the log is beyond index ${above} already`);
     if (above > skippedIndexMax(atMs)) return refuse(`the log does not skip to index ${above}`);
     state.skipTo(above);
     return accepted('indexRaised', `log indexes and epochs continue above ${above}`, { above, skipped: state.skipped });
   },
 
-  typesForget(state: ClusterState, room: CommandOf<'typesForget'>): Applied {
+  typesForget(_backup, room, _index, state) {
     const surplus = new Set([...state.types.keys(), ...room.wanted]).size - typesMaxOf(state);
     const spare = spareTypes(state, room);
     if (surplus <= 0 || spare.length < surplus) return unreported;
@@ -129,11 +115,12 @@ export const restoreAppliers = {
     return unreported;
   },
 
-  agentsRestore(state: ClusterState, command: Restoring, index: number): Applied {
+  agentsRestore(_backup, command, index, state) {
     const { id, above, code } = command;
     const agents = newAgentsOf(state, command);
     const names = agents.map(({ name }) => name);
-    if (agents.length === 0) return accepted(agentsRestoring, 'requested twice, restored once', { id, agents: names });
+    if (agents.length === 0)
+      return accepted('agentsRestoring', 'requested twice, restored once', { id, agents: names });
     if (index <= above) return { ok: false, error: errors.restoreRefused({ reason: `epoch ${above} is too high` }) };
     const found = whyNotRestore(state, command, agents) ?? typeWithCode(state, code, index);
     if (found instanceof Error) return { ok: false, error: found };
@@ -152,20 +139,21 @@ export const restoreAppliers = {
     const instead = replaced.length > 0 ? `, in place of ${replaced.length} with the same name` : '';
     const text = `${names.slice(0, namesToldMax).join(', ')}${more} to be restored from ${id}${instead}`;
     const details = { id, agents: names, replaced, type: type.type, version, skipped: state.skipped };
-    return accepted(agentsRestoring, text, details, names);
+    return accepted('agentsRestoring', text, details, names);
   },
 
-  agentArrive(state: ClusterState, { agent: id, created, holders }: CommandOf<'agentArrive'>): Applied {
+  agentArrive(backup, { agent: id, created, holders }, _index, state) {
     const agent = state.agents.get(id);
     const [host] = holders;
     if (agent?.created !== created || host === undefined || !awaitsState(state, agent))
       return refuse(`agent ${id} does not wait for its checkpoint`);
     // The first placement recovers the state from these holders. No node has boot 0, so none takes itself for the host.
     const active = { epoch: created, host, boot: 0, holders };
-    state.changeAgent(agent, { active, ...(isHeld(state, agent.origin?.id) ? { reason: waitsForRest } : arrived) });
+    const isHeld = backup.isRestoring(agent.origin?.id);
+    state.changeAgent(agent, { active, ...(isHeld ? { reason: waitsForRest } : arrived) });
     const names = holders.map((node) => nameOf(state, node)).join(', ');
     const { epoch, sequence } = agent.arrival?.step ?? {};
     const text = `${id} has its state of step ${sequence} of epoch ${epoch} on ${names}`;
     return accepted('agentRestored', text, { agent: id, epoch: created, holders, from: { epoch, sequence } }, [id]);
   },
-};
+} satisfies Partial<RestoreAppliers>;

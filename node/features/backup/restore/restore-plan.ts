@@ -1,12 +1,15 @@
 import type { StepName } from '../../../agents/model/branch.ts';
 import { decodeMailbox, encodeMailbox } from '../../../agents/model/mailbox.ts';
+import type { RestoredAgent } from '../../../agents/model/restored-agent.ts';
 import { capabilitiesAt, codeOf, isLater, versionOf } from '../../../agents/registry/type-version.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
+import type { OperationOf } from '../../../kernel/interface/operation.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Checkpoint } from '../../../kernel/wire/message.ts';
 import { joined, toJson } from '../../../lib/text.ts';
-import type { RestoreOperation } from '../operations.ts';
-import { type RestoredAgent, type RestoredRecord, type RestoreSource, restoreLimits } from './restore.ts';
+import { restoreLimits } from '../limits.ts';
+import type { RestoreSource } from '../state.ts';
+import type { RestoredRecord } from './restore.ts';
 import { restoredAgentOf, restoredCodeOf } from './restored-agents.ts';
 
 /** Characters of JSON in a batch of several records. Beside the code of a type, they fit into one request. */
@@ -34,7 +37,7 @@ export interface BackupIndex {
   missing: ReadonlySet<string>;
 }
 
-export type Declaration = Extract<RestoreOperation, { type: 'restoreAgents' }>;
+export type Declaration = OperationOf<'restoreAgents'>;
 
 /** Whether an agent had a state that the backup lacks. Such an agent is not restored, because it would begin empty. */
 export const lacksCheckpoint = ({ steps, missing }: BackupIndex, { id, active, arrival }: AgentRecord): boolean =>

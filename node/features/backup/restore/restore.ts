@@ -1,25 +1,12 @@
 import type { GroupRecord } from '../../../agents/model/agent-spec.ts';
-import type { StepName } from '../../../agents/model/branch.ts';
 import type { RestoredAgent, RestoredCode } from '../../../agents/model/restored-agent.ts';
-import type { ModuleRecord } from '../../../kernel/declared.ts';
+import type { TypeRoom } from '../../../agents/registry/type-version.ts';
 import type { AuditedChange, RequesterLine } from '../../../kernel/model/requester.ts';
-import { replicatedBytesMax, type TimeoutProfile } from '../../../kernel/model/settings.ts';
-
-export type { RestoredAgent, RestoredCode };
-
-export const restoreLimits = {
-  /** Number of agents, and of other records, in one command. */
-  recordsMax: 256,
-  /** Size of one part of a checkpoint. */
-  partBytesMax: 1024 * 1024,
-  /** Size of a checkpoint: the state, and results that fit into one frame. */
-  checkpointBytesMax: replicatedBytesMax + 4 * 1024 * 1024,
-  /** Number and size of the checkpoints that the leader receives at a time. */
-  uploadsMax: 256,
-  uploadsBytesMax: 256 * 1024 * 1024,
-  /** Number of an agent's earlier incarnations whose messages are still recognised. */
-  formerlyMax: 8,
-} as const;
+import type { TimeoutProfile } from '../../../kernel/model/settings.ts';
+import type { Applied } from '../../../kernel/state/applied.ts';
+import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import type { Fields } from '../../../lib/json.ts';
+import type { BackupState, RestoreSource } from '../state.ts';
 
 /** Indexes per ms of the clock. No cluster commits 100,000 entries a second, so its log never overtakes the clock. */
 const indexesPerMs = 100;
@@ -42,36 +29,6 @@ export function indexAfterBackup({ index, takenMs }: Pick<RestoreSource, 'index'
 export const skippedIndexMax = (wallMs: number): number =>
   Math.min(9e14, 4e14 + Math.max(0, Math.floor(wallMs)) * indexesPerMs);
 
-/** Where an agent comes from that did not begin with `init`. */
-export interface Origin {
-  /** The id of the restore or move. */
-  readonly id: string;
-  /**
-   * Log indexes at which its earlier incarnations were created, oldest first. Messages in its outbox may bear them, so
-   * receivers keep their results.
-   */
-  readonly formerly: readonly number[];
-}
-
-/** An agent that is not placed yet, because its checkpoint or the rest of its cluster is on the way. */
-export interface Arrival {
-  readonly step?: StepName | undefined;
-  /** The numbers of its code's version there and here, if they differ. */
-  readonly renumbered?: { from: number; to: number } | undefined;
-}
-
-/** The backup from which a whole cluster is restored. */
-export interface RestoreSource {
-  id: string;
-  cluster: string;
-  index: number;
-  /** When the backup was taken, ms since 1970. */
-  takenMs: number;
-}
-
-/** The names that a restore has added to those of the cluster itself; `keys` verify tokens. Modules add theirs by name. */
-export type Brought = Record<'types' | 'keys' | (string & {}), string[]>;
-
 /** The restore of a whole cluster or, with `name`, that of the agent which was created at that log index. */
 export interface RestoreTarget {
   id: string;
@@ -79,24 +36,13 @@ export interface RestoreTarget {
   created?: number | undefined;
 }
 
-/** The last restore of a whole cluster. No restored agent is placed before `isDone`, and none runs while `isPaused`. */
-export interface ClusterRestore extends RestoreSource {
-  /** The number of batches of records that were applied. */
-  batches: number;
-  isDone: boolean;
-  isPaused?: true;
-  /** The leader deletes the agents, and then forgets the restore. The cluster stays paused until then. */
-  isAbandoned?: true;
-  /** Present while the restore can be abandoned. */
-  brought?: Brought;
-}
+/** A piece of the replicated state of a backup. Each module declares the kinds and fields of its own. */
+export type RestoredRecord = KernelRecord | (Fields & { kind: string });
 
-/** A piece of the replicated state of a backup. */
-export type RestoredRecord =
+export type KernelRecord =
   /** The present version of a type comes first, with the numbers of the type. */
   | { kind: 'code'; code: RestoredCode; numbers?: { lastVersion?: number | undefined; previous?: number | undefined } }
   | { kind: 'group'; group: GroupRecord }
-  | ModuleRecord
   | { kind: 'request'; request: string; agents: string[]; contentHash?: number | undefined }
   | { kind: 'change'; change: AuditedChange & { requester: RequesterLine } }
   | { kind: 'rebalance'; suspended: boolean }
@@ -122,13 +68,6 @@ export interface AgentsRestoration {
   replaces?: number | undefined;
 }
 
-/** The room that the next command needs in the table of types. */
-export interface TypeRoom {
-  wanted: string[];
-  /** At a site, a type of home may evict only other types of home. */
-  isOfHome?: true;
-}
-
 export type RestoreCommand =
   /** The next entry has an index above this one. */
   | { kind: 'indexRaise'; above: number }
@@ -148,3 +87,12 @@ export type RestoreCommand =
   | ({ kind: 'restoreAbandon' } & RestoreTarget)
   /** Removes the rest of an abandoned restore, once its agents are deleted. */
   | { kind: 'restoreForget'; id: string };
+
+export type RestoreAppliers = {
+  [C in RestoreCommand as C['kind']]: (
+    backup: BackupState,
+    command: C & { atMs: number },
+    index: number,
+    state: ClusterState,
+  ) => Applied;
+};

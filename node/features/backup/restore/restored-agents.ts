@@ -1,8 +1,8 @@
 import { agentSpecOf } from '../../../agents/model/agent-spec.ts';
 import type { StepName } from '../../../agents/model/branch.ts';
+import { formerlyMax, type RestoredAgent, type RestoredCode } from '../../../agents/model/restored-agent.ts';
 import { followedBy, runnableCodeOf, versionOf } from '../../../agents/registry/type-version.ts';
 import type { AgentRecord, ClusterState } from '../../../kernel/state/cluster-state.ts';
-import { type RestoredAgent, type RestoredCode, restoreLimits } from './restore.ts';
 
 /** Describes an agent for the cluster that is to create it from the checkpoint of `step`. */
 export function restoredAgentOf(record: AgentRecord, step: StepName | undefined): RestoredAgent {
@@ -15,7 +15,7 @@ export function restoredAgentOf(record: AgentRecord, step: StepName | undefined)
     name,
     ...(remote && { remote }),
     ...(step && { step: { epoch: step.epoch, sequence: step.sequence } }),
-    formerly: [...(origin?.formerly ?? []), created].slice(-restoreLimits.formerlyMax),
+    formerly: [...(origin?.formerly ?? []), created].slice(-formerlyMax),
     ...((group ?? pause) && { marks: { group, pause } }),
   };
 }

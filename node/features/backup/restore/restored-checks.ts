@@ -1,8 +1,14 @@
+import { formerlyMax } from '../../../agents/model/restored-agent.ts';
 import { followsMax } from '../../../agents/model/rollout.ts';
 import { agentOperations } from '../../../agents/operations/agents.ts';
-import { isId, isIndex } from '../../../kernel/interface/operation-check.ts';
+import { groupOperations } from '../../../agents/operations/groups.ts';
+import { type Check, isId, isIndex, isText } from '../../../kernel/interface/operation-check.ts';
+import { isTimeoutProfile, limits } from '../../../kernel/model/settings.ts';
+import type { Registry } from '../../../kernel/registry.ts';
 import { type Fields, isListOf, isObject } from '../../../lib/json.ts';
-import { restoreLimits } from './restore.ts';
+import { auditTextLengthMax } from '../../observability/audit-trail.ts';
+import { restoreLimits } from '../limits.ts';
+import type { KernelRecord } from './restore.ts';
 
 /** The fields of a valid deployment, so that its check can judge one part of a declaration at a time. */
 const deployment = { agentType: 'any', count: 1, strategy: '', holders: 1, capabilities: [] };
@@ -29,7 +35,7 @@ export function checkCode(code: unknown): string | undefined {
 export function checkRestoredAgent({ name, remote, step, formerly, marks = {}, ...spec }: Fields): string | undefined {
   if (!isId(name)) return 'name';
   if (step !== undefined && !(isObject(step) && isIndex(step.epoch) && isIndex(step.sequence))) return 'step';
-  if (!isListOf(formerly, restoreLimits.formerlyMax, isIndex)) return 'list of earlier incarnations';
+  if (!isListOf(formerly, formerlyMax, isIndex)) return 'list of earlier incarnations';
   if (!isObject(marks) || (remote !== undefined && !isObject(remote))) return 'agent';
   const { group, pause = 'original' } = marks;
   if (pause !== 'original' && pause !== 'copy') return 'pause';
@@ -40,3 +46,38 @@ export function checkRestoredAgent({ name, remote, step, formerly, marks = {}, .
     (remote && agentOperations.deploy.check({ ...deployment, ...remote }))
   );
 }
+
+export const firstProblem = (list: unknown, what: string, check: Check): string | undefined => {
+  if (!isListOf(list, restoreLimits.recordsMax, isObject)) return `${what}: at most ${restoreLimits.recordsMax}`;
+  return (list as Fields[]).map(check).find((problem) => problem !== undefined);
+};
+
+const recordChecks: Record<KernelRecord['kind'], Check> = {
+  code: ({ code, numbers = {} }) =>
+    isObject(numbers) && Object.values(numbers).every((one) => isIndex(one ?? 0)) ? checkCode(code) : 'version',
+  group: ({ group }) => (isObject(group) && isIndex(group.since) ? groupOperations.setGroup.check(group) : 'group'),
+  request: ({ request, agents, contentHash = 0 }) =>
+    isText(request, 256) && isListOf(agents, limits.deployCountMax, isId) && isIndex(contentHash)
+      ? undefined
+      : 'request',
+  change({ change }) {
+    if (!isObject(change) || !isIndex(change.index) || typeof change.atMs !== 'number') return 'change';
+    const { kind, text, requester } = change;
+    return isId(kind) && isText(text, auditTextLengthMax) && isText(requester, 1_024) ? undefined : 'change';
+  },
+  rebalance: ({ suspended }) => (typeof suspended === 'boolean' ? undefined : 'order'),
+  timeouts: ({ profile }) => (isTimeoutProfile(profile) ? undefined : 'timeout profile'),
+};
+
+export function checkRecord(record: Fields, modules: Registry): string | undefined {
+  const { kind } = record;
+  const ofModule = modules.ofRecord(kind)?.records.get(kind);
+  if (ofModule !== undefined) return ofModule(record);
+  return Object.hasOwn(recordChecks, String(kind)) ? recordChecks[kind as 'code'](record) : 'kind of record';
+}
+
+/** Only modules whose records may grant access take part in `restoreAccess`. */
+export const checkAccessRecord = (record: Fields, modules: Registry): string | undefined =>
+  modules.ofRecord(record['kind'])?.backup.merge?.grantsAccess === undefined
+    ? 'kind of record'
+    : checkRecord(record, modules);

@@ -1,5 +1,6 @@
 import { isSameCode, isSameRuntime, runtimeName, runtimeOf } from '../../../agents/model/agent-type.ts';
 import { firstVersion } from '../../../agents/model/mailbox.ts';
+import type { RestoredCode } from '../../../agents/model/restored-agent.ts';
 import type { TypeCode } from '../../../agents/model/rollout.ts';
 import { isAway } from '../../../agents/registry/rollout-apply.ts';
 import {
@@ -14,7 +15,6 @@ import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';
 import { typesMaxOf } from '../../../kernel/state/cluster-limits.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
-import type { RestoredCode } from './restore.ts';
 
 /**
  * The type with the code that restored agents ran. The present version of a known type stays. The code keeps its number

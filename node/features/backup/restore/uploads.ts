@@ -1,15 +1,18 @@
 import { majorityOf } from '../../../../consensus/quorum.ts';
+import type { Manager } from '../../../agents/controllers/manager.ts';
 import type { Holder } from '../../../agents/replication/holder.ts';
 import { Replication, type Source } from '../../../agents/replication/replication.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
-import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
+import type { Done } from '../../../kernel/interface/operation.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
+import type { Kernel } from '../../../kernel/module.ts';
 import { isTransientRefusal } from '../../../kernel/state/applied.ts';
 import type { AgentRecord } from '../../../kernel/state/cluster-state.ts';
-import type { MessageOf, NodeId } from '../../../kernel/wire/message.ts';
+import type { NodeId } from '../../../kernel/wire/message.ts';
+import { restoreLimits } from '../limits.ts';
+import type { Input } from '../operations.ts';
 import { readCheckpoint } from './checkpoint.ts';
-import { restoreLimits } from './restore.ts';
 import { awaitsState } from './restore-apply.ts';
 
 /** A checkpoint of which nobody has sent a part or asked for this long is dropped, ms. */
@@ -30,13 +33,6 @@ interface Upload {
   waiting?: Done<'restoreState'> | undefined;
 }
 
-/** What the leader's controllers say about holders. */
-interface HolderChoice {
-  /** Chooses holders for an agent without a host, if possible none of `unfit`. */
-  holdersFor(agent: AgentRecord, unfit: ReadonlySet<NodeId>): NodeId[];
-  isBeingRemoved(node: NodeId): boolean;
-}
-
 /**
  * The checkpoints that the leader receives for restored agents. It copies each to holders, as a host would, in the epoch
  * of the agent's creation. Every attempt of any leader has the same content, so attempts need no fence between them.
@@ -46,17 +42,17 @@ export class Uploads {
   readonly #context: Context;
   readonly #decisions: Decisions;
   readonly #holder: Holder;
-  readonly #choice: HolderChoice;
+  readonly #manager: Manager;
   readonly #uploads = new Map<string, Upload>();
 
-  constructor(context: Context, decisions: Decisions, holder: Holder, choice: HolderChoice) {
+  constructor({ context, log, agents }: Kernel<unknown>) {
     this.#context = context;
-    this.#decisions = decisions;
-    this.#holder = holder;
-    this.#choice = choice;
+    this.#decisions = log;
+    this.#holder = agents.holder;
+    this.#manager = agents.manager;
   }
 
-  receive(part: Omit<OperationOf<'restoreState'>, 'type'>, done: Done<'restoreState'>): void {
+  receive(part: Input<'restoreState'>, done: Done<'restoreState'>): void {
     const { offset, total, bytes } = part;
     const { state } = this.#decisions;
     const agent = state.agents.get(part.agent);
@@ -116,7 +112,7 @@ export class Uploads {
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       if (this.#decisions.isProposed('arrival', id)) return;
       // Removals and drains do not know of this copy, so the arrival must not name their nodes.
-      if (copy.holders.some((node) => this.#choice.isBeingRemoved(node))) return;
+      if (copy.holders.some((node) => this.#manager.term.voters.beingRemoved.has(node))) return;
       const others = this.#insteadOfLeaving(agent, copy.holders);
       if (others !== undefined) return this.#beginCopy(upload, source, others);
       const draft = { kind: 'agentArrive', agent: id, created, holders: copy.holders } as const;
@@ -127,7 +123,8 @@ export class Uploads {
     const { nowMs } = this.#context;
     if (copy !== undefined && nowMs < copy.retryMs) return;
     const unfit = copy && this.#unfitHolders(copy);
-    const holders = copy && unfit?.size === 0 ? copy.holders : this.#choice.holdersFor(agent, unfit ?? new Set());
+    const holders =
+      copy && unfit?.size === 0 ? copy.holders : this.#manager.term.scheduler.holdersFor(agent, unfit ?? new Set());
     if (copy !== undefined && !areBetter(holders, copy.holders)) {
       copy.retryMs = this.#retryMsSince(copy.sinceMs);
       return copy.replication.pump();
@@ -141,7 +138,7 @@ export class Uploads {
     const isDraining = (node: NodeId): boolean => state.isDraining(node);
     const hasLeft = holders.some((node) => (state.members.get(node)?.membership ?? 'left') === 'left');
     if (!hasLeft && !holders.some(isDraining)) return undefined;
-    const others = this.#choice.holdersFor(agent, new Set());
+    const others = this.#manager.term.scheduler.holdersFor(agent, new Set());
     return hasLeft || !others.some(isDraining) ? others : undefined;
   }
 
@@ -205,15 +202,8 @@ export class Uploads {
     this.#answer(upload);
   }
 
-  onReplicated(from: NodeId, answer: MessageOf<'replicated'>): void {
-    this.#uploads.get(answer.agent)?.copy?.replication.onReplicated(from, answer);
-  }
-
-  /** Sends parts of a large checkpoint to a holder. Returns false if the request is about another state. */
-  onFetch(from: NodeId, request: MessageOf<'stateFetch'>): boolean {
-    const body = this.#uploads.get(request.agent)?.copy?.replication.onFetch(from, request);
-    if (body !== undefined) this.#context.out.sendUrgent(from, { type: 'statePieces', body });
-    return body !== undefined;
+  replicationOf(agent: string): Replication | undefined {
+    return this.#uploads.get(agent)?.copy?.replication;
   }
 
   tick(): void {

@@ -1,11 +1,11 @@
 import { hasCode } from '../../../agents/model/agent-type.ts';
 import { codeIn, mayLackRoom, needsRoom } from '../../../agents/placement/deployment.ts';
 import { whyNotGroup } from '../../../agents/registry/group-apply.ts';
+import type { TypeRoom } from '../../../agents/registry/type-version.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import { refuse } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../../kernel/state/command.ts';
-import type { TypeRoom } from '../../backup/restore/restore.ts';
 import { applyOrder } from '../log/order-apply.ts';
 
 type IntentDraft = Extract<Draft, { kind: 'homeIntent' }>;

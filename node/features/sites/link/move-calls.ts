@@ -2,7 +2,7 @@ import type { Operation } from '../../../kernel/interface/operation.ts';
 import { type Check, checkAgent, isId, isIndex } from '../../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../../kernel/model/errors.ts';
 import type { Fields } from '../../../lib/json.ts';
-import { restoreChecks } from '../../backup/operations.ts';
+import { operations as backupOperations } from '../../backup/operations.ts';
 import { restoredCodeOf } from '../../backup/restore/restored-agents.ts';
 import { hasLanded } from '../log/move-apply.ts';
 import { agentOfHome, leaving, whyNotArrive } from '../log/move-orders.ts';
@@ -61,7 +61,7 @@ export const moveCalls: Record<string, CallHandler> = {
   }),
 
   storePiece: ofSealed(
-    (f) => restoreChecks.restoreState({ ...f, id: 'any' }),
+    (f) => backupOperations.restoreState.check({ ...f, id: 'any' }),
     ({ agent, move, offset, total, bytes }, at, done) =>
       passOn(at, { type: 'restoreState', agent, id: originOf(Number(move)), offset, total, bytes }, done),
   ),

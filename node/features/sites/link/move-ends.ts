@@ -2,7 +2,7 @@ import type { Operation, Outcome, Results } from '../../../kernel/interface/oper
 import { isIndex } from '../../../kernel/interface/operation-check.ts';
 import { type ErrorBody, errors, refusal } from '../../../kernel/model/errors.ts';
 import { type Fields, isWhole } from '../../../lib/json.ts';
-import { restoreLimits } from '../../backup/restore/restore.ts';
+import { restoreLimits } from '../../backup/limits.ts';
 import type { SiteCall } from '../model/account.ts';
 import { type CheckpointPiece, moveLimits, originOf, type SiteMove } from '../model/move.ts';
 import type { Ask } from './call-scope.ts';

@@ -4,6 +4,7 @@ import { type Applied, accepted } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
 import { hasKeys } from '../../backup/cut/backup-head.ts';
 import { type BackupIndex, inBatches } from '../../backup/restore/restore-plan.ts';
+import { backupOf } from '../../backup/state.ts';
 import type { Home } from '../model/home.ts';
 import type { PendingIntent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';
@@ -68,7 +69,8 @@ function whyRefused({ sites, home, agents }: ClusterState, ties: readonly Restor
  * restore. An earlier take-over would have released them, and home must not reach what is the owner's.
  */
 export function withoutOwners(state: ClusterState, tie: RestoredTie): RestoredTie {
-  const { restore, history, agents } = state;
+  const { history, agents } = state;
+  const { restore } = backupOf(state);
   if (tie.kind !== 'home' || restore === undefined) return tie;
   // A restored group keeps its index from the backup. A restored type is defined by an entry of the restore.
   const endIndex = history.reports.findLast(({ kind }) => kind === 'clusterRestored')?.index ?? state.index;
@@ -107,7 +109,8 @@ function restoreTie({ sites, home, agents }: Tied, tie: RestoredTie, atMs: numbe
 /** Applies the command by which a restored cluster takes the place of the old one. Deterministic, like `apply`. */
 export function applyRestoreTies(state: ClusterState, { id, ties, atMs }: TiesCommand & { atMs: number }): Applied {
   const refuse = (reason: string): Applied => ({ ok: false, error: errors.restoreRefused({ reason }) });
-  if (state.restore?.id !== id || !state.restore.isDone) return refuse(`the cluster is not restored from ${id}`);
+  const { restore } = backupOf(state);
+  if (restore?.id !== id || !restore.isDone) return refuse(`the cluster is not restored from ${id}`);
   // A link carries orders and tasks, which a paused cluster would refuse for good.
   const paused = whyClusterPaused(state);
   if (paused !== undefined) return refuse(paused);

@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { Writable } from 'node:stream';
 import { describe, expect, it } from 'vitest';
 import { runCommandLine } from '../../../../node/cli/program.ts';
+import { backupErrors } from '../../../../node/features/backup/codes.ts';
 import { readBackup } from '../../../../node/features/backup/host/file/reader.ts';
 import { summarizeBackup } from '../../../../node/features/backup/host/file/summary.ts';
 import { backupName } from '../../../../node/features/backup/host/stores/names.ts';
-import { errors } from '../../../../node/kernel/model/errors.ts';
 import { Checkpoint } from '../../../../node/kernel/wire/messages.ts';
 import { atNode, Printed } from '../../../cli/run.ts';
 import { makeToken } from '../../../http/fake-node.ts';
@@ -31,7 +31,7 @@ function loseSecondAgent(): void {
   here.node.answers = {
     ...cut,
     backupPiece: (piece) =>
-      piece.agent === 'a1' ? errors.backupFailed({ reason: 'n2 has restarted' }) : cut.backupPiece(piece),
+      piece.agent === 'a1' ? backupErrors.backupFailed({ reason: 'n2 has restarted' }) : cut.backupPiece(piece),
   };
 }
 
@@ -80,7 +80,7 @@ describe('conclave backup', () => {
 
   it('names the agents that cannot be read, and writes nothing', async () => {
     const agents = [{ name: 'lost', reason: 'its holders n2, n3 are away' }];
-    here.node.answers = { backupBegin: () => errors.agentsUnreadable({ agents, count: 1 }) };
+    here.node.answers = { backupBegin: () => backupErrors.agentsUnreadable({ agents, count: 1 }) };
     expect(await here.conclave('backup')).toMatchObject({
       code: 1,
       out: '',

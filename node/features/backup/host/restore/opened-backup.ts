@@ -12,9 +12,8 @@ import { modules } from '../../../../modules.ts';
 import { journalOfCopy } from '../../../flows/journal/links.ts';
 import { gatewayOf, putCommand } from '../../../gateway/state.ts';
 import { tieBatches } from '../../../sites/log/ties.ts';
-import { sites } from '../../../sites/module.ts';
 import { hasKeys } from '../../cut/backup-head.ts';
-import { type RestoreOperation, restoreChecks } from '../../operations.ts';
+import type { RestoreStepType } from '../../operations.ts';
 import { indexAfterBackup } from '../../restore/restore.ts';
 import {
   accessBatches,
@@ -28,7 +27,7 @@ import {
   savedStepOf,
   withoutMessages,
 } from '../../restore/restore-plan.ts';
-import type { BackupSchedule } from '../../schedule.ts';
+import { type BackupSchedule, backupOf } from '../../state.ts';
 import type { BackupHeader, BackupRecord } from '../file/records.ts';
 import { checkpointsIn } from './checkpoints.ts';
 
@@ -43,12 +42,11 @@ export class BackupUnusable extends Error {
 
 /** The body of `POST /restore/steps`. */
 export type Step = { type: StepOperation['type'] };
-type StepOperation = RestoreOperation | OperationOf<'restoreTies'>;
+type StepOperation = OperationOf<RestoreStepType | 'restoreTies'>;
 
 /** Checks a step as the cluster will, so that no step is refused for its form after others have taken effect. */
 function stepOf(operation: StepOperation): Step {
-  const check = operation.type === 'restoreTies' ? sites.operations.restoreTies.check : restoreChecks[operation.type];
-  const wrong = check(operation as unknown as Fields, modules);
+  const wrong = modules.operations.get(operation.type)?.check(operation as unknown as Fields, modules);
   if (wrong !== undefined) throw new BackupUnusable(`it has a wrong ${wrong}`);
   return JSON.parse(toJson(operation));
 }
@@ -160,7 +158,8 @@ export class OpenedBackup {
    * that cannot be taken over, because the file was written without their keys.
    */
   ties(): { what: string[]; keyless: string[]; steps: Step[]; schedule: BackupSchedule | undefined } {
-    const { sites: table, home, backups } = this.#index.state;
+    const { sites: table, home } = this.#index.state;
+    const backups = backupOf(this.#index.state).scheduled;
     const links = (withKeys: boolean): string[] => {
       const names = [...table.values()].filter((site) => hasKeys(site) === withKeys).map(({ name }) => name);
       const { record } = home;

@@ -1,5 +1,5 @@
-import type { Done, Operation } from '../../../kernel/interface/operation.ts';
-import type { Registry } from '../../../kernel/registry.ts';
+import type { Done, Operation } from '../../kernel/interface/operation.ts';
+import type { Registry } from '../../kernel/registry.ts';
 
 /**
  * Delays the messages of this node's agents, and their answers, while a backup takes its cut. To an agent that is a slow
