@@ -1,6 +1,6 @@
 import { AgentCode, type CodeChange, progressPerSMax } from '../agents/hosting/agent-code.ts';
 import { encodeMerge } from '../agents/hosting/merge-payload.ts';
-import { whatIsTooLarge } from '../agents/hosting/state-size.ts';
+import { whatIsTooLarge } from '../agents/model/state-change.ts';
 import { noOutputs, readOutputs, type Sending, type TimerSetting } from '../agents/tasks/agent-outputs.ts';
 import { limits } from '../kernel/model/settings.ts';
 import { fromBytes, toBytes } from '../lib/text.ts';

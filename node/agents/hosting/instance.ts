@@ -9,7 +9,13 @@ import type { Delivery, StateSize } from '../model/inspection.ts';
 import { isEmpty, type Mailbox } from '../model/mailbox.ts';
 import type { Migration } from '../model/migration.ts';
 import { changeFor, isRollback, type VersionChange } from '../model/rollout.ts';
-import type { StatePart, StateUpdate, StepChanges } from '../model/state-change.ts';
+import {
+  type StatePart,
+  type StateUpdate,
+  type StepChanges,
+  stateBytesMaxOf,
+  whatIsTooLarge,
+} from '../model/state-change.ts';
 import type { Holder, Kept } from '../replication/holder.ts';
 import { Replication } from '../replication/replication.ts';
 import {
@@ -26,15 +32,14 @@ import { howToTake } from '../tasks/task-answers.ts';
 import type { Cancelled, QueuedTask, StepDraft, TaskHost } from '../tasks/task-queue.ts';
 import { AgentHistory } from './agent-history.ts';
 import { lengthOfChunks, StateChunks } from './agent-state.ts';
-import type { InstanceEvents } from './assignment.ts';
-import { type Assignment, type HistoryRules, isSameWork, nameOf, rulesOf } from './assignment.ts';
+import { type Assignment, type HistoryRules, type InstanceEvents, isSameWork, nameOf, rulesOf } from './assignment.ts';
 import { BranchMerges, type MergeHost } from './branch-merges.ts';
 import { Closure } from './closure.ts';
 import { Handover, WindDown } from './handover.ts';
 import { type CodeHost, InstanceRunner } from './instance-runner.ts';
 import { MoveSeal, type SealHost } from './move-seal.ts';
 import { StateHistory, type StateRead, StateReads } from './state-reads.ts';
-import { StateSizeWarning, stateBytesMaxOf, whatIsTooLarge } from './state-size.ts';
+import { StateSizeWarning } from './state-size.ts';
 
 const unacknowledgedMax = 256;
 /** A step that ends no task. */

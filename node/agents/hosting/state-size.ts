@@ -1,6 +1,4 @@
 import { type Context, reportLocally } from '../../kernel/interface/context.ts';
-import { limits } from '../../kernel/model/settings.ts';
-import { whyUnkept } from '../model/blob-references.ts';
 import type { StateSize } from '../model/inspection.ts';
 
 /** Operators are warned once when a state reaches this share of its limit. */
@@ -10,34 +8,6 @@ const largeShare = 0.75;
  * causes one warning only.
  */
 const smallShare = 0.6;
-
-/**
- * The largest state, in bytes. `inPieces`: the agent's runner sends large states in chunks; otherwise a state has to
- * fit in one line.
- */
-export const stateBytesMaxOf = (inPieces: boolean): number =>
-  inPieces ? limits.stateBytesMax : limits.lineStateBytesMax;
-
-export const resultTooLarge = (bytes: number, bytesMax: number): string =>
-  `its result is ${bytes} bytes, at most ${bytesMax} are kept`;
-
-/**
- * Why the outcome of a task cannot be stored; undefined when it can. `inPieces`: the agent's runner sends large states
- * in chunks.
- */
-export function whatIsTooLarge(
-  value: Uint8Array,
-  stateBytes: number,
-  inPieces = true,
-  resultBytesMax: number = limits.resultBytesMax,
-): string | undefined {
-  const stateBytesMax = stateBytesMaxOf(inPieces);
-  if (stateBytes > stateBytesMax) {
-    return `its state would be ${stateBytes} bytes, at most ${stateBytesMax} are kept`;
-  }
-  if (value.byteLength > resultBytesMax) return resultTooLarge(value.byteLength, resultBytesMax);
-  return whyUnkept(value);
-}
 
 /**
  * Warns of a state that comes near its limit. A task that would exceed the limit is refused only after its code has

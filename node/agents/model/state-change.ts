@@ -1,5 +1,7 @@
+import { limits } from '../../kernel/model/settings.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
 import { noBytes } from '../../lib/text.ts';
+import { whyUnkept } from './blob-references.ts';
 import type { Mailbox } from './mailbox.ts';
 
 /** Change of a state's bytes by one step: at `offset`, `removed` bytes were replaced by `inserted`. */
@@ -87,4 +89,32 @@ export interface StepChanges {
   version?: number | undefined;
   /** Context for a message that the node itself adds in this step, if the task is traced. */
   trace?: TraceContext | undefined;
+}
+
+/**
+ * The largest state, in bytes. `inPieces`: the agent's runner sends large states in chunks; otherwise a state has to
+ * fit in one line.
+ */
+export const stateBytesMaxOf = (inPieces: boolean): number =>
+  inPieces ? limits.stateBytesMax : limits.lineStateBytesMax;
+
+export const resultTooLarge = (bytes: number, bytesMax: number): string =>
+  `its result is ${bytes} bytes, at most ${bytesMax} are kept`;
+
+/**
+ * Why the outcome of a task cannot be stored; undefined when it can. `inPieces`: the agent's runner sends large states
+ * in chunks.
+ */
+export function whatIsTooLarge(
+  value: Uint8Array,
+  stateBytes: number,
+  inPieces = true,
+  resultBytesMax: number = limits.resultBytesMax,
+): string | undefined {
+  const stateBytesMax = stateBytesMaxOf(inPieces);
+  if (stateBytes > stateBytesMax) {
+    return `its state would be ${stateBytes} bytes, at most ${stateBytesMax} are kept`;
+  }
+  if (value.byteLength > resultBytesMax) return resultTooLarge(value.byteLength, resultBytesMax);
+  return whyUnkept(value);
 }

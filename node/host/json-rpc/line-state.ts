@@ -1,5 +1,4 @@
-import { resultTooLarge, whatIsTooLarge } from '../../agents/hosting/state-size.ts';
-import type { StateUpdate } from '../../agents/model/state-change.ts';
+import { resultTooLarge, type StateUpdate, whatIsTooLarge } from '../../agents/model/state-change.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { joined, noBytes } from '../../lib/text.ts';
 import { chunkBytes } from '../runner/ports.ts';

@@ -1,4 +1,3 @@
-import { resultTooLarge } from '../../../agents/hosting/state-size.ts';
 import {
   blobOfResult,
   blobOfSource,
@@ -10,6 +9,7 @@ import {
   unkept,
   whyUnkept,
 } from '../../../agents/model/blob-references.ts';
+import { resultTooLarge } from '../../../agents/model/state-change.ts';
 import { kindOf } from '../../../agents/model/task.ts';
 import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
 import { ConclaveError, errors, refusal } from '../../../kernel/model/errors.ts';
