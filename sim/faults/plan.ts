@@ -114,7 +114,7 @@ export const smallMax = 20;
 /** Number of agents that operators can deploy beside those of the workload. */
 const extraAgentsMax = 4 + crewMax;
 
-/** A plan without faults. */
+/** The default plan, which has no faults. Stored plans are differences from it, so changing a value changes their runs. */
 export function calmPlan(seed: string, parts: Partial<Plan> = {}): Plan {
   return {
     seed,

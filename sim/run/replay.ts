@@ -1,5 +1,5 @@
 import { faultKinds } from '../faults/catalog.ts';
-import { nodesMax, type Plan } from '../faults/plan.ts';
+import { calmPlan, nodesMax, type Plan } from '../faults/plan.ts';
 import { areMixedSettings } from '../faults/settings.ts';
 import { areScalars, areStrikes, isCount, isFlag } from '../harness/workload.ts';
 import { workloads } from '../workloads/all.ts';
@@ -60,16 +60,23 @@ export function readReplay(text: string, program: { version: string; hash: strin
   return { plan, modules, expected: { hash, footprints } };
 }
 
-interface Regression {
-  plan: Plan;
-  limits?: unknown;
+/** A run that once violated a guarantee, as a file in `test/sim/regressions/` has it. */
+export interface Regression {
+  /** The cause. */
+  found: string;
+  checker: string;
+  /** The seed, and the fields that differ from those of `calmPlan`. */
+  plan: Pick<Plan, 'seed'> & Partial<Plan>;
+  /** Fixed limits that the run needs lower than any plan can set them. */
+  limits?: Record<string, number>;
 }
 
-function readRegression({ plan, limits }: Regression): Repeatable {
+function readRegression({ plan: differences, limits }: Regression): Repeatable {
   if (limits !== undefined)
     throw new ReplayRefused(
       'It lowers fixed limits, which only a test can do. Nothing was run. Use "npx vitest run test/sim/regressions -t <file name>".',
     );
+  const plan = calmPlan(differences?.seed, differences);
   const wrong = whatIsWrongInPlan(plan);
   if (wrong !== undefined) throw new ReplayRefused(`It is damaged: ${wrong}. Nothing was run. Correct that field.`);
   return { plan, modules: {} };

@@ -3,26 +3,18 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../node/kernel/model/settings.ts';
 import { ConsensusSimulation } from '../../sim/consensus/simulation.ts';
-import type { Plan } from '../../sim/faults/plan.ts';
+import { calmPlan } from '../../sim/faults/plan.ts';
+import type { Regression } from '../../sim/run/replay.ts';
 import { runPlan } from '../../sim/workloads/all.ts';
 import { flowsCode } from './workloads/flows/flows-code.ts';
-
-/** A run that once violated a guarantee, as small as the simulator could make it. */
-interface Regression {
-  /** The cause. */
-  found: string;
-  checker: string;
-  plan: Plan;
-  /** Fixed limits that the run needs lower than any plan can set them. */
-  limits?: Partial<Record<keyof typeof limits, number>>;
-}
 
 const folder = join(import.meta.dirname, 'regressions');
 
 const code = await flowsCode();
 
 function expectNotBack(file: string): void {
-  const { found, plan, limits: lowered } = JSON.parse(readFileSync(file, 'utf8')) as Regression;
+  const { found, plan: differences, limits: lowered } = JSON.parse(readFileSync(file, 'utf8')) as Regression;
+  const plan = calmPlan(differences.seed, differences);
   const usual = { ...limits };
   onTestFinished(() => void Object.assign(limits, usual));
   Object.assign(limits, lowered);
