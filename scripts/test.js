@@ -1,5 +1,5 @@
 // Builds the program and runs one suite of vitest.config.ts: `unit` with the lint, `system` or `soak`. Ends with the failures
-// and one line of counts. Further arguments choose tests of the suite by path, as in `npm test -- test/sim/sites`.
+// and one line of counts. Further arguments choose tests of the suite by path, as in `npm test -- test/sim/workloads`.
 import { fileURLToPath } from 'node:url';
 import { suites } from '../vitest.config.ts';
 import { inBackground } from './background.js';

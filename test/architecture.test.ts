@@ -120,6 +120,7 @@ const imports: Import[] = [
   { from: 'node/agents/model/g2.ts', to: 'node/kernel/membership/peers.ts', forbiddenBy: 'folders-know-those-before' },
   { from: 'node/agents/requests/g3.ts', to: 'node/node.ts', how: 'type', forbiddenBy: 'folders-know-those-before' },
   { from: 'node/host/store/g4.ts', to: 'node/host/threads/thread.ts', forbiddenBy: 'folders-know-those-before' },
+  { from: 'sim/harness/g9.ts', to: 'sim/workloads/all.ts', how: 'type', forbiddenBy: 'folders-know-those-before' },
   { from: 'sim/engine/g5.ts', to: 'sim/run/run.ts', how: 'type', forbiddenBy: 'folders-know-those-before' },
   // anywhere
   { from: 'sim/f3.ts', to: 'sim/absent.ts', forbiddenBy: 'nothing-missing' },

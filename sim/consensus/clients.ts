@@ -32,7 +32,7 @@ export interface ClientSettings {
   underWayMax: number;
 }
 
-export const defaultClients: ClientSettings = {
+const defaultClients: ClientSettings = {
   clients: 4,
   thinkMsMin: 10,
   thinkMsMax: 70,

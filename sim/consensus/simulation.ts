@@ -297,7 +297,7 @@ export class ConsensusSimulation extends Run {
     world.runUntil(() => this.#reaches(length) && isGettingOn(), this.#recoveryMs(), what, progress);
   }
 
-  /** Time within which clients get on and every node has the log, ms. */
+  /** Time within which clients make progress and every node has the log, ms. */
   #recoveryMs(): number {
     return progressWithinMs + this.#logMs();
   }

@@ -78,10 +78,7 @@ export function tear(log: Buffer, from: number, random: Random): Buffer {
  * Returns a log of these batches with one flipped bit, and the offset of its byte. The damage is always such that no
  * torn write could explain it. Returns undefined if the log is empty.
  */
-export function rottenLog(
-  batches: readonly (readonly Write[])[],
-  random: Random,
-): { log: Buffer; at: number } | undefined {
+function rottenLog(batches: readonly (readonly Write[])[], random: Random): { log: Buffer; at: number } | undefined {
   const ledger = new Ledger();
   const encoded = batches.map((batch) => ledger.add(batch));
   const log = encodeLog(encoded);

@@ -18,7 +18,7 @@ const linesMax = 256;
  * The last steps of one node, to be printed after a failure. They are kept in ring buffers, one for each field: every step
  * of a world writes here, and an object for each would miss the processor's cache.
  */
-export class RecentLines {
+class RecentLines {
   readonly #node: NodeId;
   readonly #steps = new Float64Array(linesMax);
   readonly #timesMs = new Float64Array(linesMax);

@@ -56,7 +56,7 @@ const blowsInSeries: readonly Blow[] = [
 ];
 
 /** Lets `passed` moments pass, and strikes one of the nodes that are part of the next. Calls `then` afterwards. */
-export function aim(scene: Scene, moment: Moment, passed: number, blows = blowsAtOne, then?: () => void): void {
+function aim(scene: Scene, moment: Moment, passed: number, blows = blowsAtOne, then?: () => void): void {
   scene.next(moment, (node, peer) => {
     if (scene.isOver()) return;
     if (passed > 0) aim(scene, moment, passed - 1, blows, then);
@@ -65,7 +65,7 @@ export function aim(scene: Scene, moment: Moment, passed: number, blows = blowsA
 }
 
 /** Injects a fault by chance at each occurrence of a protocol step, such as a vote, until the fault phase ends. */
-export function stand(scene: Scene, moment: Moment, left = standingMax): void {
+function stand(scene: Scene, moment: Moment, left = standingMax): void {
   const { random } = scene;
   scene.next(moment, (node, peer) => {
     if (scene.isOver()) return;
@@ -107,7 +107,7 @@ function loseAnswer({ world, random, mend }: Scene, { moment, node, peer }: Occu
 }
 
 /** Strikes at up to three moments in a row, so that the next fault hits the recovery from the last one. */
-export function aimInSeries(scene: Scene, moment: Moment, passedMax: number): void {
+function aimInSeries(scene: Scene, moment: Moment, passedMax: number): void {
   const { random } = scene;
   const strike = (left: number): void => {
     if (left > 0) aim(scene, moment, random.below(passedMax), blowsInSeries, () => strike(left - 1));
@@ -124,7 +124,7 @@ const momentsMax = 6;
  * Cuts off a minority with a holder of an autonomous agent until its branch has done tasks, and aims at the
  * reconciliation. Most other partitions end only with the faults, so that their branches are merged undisturbed.
  */
-export function disturbMerge(scene: Scene): void {
+function disturbMerge(scene: Scene): void {
   const { world, random, losses, mend } = scene;
   const tallies = [...losses.ledger.agents].filter(([, { type }]) => type.endsWith('tally'));
   const [[agent, { active }] = ['', {}]] = random.shuffle(tallies);

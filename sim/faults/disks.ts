@@ -9,7 +9,7 @@ import { crashFor, hosted } from './moves.ts';
 /** A node has written what a `hello` told it of another disk, ms. */
 const helloKeptMs = 500;
 /** A node has written what other messages told it, even if its clock is a fifth too slow, ms. */
-export const messageKeptMs = 1.3 * defaultSettings.disksWrittenMs;
+const messageKeptMs = 1.3 * defaultSettings.disksWrittenMs;
 
 /** Faults of a node that can delay its writes. */
 const slowsDown = /pause|suspended|overloaded|slow|clock|its disk (hangs|is full)/;
@@ -18,7 +18,7 @@ const slowsDown = /pause|suspended|overloaded|slow|clock|its disk (hangs|is full
  * Follows, by the messages that arrive, which nodes can tell that another node's disk was ahead of a copy with this last
  * batch. Returns whether a node can.
  */
-export function witnesses({ world, losses, isOver }: Scene, copied: NodeId, batch: number): (node: NodeId) => boolean {
+function witnesses({ world, losses, isOver }: Scene, copied: NodeId, batch: number): (node: NodeId) => boolean {
   /** For each node that was told, the time from which it also knows that after a restart, ms. */
   const keptMs = new Map<NodeId, number>();
   const mayForget = (node: NodeId): void => {

@@ -24,7 +24,7 @@ export interface Ways {
 type Survivor = StuckView['survivors'][number];
 
 /** An operator looks at an agent and, if it is stuck, lets it continue from exactly the replica that was shown. */
-export function acceptLoss(scene: Scene, agent: string, ways: Ways = {}): void {
+function acceptLoss(scene: Scene, agent: string, ways: Ways = {}): void {
   const { world, random } = scene;
   const { entryNode = anyRunning(scene) } = ways;
   if (entryNode === undefined || world.host(entryNode).state === 'off') return;
@@ -78,7 +78,7 @@ const pokesMax = 40;
  * and does less there. Then the old host is back and becomes a holder again, but the new one dies before it has copied
  * the state there.
  */
-export function outrun(scene: Scene): void {
+function outrun(scene: Scene): void {
   const { world, losses, lastsMs, mend } = scene;
   for (const { agent, host } of hosted(scene)) {
     const others = world.nodes.filter((node) => node !== host);
@@ -139,7 +139,7 @@ interface MissedMovesPlot {
  * not noticed the silence yet, places the agent on that host again. The host learns of both moves at once, from a
  * snapshot where the log is short.
  */
-export function missMoves(scene: Scene): void {
+function missMoves(scene: Scene): void {
   if (scene.variant === 'missedDeletion') return missDeletion(scene);
   const { world, losses, lastsMs } = scene;
   const [found] = hosted(scene);

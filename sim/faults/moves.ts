@@ -5,7 +5,7 @@ import type { Scene } from './fault.ts';
 
 const lookMs = 5;
 /** Default limit of the wait for a condition, ms. */
-export const soonMs = 4_000;
+const soonMs = 4_000;
 
 /**
  * Returns the counters, in random order, whose latest epoch is active on a running host and that have further holders.
@@ -182,7 +182,7 @@ export function outdateTarget(scene: Scene): void {
 
 /** Long enough for a move, and too short for the leader to give up on a silent host, ms. */
 const stallMs = 800;
-/** A move may be refused or come too late, so a strike has several tries. */
+/** A move may be refused or come too late, so a strike has several attempts. */
 const triesMax = 3;
 
 /**

@@ -9,7 +9,7 @@ const delaysMs = [0, 0, 1, 5, 20];
  * The node with the lowest id would found the cluster, but is isolated. The next one asks for pledges instead and is
  * isolated as it gets one, while the first comes back. Only one of them may found a cluster.
  */
-export function twoFounders(scene: Scene): void {
+function twoFounders(scene: Scene): void {
   const { world, random, lastsMs } = scene;
   const [first, ...others] = [...world.nodes].sort();
   if (first === undefined) return;
@@ -38,7 +38,7 @@ const stillMsMax = 2_500;
  * The leader is isolated while its clients go on, so its log gets entries that no majority has. Others elect a leader,
  * which commits fewer and fails as the old one comes back. The longer log must not win.
  */
-export function outgrow(scene: Scene): void {
+function outgrow(scene: Scene): void {
   const { world, losses, random, mend, lastsMs } = scene;
   let leader: NodeId | undefined;
   let term = 0;
@@ -85,7 +85,7 @@ const phaseMs = 4_000;
  * replicas that they have. After that some nodes of both parts meet, while the others and the majority are still
  * unreachable.
  */
-export function splitAgain(scene: Scene): void {
+function splitAgain(scene: Scene): void {
   const { world, random, losses, lastsMs } = scene;
   const nodes = random.shuffle(world.nodes);
   const side = nodes.slice(0, Math.floor((nodes.length - 1) / 2));

@@ -30,7 +30,7 @@ const minutes = 0.05;
 const minutesMax = 0.5;
 
 /** Draws a crowd of 12 to 20 nodes; undefined in most runs, and if the user wishes a long one. */
-export function drawCrowd(random: Random, wishedMinutes = minutes): Crowd | undefined {
+function drawCrowd(random: Random, wishedMinutes = minutes): Crowd | undefined {
   if (wishedMinutes > minutesMax || !random.chance(crowdChance)) return undefined;
   return { processor: { cores: 2, slowness: 1, nodes: 12 + random.below(9) }, minutes };
 }
@@ -225,7 +225,10 @@ export function drawCluster(seed: string, wishes: Wishes): { plan: Plan; draw: D
   };
 }
 
-/** Draws the limit of agents per node. In half of the runs the smallest majority has room for `agents`, and little more. */
+/**
+ * Draws the limit of agents per node. In half of the runs the smallest majority has capacity for `agents`, and little
+ * more.
+ */
 export const drawAgentsMax = (random: Random, agents: number): number =>
   random.fork('capacity').chance(0.5) ? 100 : Math.ceil((agents + extraAgentsMax) / 2) + 1;
 

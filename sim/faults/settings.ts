@@ -65,7 +65,7 @@ export function areMixedSettings(mixed: MixedSettings | null): boolean {
  */
 export const leaseDriftMax = 0.05;
 
-/** Draws the settings of the nodes, which are the same at all of them unless `mixed-settings.ts` overrides them. */
+/** Draws the settings of the nodes, which are the same at all of them unless `MixedSettings` overrides them. */
 export function drawSettings(random: Random, clockDriftMax: number): Partial<Settings> {
   const settings = {
     votersMax: random.fork('voters').pick([3, 5, 5, 7]),
@@ -83,7 +83,7 @@ export function drawSettings(random: Random, clockDriftMax: number): Partial<Set
     // Most states are then fetched in many messages, of which only a few are in flight at the same time.
     stateChunkBytes: random.pick([40, 200, 262_144]),
     stateFetchBytesMax: random.pick([64, 500, 1_048_576]),
-    // Every step then needs room, and only some are in flight to a holder.
+    // Every step then needs capacity, and only some are in flight to a holder.
     stepWindowBytes: random
       .fork('step window')
       .pick([1_000, defaultSettings.stepWindowBytes, defaultSettings.stepWindowBytes]),

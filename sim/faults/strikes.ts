@@ -53,7 +53,7 @@ function drawOpenings(random: Random, kinds: readonly FaultKind[], areChosen: bo
     return [{ atMs: 0, kind, lastsMs: faults[kind].lastsMsMin, draw: own.below(2 ** 31), variant }];
   };
   return [
-    // A task takes long to time out, and other faults would hold the rollout up until the version is mended.
+    // A task takes long to time out, and other faults would hold the rollout up until the version is fixed.
     ...(kinds.includes('upgrade') ? draw('hanging upgrade', 0.2, 'upgrade', 'hangingTasks') : []),
     // The cuts of other faults would keep the old host from acknowledging tasks.
     ...(areChosen ? [] : draw('stale target', 0.2, 'lateSwitch', 'staleTarget')),

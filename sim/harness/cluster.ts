@@ -297,7 +297,7 @@ export class SimCluster extends Run {
     return record === undefined || this.losses.isReachable(record, nodes);
   }
 
-  /** Whether one of the nodes meets the agent's requirements and has room for it, according to the log. */
+  /** Whether one of the nodes meets the agent's requirements and has capacity for it, according to the log. */
   isEligible(agent: string, nodes: ReadonlySet<NodeId>): boolean {
     return [...nodes].some((node) => {
       if (this.#actors.some((actor) => actor.excludes?.(agent, node))) return false;
@@ -338,7 +338,7 @@ export class SimCluster extends Run {
   }
 
   /**
-   * Waits until every agent runs for which a node has room. The resources that an agent with a low priority needs
+   * Waits until every agent runs for which a node has capacity. The resources that an agent with a low priority needs
    * may be taken on all nodes, and then it need not run.
    */
   settleAll(more: () => readonly string[] = () => []): void {
@@ -483,7 +483,7 @@ export class SimCluster extends Run {
     this.#speakTo(undefined);
     this.undoDrains();
     const all = new Set(world.nodes);
-    // An operator repeats the deployment of an agent for which no node has room.
+    // An operator repeats the deployment of an agent for which no node has capacity.
     const isRefused = (agent: string): boolean => !this.isEligible(agent, all);
     const known = (): boolean => operators.unsettledAgents.every(isRefused) && this.#isDeployed;
     world.runUntil(known, settleWithinMs, 'an outcome of every command', 'eventually-progress');

@@ -17,7 +17,7 @@ export interface Workload<A extends Actor | undefined = Actor | undefined> exten
    * from forks of `draw.random` with names of your own, or every seed gets another run.
    */
   draw?(draw: Draw, plan: Plan): Partial<Plan> | false | undefined;
-  /** Number of agents for which even a cluster with little capacity must have room. */
+  /** Number of agents for which even a cluster with little capacity must have capacity. */
   agentCount?(plan: Plan): number;
   /** The second pass, for draws that depend on the capacity or on later workloads, or that change others' parts. */
   adapt?(draw: Draw, plan: Plan): Plan;
@@ -47,8 +47,9 @@ export const droppingFrom = <P extends keyof Plan>(
   ...fields: (keyof NonNullable<Plan[P]>)[]
 ): Simplification[] =>
   fields.map((field) => (plan) => {
-    const settings = plan[part] as Record<typeof field, unknown> | undefined;
-    return settings?.[field] ? { ...plan, [part]: omit(settings, field) } : undefined;
+    const settings = plan[part] as Record<PropertyKey, unknown> | undefined;
+    const key: PropertyKey = field;
+    return settings?.[key] ? { ...plan, [part]: omit(settings, key) } : undefined;
   });
 
 /** A copy without these optional fields. */

@@ -192,7 +192,7 @@ export class AnsweringVoters implements Checker {
 const gapMsMax = 700;
 
 /** Records since when nodes have answered each other without a gap. */
-export class Contacts {
+class Contacts {
   readonly #nowMs: () => number;
   readonly #answers: readonly MessageType[];
   /** By receiver and sender. */

@@ -2,7 +2,7 @@ import { readInstanceName } from '../../node/agents/model/branch.ts';
 import type { Effect, EffectOf } from '../../node/kernel/interface/effect.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import { type Checker, Violation } from '../engine/checker.ts';
-import { whatIsMissing, whyNoRoom, whyUnsuitable, whyWrongCompany } from '../world/needs.ts';
+import { whatIsMissing, whyNoCapacity, whyUnsuitable, whyWrongCompany } from '../world/needs.ts';
 import type { Eligibility } from '../world/oracle/eligibility.ts';
 import type { Ledger } from '../world/oracle/ledger.ts';
 
@@ -65,7 +65,7 @@ export class SoundPlacement implements Checker {
     return missing && `the host ${missing}`;
   }
 
-  /** An affinity is also met by an agent with room reserved on the host: for a move, or for its first placement. */
+  /** An affinity is also met by an agent with capacity reserved on the host: for a move, or for its first placement. */
   #whyWrongCompany(agent: string, host: NodeId): string | undefined {
     const eligibility = this.#eligibility;
     const { affinities } = eligibility.tenant(agent);
@@ -81,7 +81,7 @@ export class SoundPlacement implements Checker {
 }
 
 /**
- * An instance starts only on a node that suits its agent, and has room beside the instances that run there. The log has
+ * An instance starts only on a node that suits its agent, and has capacity beside the instances that run there. The log has
  * no branches, so `anytime-sound-placement` does not see them. Affinities to other agents are not judged: an instance
  * also starts again after a crash, when they may no longer hold.
  */
@@ -103,7 +103,7 @@ export class SoundInstances implements Checker {
     names.delete(name);
     const others = [...names].map((other) => this.#eligibility.tenant(other));
     const offered = this.#eligibility.offered(node);
-    const wrong = whyUnsuitable(agent, offered) ?? whyNoRoom(agent, offered, others);
+    const wrong = whyUnsuitable(agent, offered) ?? whyNoCapacity(agent, offered, others);
     if (wrong === undefined) return;
     const beside = names.size === 0 ? '' : ` beside ${[...names].join(', ')}`;
     throw new Violation(this.name, `${node} starts ${effect.agent}${beside}, but ${wrong}`);

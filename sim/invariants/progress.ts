@@ -151,12 +151,12 @@ export interface MajorityProgressInit {
 }
 
 /**
- * Every client must get on in a majority that has settled. Then the leader must stay, and the clients must get on once
+ * Every client must make progress in a majority that has settled. Then the leader must stay, and the clients must make progress once
  * more, with work that begins halfway through that time.
  */
 export function expectMajorityProgress(init: MajorityProgressInit): void {
   const { world, ledger, leaders, majority, removed } = init;
-  // A removed node is no member, so it excuses nothing, however long it knocks.
+  // A removed node is no member, so it excuses nothing, however long it tries to rejoin.
   const hasUnheardMembers = partlyReached(world, majority.nodes).some((node) => !removed?.has(node));
   const reasons = new LeaderChangeReasons(ledger, majority.nodes, hasUnheardMembers);
   world.watch(reasons);
@@ -247,7 +247,7 @@ export interface FinishedInit {
   clients: readonly Finishing[];
   /** Whether the nodes still are a majority: a removal that was requested during the faults may take one of them. */
   isQuorum(): boolean;
-  /** Whether one of the nodes meets an agent's requirements and has room for it. */
+  /** Whether one of the nodes meets an agent's requirements and has capacity for it. */
   canTake(agent: string, nodes: ReadonlySet<NodeId>): boolean;
   /** Time in which the cluster has to settle, ms. */
   patienceMs: number;

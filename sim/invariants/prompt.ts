@@ -41,13 +41,13 @@ const overload: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['backlogFull', 'dea
 export interface PromptAllowances {
   /** Factor by which all work takes longer. */
   slowness?: number;
-  /** False if queues are so short that a healthy cluster turns tasks away, or lets them wait for their next try. */
+  /** False if queues are so short that a healthy cluster turns tasks away, or lets them wait for their next attempt. */
   judgesTasks?: boolean;
   /** See `isLogSlow`. */
   mayBeOverloaded?: boolean;
   /** The leader may have so few uncommitted entries that the moves of one drain take them all. */
   hasShortBacklog?: boolean;
-  /** Time after which a move to or from a site is answered while it waits for room or for a link, ms. */
+  /** Time after which a move to or from a site is answered while it waits for capacity or for a link, ms. */
   moveWaitMs?: number;
   /** See `shortTimeoutMsOf`. */
   shortTimeoutMs?: number | undefined;

@@ -176,7 +176,7 @@ const keyOf = (node: NodeId, agent: string): string => `${node} ${agent}`;
  */
 export class RetryHasAge implements Checker {
   readonly name = 'anytime-retry-has-age';
-  /** By node, agent and task: the requests that the node got, less the tries without an age that it sent. */
+  /** By node, agent and task: the requests that the node got, less the attempts without an age that it sent. */
   readonly #firstTriesLeft = new Map<string, number>();
   /** Nodes that may also have got a task from home or a site, in frames that this checker does not read. */
   readonly #linked = new Set<NodeId>();
@@ -201,7 +201,7 @@ export class RetryHasAge implements Checker {
 }
 
 /** The operation that a user or another node asks for with an event. */
-export function operationIn(event: Event): Operation | undefined {
+function operationIn(event: Event): Operation | undefined {
   if (event.type === 'request') return event.operation;
   if (event.type !== 'message' || event.message.type !== 'forward') return undefined;
   return decodeOperation(event.message.body.operation, modules);
@@ -222,7 +222,7 @@ interface Seen {
 /**
  * A host does not run a task again that it has done itself, if only the entry node has sent it again: by its age, the
  * host answers `outcomeUnknown` once the result is forgotten. `ForgottenResults` excuses every repeat after that many
- * steps, since a client's new request, a duplicate of the first try, or a try at the next host may take effect again.
+ * steps, since a client's new request, a duplicate of the first attempt, or an attempt at the next host may take effect again.
  */
 export class ResentOnce implements Checker {
   readonly name = 'anytime-resent-once';

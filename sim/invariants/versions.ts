@@ -132,7 +132,7 @@ interface RolloutDetails {
 
 /**
  * A rollout that cannot succeed ends: it goes back when one agent could not be prepared for the new version several
- * times in a row, whatever leaders and hosts did between the tries.
+ * times in a row, whatever leaders and hosts did between the attempts.
  */
 export class TurnedBack implements Checker {
   readonly name = 'anytime-turned-back';

@@ -1,7 +1,28 @@
 import { createHash } from 'node:crypto';
 import { basics, colours } from '../../timeline/style.ts';
 import type { Recording } from '../run/recording.ts';
-import { markup } from './markup.ts';
+
+/** The fixed part of the page's body, which the viewer fills in. It contains no recorded data. */
+const markup = `<header class="head">
+  <section id="verdict" class="verdict" aria-label="Verdict">
+    <h1>A simulated run</h1>
+    <noscript>
+      <p>This page draws its picture with the script that it contains. Scripts are off in this browser.</p>
+    </noscript>
+  </section>
+  <section class="again" aria-label="The run">
+    <div class="command">
+      <span>Run it again</span>
+      <code id="command"></code>
+      <button type="button" id="copy">Copy</button>
+      <span id="copied" role="status"></span>
+    </div>
+    <dl id="counts" class="counts"></dl>
+    <p id="omitted" class="omitted" hidden></p>
+  </section>
+</header>
+<main id="timeline"></main>
+`;
 
 const page = `
 :root { color-scheme: light dark; ${colours} }
@@ -53,7 +74,7 @@ const widths = `
 }`;
 
 /** The style sheet of the report page around the timeline, which brings its own. */
-export const style = [page, basics, head, widths].join('\n').trim();
+const style = [page, basics, head, widths].join('\n').trim();
 
 /** Escapes text between tags. */
 const escapeText = (text: string): string =>

@@ -61,7 +61,7 @@ export class PatientClient {
     this.#init = init;
   }
 
-  /** `done` also gets the number of tries. The first try goes to `firstNode`, if that is given and runs. */
+  /** `done` also gets the number of attempts. The first attempt goes to `firstNode`, if that is given and runs. */
   ask(operation: Operation, done: Done, firstNode?: NodeId): void {
     this.#try(operation, { done }, 1, firstNode);
   }

@@ -48,7 +48,7 @@ interface Formed {
  * Returns the state format of an instance after its start. Throws when the state has a format that this version cannot
  * read, or was migrated twice.
  */
-export function formAfterStart(
+function formAfterStart(
   { migrates }: CounterCode,
   breaks: CounterCode['breaks'],
   version: number,
@@ -93,12 +93,12 @@ export interface SentTask {
   isOther?: boolean;
   key: string;
   priority: number;
-  /** The entry node of the first try; any node when undefined. */
+  /** The entry node of the first attempt; any node when undefined. */
   entryNode: NodeId | undefined;
-  /** Probability that a try crashes the instance that runs it; 1: every try does. */
+  /** Probability that an attempt crashes the instance that runs it; 1: every attempt does. */
   poison: number;
   isCancelled: boolean;
-  /** The task was dead-lettered: from now on each try is an operator's request for one more retry. */
+  /** The task was dead-lettered: from now on each attempt is an operator's request for one more retry. */
   isAside: boolean;
   tries: number;
   derived: Derived;
@@ -108,7 +108,7 @@ export interface SentTask {
 
 const encoder = new TextEncoder();
 
-/** Creates the operation for the next try of a task. */
+/** Creates the operation for the next attempt of a task. */
 export function operationOf(sent: SentTask, ttlMs: number): TaskOperation {
   const { agent, serial, sharedId, key, priority, poison, isAside, tries, derived, reports } = sent;
   const content = { serial, ...(poison > 0 && { poison }), ...(reports > 0 && { reports }), ...derived };

@@ -13,7 +13,7 @@ export interface Majority {
   canRun(agent: string): boolean;
 }
 
-/** A majority that also tells the agents without room from those without a state. */
+/** A majority that also tells the agents without capacity from those without a state. */
 export interface MajorityWithStates extends Majority {
   /** Whether these nodes alone can recover an agent's state. */
   hasState(agent: string): boolean;

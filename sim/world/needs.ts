@@ -21,7 +21,7 @@ export interface Declared extends Needs {
   varies?: true;
 }
 
-/** An agent that has room on a node, or asks for it. */
+/** An agent that has capacity on a node, or asks for it. */
 export interface Tenant extends Declared {
   name: string;
   type: string;
@@ -89,7 +89,7 @@ export function offeredBy(node: NodeId, { site, capabilities, agentsMax, offer }
  * can. Affinities to other agents are left to `whyWrongCompany`: they hold only at the moment of a placement.
  */
 export function whatIsMissing(agent: Tenant, offered: Offered, others: readonly Tenant[]): string | undefined {
-  const wrong = whyUnsuitable(agent, offered) ?? whyNoRoom(agent, offered, others);
+  const wrong = whyUnsuitable(agent, offered) ?? whyNoCapacity(agent, offered, others);
   const agents = others.length + 1;
   if (wrong !== undefined || agents <= offered.agentsMax) return wrong;
   return `has ${agents} agents, at most ${offered.agentsMax} are allowed`;
@@ -106,8 +106,8 @@ export function whyUnsuitable(agent: Tenant, offered: Offered): string | undefin
   return whyUnmet(agent.affinities?.filter((each) => !isToAgents(each)) ?? [], offered, []);
 }
 
-/** Why the ports, the resources or the limit per node leave no room for the agent beside the others. */
-export function whyNoRoom(agent: Tenant, { capacity }: Offered, others: readonly Tenant[]): string | undefined {
+/** Why the ports, the resources or the limit per node leave no capacity for the agent beside the others. */
+export function whyNoCapacity(agent: Tenant, { capacity }: Offered, others: readonly Tenant[]): string | undefined {
   const taken = agent.ports?.find((port) => others.some(({ ports }) => ports?.includes(port)));
   if (taken !== undefined) return `has given port ${taken} to another one`;
   for (const resource of Object.keys(agent.resources ?? {})) {

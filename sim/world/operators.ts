@@ -235,7 +235,7 @@ export class Operators {
       }
       unknown += 1;
       if (command.type === 'delete') {
-        // A deletion has no request id that would make a second one idempotent: each try is a command of its own.
+        // A deletion has no request id that would make a second one idempotent: each attempt is a command of its own.
         this.#log?.unknown(id);
         id = this.#log?.called(name, command) ?? 0;
       }
@@ -284,7 +284,7 @@ export class Operators {
   }
 }
 
-/** One command, with all its requests and tries. */
+/** One command, with all its requests and attempts. */
 interface Asking {
   /** Requests that a node may still carry out. */
   open: Set<object>;
@@ -297,8 +297,8 @@ interface Asking {
 const patienceMs = 17_000;
 
 /**
- * Returns whether a result ends the whole command. It does not while an earlier try, whose answer was lost, may still
- * take effect, since the node that was asked keeps trying. `existed`: the agent existed before, and no such try is
+ * Returns whether a result ends the whole command. It does not while an earlier attempt, whose answer was lost, may still
+ * take effect, since the node that was asked keeps trying. `existed`: the agent existed before, and no such attempt is
  * left, so that the agent stays.
  */
 function isFinal({ type }: Command, result: CommandResult, triedBefore: boolean, existed: boolean): boolean {

@@ -250,7 +250,7 @@ export function namesOutput(outcome: Outcome | undefined): NamesOutput | undefin
 }
 
 /**
- * What the cluster guarantees to operators about one agent name (`apply.ts`, `operator.ts`, `requests.ts`):
+ * What the cluster guarantees to operators about one agent name:
  *
  * - `deploy` of one agent under that name. `ok`: the name was free and the agent was created, or the same request
  *   had created one before, which may be deleted again by now. `agentExists`: there was an agent, or the deletion of

@@ -45,7 +45,7 @@ export function drawBackups(random: Random): { backups: BackupSettings } | undef
   return { backups: { everyMsMax, ...newCluster, ...late } };
 }
 
-/** The code that an agent ran may have no room among the versions of its type. */
+/** The code that an agent ran may have no capacity among the versions of its type. */
 const expectedRefusals: ReadonlySet<ErrorCode> = new Set(['versionsTooMany']);
 
 const lateCopy = 'copy-late';

@@ -137,7 +137,7 @@ export class BranchAcknowledged implements Checker {
 export interface AutonomousClients {
   readonly agents: readonly string[];
   entryNodes: readonly NodeId[] | undefined;
-  /** Sends a task that needs no room in the mailbox, and calls `done` once it is answered. */
+  /** Sends a task that needs no capacity in the mailbox, and calls `done` once it is answered. */
   probe(agent: string, entryNode: NodeId, done: () => void): void;
 }
 
@@ -174,7 +174,7 @@ export function expectAutonomy(
   if (node === undefined) return;
   world.act('phase', 'world', `${node} is cut off, and has to go on with ${agent} alone`);
   const cut = world.partition([[node]]);
-  const isExcused = keptMax === undefined ? () => false : watchRoom(world, node, keptMax, clients.agents.length);
+  const isExcused = keptMax === undefined ? () => false : watchCapacity(world, node, keptMax, clients.agents.length);
   clients.entryNodes = [node];
   let isOver = false;
   // The answer to any client counts, since a flood can keep the probe out of a short queue.
@@ -198,7 +198,7 @@ export function expectAutonomy(
 }
 
 /** Returns whether a node is so full that some agent gets no branch there. */
-function watchRoom(world: World, node: NodeId, keptMax: number, agents: number): () => boolean {
+function watchCapacity(world: World, node: NodeId, keptMax: number, agents: number): () => boolean {
   let hasRefused = false;
   world.watch({
     reported: (reporter, { kind, details }) => {

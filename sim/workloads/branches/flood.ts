@@ -27,7 +27,7 @@ const timedChance = 0.005;
 /** An unscheduled flood has to end before the unreachable part of the branch returns, so its load is light. */
 const quick = { underWayMax: 64, paddingBytes: 0 };
 
-/** Most tasks under way beyond the room in the agent's queue. A short queue would take minutes to drain more. */
+/** Most tasks under way beyond the capacity in the agent's queue. A short queue would take minutes to drain more. */
 const excessTasks = 200;
 /** Number of tasks beyond the deduplication window, which evict older results. */
 const evictingTasks = 256;

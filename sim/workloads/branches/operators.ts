@@ -50,7 +50,7 @@ export class ForkOperator {
   readonly #mayBeLost: MayBeLost;
   readonly #forks = new Map<string, Fork>();
   /** Whether an agent may have so few branches that others wait at their keepers until forks are deleted. */
-  readonly #isRoomScarce: boolean;
+  readonly #isCapacityScarce: boolean;
   #isStopped = false;
   /** Whether the operator puts off all requests. */
   isAway = false;
@@ -62,7 +62,7 @@ export class ForkOperator {
     mayBeLost: MayBeLost,
     branchesMax: number = limits.branchesMax,
   ) {
-    this.#isRoomScarce = branchesMax < limits.branchesMax;
+    this.#isCapacityScarce = branchesMax < limits.branchesMax;
     this.#world = world;
     this.#random = world.random.fork('fork operator');
     this.#settings = settings;
@@ -76,15 +76,15 @@ export class ForkOperator {
   }
 
   stop(): void {
-    this.#isStopped = !this.#isRoomScarce;
+    this.#isStopped = !this.#isCapacityScarce;
   }
 
   /**
-   * Where room is scarce, deletes an agent's forks and gives up its lost branches, so that the waiting ones can be
+   * Where capacity is scarce, deletes an agent's forks and gives up its lost branches, so that the waiting ones can be
    * reconciled. Returns whether none of these is listed any more.
    */
   clear(agent: string, listed: readonly BranchEntry[]): boolean {
-    if (!this.#isRoomScarce) return true;
+    if (!this.#isCapacityScarce) return true;
     const world = this.#world;
     const isGone = (entry: BranchEntry): boolean =>
       isOpen(entry) && entry.keepers.every((node) => world.gone.has(node));
@@ -121,7 +121,7 @@ export class ForkOperator {
     this.#forks.set(keyOf(named), fork);
     this.#ask({ type: 'fork', ...named }, (read) => {
       // `clear` may have given the fork up.
-      if (!read.ok && this.#isRoomScarce && this.#mayBeLost(fork.agent, fork.fork)) return;
+      if (!read.ok && this.#isCapacityScarce && this.#mayBeLost(fork.agent, fork.fork)) return;
       if (!read.ok) throw new Violation(name, `a fork is gone before its deletion: ${read.error.message}`);
       fork.counts = readTally((read.result as Results['fork']).state).counts;
       this.#world.act('fault', 'world', `an operator has saved the fork ${fork.fork} of ${fork.agent}, and deletes it`);
@@ -137,7 +137,7 @@ export class ForkOperator {
       // Even a healthy cluster cannot answer for a fork whose disk is lost.
       const mayBeLost = this.#mayBeLost(operation.agent, operation.fork);
       // A disk also counts as lost while its node is being removed, which may be taken back.
-      if (this.isAway || (mayBeLost && this.#isRoomScarce)) return this.#ask(operation, done, retryMs);
+      if (this.isAway || (mayBeLost && this.#isCapacityScarce)) return this.#ask(operation, done, retryMs);
       if (this.#isStopped || mayBeLost) return;
       world.request(this.#random.pick(world.nodes), operation, ({ outcome }) => {
         if (outcome !== undefined && (outcome.ok || outcome.error.code === 'forkUnknown')) done(outcome);

@@ -231,7 +231,7 @@ export class Tallies {
     });
   }
 
-  /** The branches that the majority keeps must end, unless they have to wait for room in the agent's list. */
+  /** The branches that the majority keeps must end, unless they have to wait for capacity in the agent's list. */
   #merges(agent: string, majority: Majority, isOwed: () => boolean): Demand {
     const isKept = (listed: AgentView['branches'] = []): boolean =>
       majority.nodes.some((node) => this.#keepsOpen(node, agent, listed));

@@ -100,7 +100,7 @@ const longPartChance = 0.25;
  * the second part returns, the part or the agent does more tasks than it remembers. These steps take longer than the
  * faults of a run last, and faults that are drawn by time seldom bring them in this order.
  */
-export function staggerReturn(world: World, losses: Losses, tallies: Tallies, resultsMax: number): void {
+function staggerReturn(world: World, losses: Losses, tallies: Tallies, resultsMax: number): void {
   const random = world.random.fork('staggered return');
   const [agent = ''] = tallies.agents;
   const holders = losses.ledger.agents.get(agent)?.active?.holders ?? [];

@@ -39,7 +39,7 @@ const countMax = 1_000;
 /** Time for the repairs after a deployment, and for the copies that no answer waits for, ms. */
 const settleMs = 2_000;
 
-export function drawBurst(random: Random): BurstSettings {
+function drawBurst(random: Random): BurstSettings {
   const kind = random.pick(kinds);
   // The smaller size is within the limits on values and results. A holder fetches a state of the larger one in chunks.
   const isChunked = kind === 'step' && random.chance(0.5);
@@ -48,7 +48,7 @@ export function drawBurst(random: Random): BurstSettings {
   return { kind, ...size, bytesPerMsPerPeer: random.pick([1_500, 1_500, 5_000]) };
 }
 
-export const isBurst = (burst: BurstSettings | null): boolean =>
+const isBurst = (burst: BurstSettings | null): boolean =>
   burst !== null &&
   kinds.includes(burst.kind) &&
   Number.isInteger(burst.count) &&
@@ -57,7 +57,7 @@ export const isBurst = (burst: BurstSettings | null): boolean =>
   burst.bytesPerMsPerPeer > 0;
 
 /** The settings without those limits on sizes that suit small states only: large ones would take minutes. */
-export function withRealSizes(settings: Partial<Settings> = {}): Partial<Settings> {
+function withRealSizes(settings: Partial<Settings> = {}): Partial<Settings> {
   const isSize = (name: string): boolean => /Bytes|^consensusLimits$|^operationTimeoutMs$/.test(name);
   return Object.fromEntries(Object.entries(settings).filter(([name]) => !isSize(name)));
 }
@@ -205,8 +205,8 @@ declare module '../../faults/plan.ts' {
 export const burstWorkload: Workload = {
   adapt(draw, plan) {
     const random = draw.random.fork('burst');
-    const hasRoom = plan.agentsMax >= 100 && !plan.fillers && plan.settings?.agentQueueMax === undefined;
-    if (!draw.isOrdinary || !hasRoom || plan.disaster || !random.chance(0.6)) return plan;
+    const hasCapacity = plan.agentsMax >= 100 && !plan.fillers && plan.settings?.agentQueueMax === undefined;
+    if (!draw.isOrdinary || !hasCapacity || plan.disaster || !random.chance(0.6)) return plan;
     return { ...plan, settings: withRealSizes(plan.settings), burst: drawBurst(random) };
   },
   validate: ({ burst }) => ({ burst: burst === undefined || isBurst(burst) }),

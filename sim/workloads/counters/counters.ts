@@ -68,7 +68,7 @@ export interface CounterSettings {
   remoteSpec?: RemoteSpec;
 }
 
-export const defaultCounters: CounterSettings = {
+const defaultCounters: CounterSettings = {
   agents: 3,
   clients: 3,
   thinkMsMin: 20,
@@ -115,7 +115,7 @@ export class Counters {
   entryNodes: readonly NodeId[] | undefined;
   /** Factor by which clients wait longer between their tasks. */
   thinkFactor = 1;
-  /** Longest time that a task waited for its acknowledgement, over all tries, ms. */
+  /** Longest time that a task waited for its acknowledgement, over all attempts, ms. */
   slowestMs = 0;
 
   constructor(
@@ -161,7 +161,7 @@ export class Counters {
     return [...this.#openTasks.values()].filter((agent) => agents.has(agent)).length;
   }
 
-  /** The registrant that the next try of the deployment prefers, in place of the one in the settings. */
+  /** The registrant that the next attempt of the deployment prefers, in place of the one in the settings. */
   protected preference(): Pick<RemoteSpec, 'preferredContainer'> {
     return {};
   }
@@ -258,7 +258,7 @@ export class Counters {
 
   /**
    * Sends one more task to each of these agents, since all clients may be waiting for other agents. `entryNode` gets the
-   * first try, and a read before it.
+   * first attempt, and a read before it.
    */
   poke(agents: readonly string[], entryNode?: NodeId): void {
     for (const agent of agents.filter((one) => this.agents.includes(one))) {
@@ -381,7 +381,7 @@ export class Counters {
   }
 
   /**
-   * Sends several tasks with one key at once through one entry node: those answered at the first try must have taken
+   * Sends several tasks with one key at once through one entry node: those answered at the first attempt must have taken
    * effect in order, whatever their priorities.
    */
   #burst(client: Client, agent: string, then: () => void): void {

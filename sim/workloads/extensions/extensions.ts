@@ -10,7 +10,7 @@ import type { World } from '../../world/world.ts';
 
 /** What the operator of a node has installed. */
 export interface Installed {
-  /** Whether `CONCLAVE_STRATEGIES` has the strategies of `custom-strategies.ts`. */
+  /** Whether `CONCLAVE_STRATEGIES` has the strategies of `customScores`. */
   hasStrategies: boolean;
   /** The code of the type `stock` in `CONCLAVE_TYPES`; none when omitted. */
   builtin?: string;

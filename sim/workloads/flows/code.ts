@@ -88,7 +88,7 @@ class ScriptedCode {
     return values;
   }
 
-  /** A `finally` would also release after a failure, and no retry could then mend the run. */
+  /** A `finally` would also release after a failure, and no retry could then fix the run. */
   async #hold(run: Run, { reserve, body, release }: HoldAction): Promise<unknown[]> {
     let values: unknown[];
     try {
@@ -181,7 +181,7 @@ class ScriptedCode {
     return value;
   }
 
-  /** Each piece names its try and its place, so that a reader can tell a gap. */
+  /** Each piece names its attempt and its place, so that a reader can tell a gap. */
   async *#stream(step: string, pieces: number, { key }: StepContext): AsyncIterable<string> {
     const mark = await this.#work({ type: 'begin', step, key });
     for (let piece = 0; piece < pieces; piece++) {

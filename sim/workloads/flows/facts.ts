@@ -34,7 +34,7 @@ export type Fact =
   /** A step may return this value. */
   | { type: 'produced'; step: string; value: string }
   /**
-   * `request` is the same in each try of a step, until one has failed for good. `answer`: the mark of this call.
+   * `request` is the same in each attempt of a step, until one has failed for good. `answer`: the mark of this call.
    * `lostTokens`: what a budget has to count for the call if its host dies.
    */
   | { type: 'paid'; at: Place; step: string; request: string; answer: string; tokens: number; lostTokens: number }

@@ -170,7 +170,7 @@ export class Flows {
   /** A run that starts now must end. It calls another run only if all agents can run, since any of them may get that. */
   demands({ canRun }: Majority): Demand[] {
     const hosts = new Map(this.#hosts);
-    // Sleeps and the pauses between tries follow the wall clock, and that of a new host may be an hour behind.
+    // Sleeps and the pauses between attempts follow the wall clock, and that of a new host may be an hour behind.
     const hasStayed = (agent: string): boolean => this.#hosts.get(agent) === hosts.get(agent);
     const calls = this.agents.every(canRun);
     const ending = this.agents.map((agent) => {

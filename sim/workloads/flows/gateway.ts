@@ -11,7 +11,7 @@ export interface Caller {
   later(afterMs: number, run: () => void): void;
   whenStepKnown(header: string, done: () => void): void;
   beginModelCall(header: string, request: string): ModelCall | 'over' | undefined;
-  /** The tries that wait for a reservation or the provider, by the key of the call. */
+  /** The attempts that wait for a reservation or the provider, by the key of the call. */
   underWay: Map<string, ((reply: Reply) => void)[]>;
   /** The marks of the calls that are at the provider. */
   sent: Set<string>;

@@ -17,8 +17,8 @@ export function drawFlowsPlan(seed: string, wishes: Wishes = {}): Plan {
   const { upgrades: _u, backups: _b, registrants: _r, tallies: _t, desks: _d, ...plan } = ordinary;
   const flows = drawFlows(random.fork('flows'), wishes);
   // A short queue refuses some of the tasks that a flow agent gets at once, and these are repeated after a pause.
-  const hasRoom = drawn.settings?.agentQueueMax === undefined;
-  const isTimed = drawn.timesOperations && hasRoom && random.fork('timing').chance(0.5);
+  const hasCapacity = drawn.settings?.agentQueueMax === undefined;
+  const isTimed = drawn.timesOperations && hasCapacity && random.fork('timing').chance(0.5);
   return {
     ...plan,
     ...(isTimed && { timesOperations: true }),

@@ -48,7 +48,7 @@ export function flowProgram(parts: FlowProgramParts, source = sourceOfVersion(1)
   };
 }
 
-/** Does for one instance what `node-code-runner.ts` and `node-flows.ts` do in a live node. */
+/** Does for one instance what the host part of flows does in a live node. */
 class FlowInstance implements Running {
   readonly state: Uint8Array;
   readonly endures = true;

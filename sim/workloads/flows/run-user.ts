@@ -66,7 +66,7 @@ const waitMs = 2_000;
 const rereadChance = 0.15;
 const giveUpChance = 0.6;
 const aimedCancelsMax = 2;
-/** A try that began before its cause was mended may end the run once more. */
+/** An attempt that began before its cause was fixed may end the run once more. */
 const sameFailuresMax = 3;
 /** A retry helps if other runs had filled the agent, and never if the run is too large by itself. */
 const limitRetriesMax = 2;
@@ -241,7 +241,7 @@ export class RunUser {
     throw new Violation('eventually-right-result', `${id} has failed with ${this.lastError}`);
   }
 
-  /** A run that no retry mends would otherwise pass as soon as its agent forgets it. */
+  /** A run that no retry fixes would otherwise pass as soon as its agent forgets it. */
   #mend(step: string, position: number): void {
     const positions = (this.#failures.get(step) ?? new Set<number>()).add(position);
     this.#failures.set(step, positions);

@@ -22,13 +22,13 @@ export interface StepAction {
   isConcurrent?: true;
   /** `untilRetry`: the step fails until an operator has seen that. `caught`: it always fails, and the function goes on. */
   fails?: 'untilRetry' | 'caught';
-  /** How it fails, if not by a final error: each of its tries throws, or hangs until its timeout. */
+  /** How it fails, if not by a final error: each of its attempts throws, or hangs until its timeout. */
   exhausts?: 'retries' | 'timeout';
   /** The step ignores its signal, and its service never fails. */
   isSteady?: true;
 }
 
-/** The options of a step that `exhausts`. The timeout is well above the time of a healthy try without a model. */
+/** The options of a step that `exhausts`. The timeout is well above the time of a healthy attempt without a model. */
 export const exhaustedOptions = { retries: { retries: 1 }, timeout: { retries: 1, timeout: 1_000 } } as const;
 
 /** An action that is one operation of the run. */
@@ -80,7 +80,7 @@ export type Action =
 export const budgetTokens = 100;
 export const callTokensMax = 50;
 
-/** The name of the gateway's error for a call without room in a budget. Steps swallow it, as some frameworks do. */
+/** The name of the gateway's error for a call without capacity in a budget. Steps swallow it, as some frameworks do. */
 export const refusedName = 'Refused';
 
 /** The flows that take a script. They differ in their options only. */
@@ -100,5 +100,5 @@ export const periodOf = (version: number): number => (version % 3 === 0 ? 4 : 2)
 /** The name of the error of a step that `fails`. Its message is the id of the step. */
 export const brokenName = 'Broken';
 
-/** The name of that error after an `undo`. No retry mends such a run. */
+/** The name of that error after an `undo`. No retry fixes such a run. */
 export const undoneName = 'Undone';

@@ -234,7 +234,7 @@ export class Scripts {
     return kind === 'step' ? step : { kind, id, script: { id: `run-of-${id}`, flow: 'plain', actions: [step] } };
   }
 
-  /** A step with a timeout asks no model, since a healthy try has to end in time. */
+  /** A step with a timeout asks no model, since a healthy attempt has to end in time. */
   #drawFailure(random: Random, fails: 'untilRetry' | 'caught'): Partial<StepAction> {
     if (!happens(random, this.#chances.exhaustChance)) return { fails };
     return random.chance(0.5) ? { fails, exhausts: 'retries' } : { fails, exhausts: 'timeout', requests: [] };

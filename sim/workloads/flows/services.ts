@@ -9,7 +9,7 @@ interface ServicesInit {
   random: Random;
   scripts: Scripts;
   busyChance: number;
-  /** Probability that a try of a step fails; 0.1 when omitted. */
+  /** Probability that an attempt of a step fails; 0.1 when omitted. */
   flakyChance?: number;
   note(fact: Fact): void;
 }

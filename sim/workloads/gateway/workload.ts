@@ -19,7 +19,7 @@ export interface GatewaySettings {
   hasMixedCalls?: boolean;
 }
 
-export const drawGateways = (random: Random): GatewaySettings | undefined =>
+const drawGateways = (random: Random): GatewaySettings | undefined =>
   random.chance(0.25)
     ? {
         thinkMsMax: random.pick([400, 600]),
@@ -51,7 +51,7 @@ const repeatChance = 0.5;
  * The model gateways of the nodes, without HTTP. Each borrows from the limit of one provider with the production
  * `Allowance`, and reports batches of usage. All calls together must keep to the limit, and each batch must count once.
  */
-export class Gateways implements Participant {
+class Gateways implements Participant {
   readonly #world: World;
   readonly #settings: GatewaySettings;
   readonly #random: Random;
@@ -138,7 +138,7 @@ export class Gateways implements Participant {
     });
   }
 
-  /** Returns whether the node's loans had room for the call. No call uses more than its estimate. */
+  /** Returns whether the node's loans had capacity for the call. No call uses more than its estimate. */
   #call({ node, allowance }: Gateway, estimate: number): boolean {
     const { nowMs } = this.#world;
     const settle = allowance.take(estimate, this.#world.clockMs(node));

@@ -57,14 +57,14 @@ const ttlsMs = [300, 3_000, hubLimits.ttlMsMax, hubLimits.ttlMsMax];
 const messagesMax = 40;
 const lookMs = 300;
 
-export function drawHub(random: Random): HubSettings | undefined {
+function drawHub(random: Random): HubSettings | undefined {
   if (!random.chance(0.55)) return undefined;
   const hasBroadcasts = random.fork('broadcasts').chance(0.5);
   return { thinkMsMax: random.pick([800, 2_500]), ...(hasBroadcasts && { broadcastChance: 0.4 }) };
 }
 
 /** Clients and an agent that send messages to the registrants, which answer them. Clients do what the API does. */
-export class Hub implements Participant {
+class Hub implements Participant {
   readonly #world: World;
   readonly #ledger: Ledger;
   readonly #limits: LoweredLimits;

@@ -250,8 +250,8 @@ declare module '../../faults/plan.ts' {
 
 export const latencyWorkload: Workload = {
   adapt({ random, isOrdinary }, plan) {
-    const hasRoom = plan.agentsMax >= 100 && !plan.fillers?.types && !plan.fillers?.keys;
-    if (!(isOrdinary && hasRoom && random.fork('timing').chance(0.5))) return plan;
+    const hasCapacity = plan.agentsMax >= 100 && !plan.fillers?.types && !plan.fillers?.keys;
+    if (!(isOrdinary && hasCapacity && random.fork('timing').chance(0.5))) return plan;
     // A node copies a limited number of state parts per tick. With tiny parts, one background copy would use them all.
     const hasTinyParts = (plan.settings?.statePartBytes ?? 100) < 100;
     return {

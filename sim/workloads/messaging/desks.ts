@@ -283,7 +283,7 @@ export class Desks {
   /** Timers must fire and messages must arrive, also those of a desk that has others for agents which cannot run. */
   demands({ canRun }: Majority): Demand[] {
     // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
-    const hasRoom = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
+    const hasCapacity = (): boolean => !this.#limits.isLowered('messagesMax') || this.agents.every(canRun);
     // A message keeps its receiver, which is any booth that the log has as active, even one that has lost its holders.
     const isPassedOver = (booth: string): boolean => {
       const { placement, active } = this.#ledger.agents.get(booth) ?? {};
@@ -300,7 +300,7 @@ export class Desks {
     };
     return this.#desks.flatMap((desk) => {
       const runs = (): boolean => this.#isDeployed && canRun(desk);
-      const maySend = (): boolean => runs() && hasRoom();
+      const maySend = (): boolean => runs() && hasCapacity();
       const timer = this.#probe(desk, (id, by) => ({
         timer: this.#messages.set(by, desk, { name: id, id, afterMs: 50 }),
       }));

@@ -21,7 +21,7 @@ type Counts = Record<string, Record<string, number>>;
  * with its number. A task names its agent only by name, so a delayed copy of a task for an earlier agent may reach this
  * one: a leftover.
  */
-export class NamesakeLife {
+class NamesakeLife {
   readonly number: number;
   /** The agent is deployed, and the operator has not begun to delete it. */
   isInUse = false;
@@ -91,14 +91,14 @@ export interface NamesakeSettings {
 
 /** Name and type of the agents that follow each other, and of the agent that outlives them all. */
 export const namesake = 'namesake';
-export const partner = 'partner';
+const partner = 'partner';
 
 const name = 'eventually-fresh-namesake';
 const askedAgain: ReadonlySet<ErrorCode> = new Set([...retried, 'agentUnplaceable'] as const);
 const tasksMax = 4;
 const lookMs = 150;
 
-export function drawNamesakes(random: Random): NamesakeSettings | undefined {
+function drawNamesakes(random: Random): NamesakeSettings | undefined {
   if (!random.chance(0.25)) return undefined;
   return {
     holders: random.pick([1, 2, 3, 3, 5]),
@@ -113,14 +113,14 @@ export function drawNamesakes(random: Random): NamesakeSettings | undefined {
  * of them gets tasks with the same ids, and exchanges messages with an agent that stays. Before an agent is deleted, its
  * state must have all that was acknowledged, and nothing that only an earlier agent was given.
  */
-export class Namesakes implements Participant {
+class Namesakes implements Participant {
   readonly #world: World;
   readonly #settings: NamesakeSettings;
   readonly #limits: LoweredLimits;
   readonly #random: Random;
   readonly #client: PatientClient;
   #life = new NamesakeLife(0);
-  /** A deletion has no request id, so a try without an answer may yet delete a later agent. */
+  /** A deletion has no request id, so an attempt without an answer may yet delete a later agent. */
   #mayVanish = false;
   #untilMs = 0;
   /** What the operator waits for; undefined once the last agent is deleted. */

@@ -15,7 +15,7 @@ export interface InspectorSettings {
   everyMs: number;
   /** Probability that a plan is applied. */
   applyChance: number;
-  /** Whether a `LateOperator` acts, too, if the nodes have room to spare. */
+  /** Whether a `LateOperator` acts, too, if the nodes have capacity to spare. */
   deploys?: true;
   /** Whether the plan of a drain has a request id, and is sent again after the undrain. */
   resends?: true;

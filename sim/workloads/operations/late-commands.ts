@@ -53,7 +53,7 @@ export class LateCommands implements Finishing {
 
   #upgrade(majority: Majority): Demand {
     const { ask } = requestsTo(this.#world, this.#random, majority);
-    // The faults may have left a rollout open, no room for a version, or no counter at all. After a lost answer, the
+    // The faults may have left a rollout open, no capacity for a version, or no counter at all. After a lost answer, the
     // rollout may be over already.
     const refusals = ['typeUpgrading', 'versionsTooMany', 'typeUnknown', 'typeUnchanged'];
     const upgrade = this.#operators.quickUpgrade(this.#random);
@@ -105,7 +105,7 @@ export class LateOperator implements Participant {
     return [this.#lives(majority, requests), this.#scaling(majority, requests)].map(inOrder);
   }
 
-  /** Each try has its own request id, since the log repeats a refusal for the same one. */
+  /** Each attempt has its own request id, since the log repeats a refusal for the same one. */
   #deployment(): Operation {
     return { ...deploymentOf(late, 1, this.#random.pick([2, 3, 3, 5])), request: `${late}-${++this.#count}` };
   }

@@ -9,7 +9,7 @@ import type { Ledger } from '../../world/oracle/ledger.ts';
 import { LoggedCommands } from '../../world/oracle/written.ts';
 
 /**
- * No agent of a gang is placed unless the nodes have room for the whole gang. The room was reserved some entries
+ * No agent of a gang is placed unless the nodes have capacity for the whole gang. The capacity was reserved some entries
  * earlier, so the checker counts every node that was ever a member, as if no other agent were there.
  */
 export class AllOrNone implements Checker {
@@ -29,12 +29,12 @@ export class AllOrNone implements Checker {
     const agent = this.#eligibility.tenant(String(details['agent']));
     const { name, gang } = agent;
     if (gang === undefined) return;
-    const room = [...this.#nodes].reduce((sum, node) => sum + this.#roomOn(node, agent, gang), 0);
+    const room = [...this.#nodes].reduce((sum, node) => sum + this.#capacityOn(node, agent, gang), 0);
     if (room < gang)
       throw new Violation(this.name, `entry ${index} places ${name}, but only ${room} of its gang of ${gang} fit`);
   }
 
-  #roomOn(node: NodeId, agent: Tenant, most: number): number {
+  #capacityOn(node: NodeId, agent: Tenant, most: number): number {
     const there: Tenant[] = [];
     while (there.length < most && !whatIsMissing(agent, this.#eligibility.offered(node), there)) there.push(agent);
     return there.length;
@@ -97,7 +97,7 @@ function compete({ type, ports = [], resources = {}, perNodeMax, affinities = []
 /** The reasons for which a leader passes a node over, whatever the agent requires. */
 const closed = (['draining', 'silent', 'degraded'] as const).map((code) => reasonText({ code }));
 
-/** For how long after its last suspicion a leader may take a link for broken, with room for delays, ms. */
+/** For how long after its last suspicion a leader may take a link for broken, with a margin for delays, ms. */
 const suspectedMs = 10_000;
 
 const linkOf = (one: NodeId, other: NodeId): string => [one, other].sort().join();
@@ -105,7 +105,7 @@ const linkOf = (one: NodeId, other: NodeId): string => [one, other].sort().join(
 const policyOf = ({ partition }: { partition?: string | undefined }): string => partition ?? 'fenced';
 
 interface AsDeclaredInit {
-  /** A group whose agents never compete for room, so that a suitable node can take all of them. */
+  /** A group whose agents never compete for capacity, so that a suitable node can take all of them. */
   group: string;
   offered(node: NodeId): Offered;
   /** Translates the index that a report names. */

@@ -163,7 +163,10 @@ export class PickyOperator implements Participant {
     if (this.#settings.cutOffMs !== undefined) this.#cutOffHolder(this.#settings.cutOffMs);
   }
 
-  /** Lets branches compete for the room on one node. The faults seldom isolate a holder of several agents for so long. */
+  /**
+   * Lets branches compete for the capacity on one node. The faults seldom isolate a holder of several agents for so
+   * long.
+   */
   #cutOffHolder(forMs: number): void {
     const world = this.#world;
     const autonomous = this.agents.filter((agent) => setOf(this.#settings, agent)?.isAutonomous);

@@ -20,7 +20,7 @@ export interface PickySet {
   later?: Affinity;
 }
 
-/** Two gangs that differ only in their priority. They need the node of the `gate`, which has room for one of them. */
+/** Two gangs that differ only in their priority. They need the node of the `gate`, which has capacity for one of them. */
 export interface Rivals {
   /** In the order of their declaration. */
   gangs: PickySet[];
@@ -37,7 +37,7 @@ export interface PickySettings {
   varying?: PickySet;
   /** Whether that group runs without requirements, and then gets some that no node meets. */
   endsUnmet?: true;
-  /** Gangs that compete for room in the end; none when omitted. */
+  /** Gangs that compete for capacity in the end; none when omitted. */
   rivals?: Rivals;
   /** Mean time between two commands, ms. */
   everyMs: number;

@@ -56,7 +56,7 @@ export class Placed {
 
   /**
    * Agents that fit on a node of a bare majority run there, if it has their state. An unheard member excuses them all,
-   * since its room and its site count in the ledger.
+   * since its capacity and its site count in the ledger.
    */
   whatWaitsIn(set: PickySet, { nodes, hasState }: Pick<MajorityWithStates, 'nodes' | 'hasState'>): string | undefined {
     if (livingOutside(this.#ledger, nodes).length > 0) return undefined;
@@ -82,7 +82,7 @@ export class Placed {
     return undefined;
   }
 
-  /** Of gangs that are alike and have waited for the same room, none is placed before one of a higher priority. */
+  /** Of gangs that are alike and have waited for the same capacity, none is placed before one of a higher priority. */
   whatHasOvertaken(gangs: readonly PickySet[]): string | undefined {
     const waiting = gangs.filter((gang) => this.agentsOf(gang).every((agent) => this.#isNew(agent)));
     for (const gang of gangs.filter((one) => !waiting.includes(one))) {
@@ -102,7 +102,7 @@ export class Placed {
   }
 
   #whyGangWaits(agent: Tenant, size: number): string | undefined {
-    const fits = this.#eligibility.roomFor(agent, size) === size;
+    const fits = this.#eligibility.capacityFor(agent, size) === size;
     return fits ? `${agent.name} waits, though there is room for its gang of ${size}` : undefined;
   }
 
@@ -124,7 +124,7 @@ export class Placed {
     return node ? `${agent.name} waits, though ${node} can take it` : this.#whyNoPreemption(agent);
   }
 
-  /** With a spread or an affinity to agents, the room also depends on which agents stay. */
+  /** With a spread or an affinity to agents, the capacity also depends on which agents stay. */
   #whyNoPreemption(agent: Tenant): string | undefined {
     const { name, priority = 0, preempts, spread, affinities = [] } = agent;
     if (preempts !== true || spread !== undefined || affinities.some(isToAgents)) return undefined;

@@ -27,7 +27,10 @@ export class KvQuota implements Checker {
   #index = 0;
   /** The unanswered writes, by request. */
   readonly #writes = new Map<string, Write>();
-  /** The writes that clients may retry, by retry id. Every attempt gets the answer of the first, so they share one record. */
+  /**
+   * The writes that clients may retry, by retry id. Every attempt gets the answer of the first, so they share one
+   * record.
+   */
   readonly #retried = new Map<string, Write>();
   /** The unanswered linearizable lists since which nothing has changed. */
   readonly #lists = new Set<string>();
@@ -116,7 +119,7 @@ export class TypeQuota implements Checker {
   #used = new Set<string>();
   #index = 0;
   /** The unanswered requests that may bring a type, since which a place has always been free or unused. */
-  readonly #withRoom = new Set<string>();
+  readonly #withCapacity = new Set<string>();
   /** The unanswered linearizable lists, each with the types that have been in use ever since. */
   readonly #lists = new Map<string, string[]>();
 
@@ -130,7 +133,7 @@ export class TypeQuota implements Checker {
     this.#index = effect.report.index;
     if (!this.#enter(effect.report.kind, effect.report.details as Partial<LoggedDetails>)) return;
     this.#used = new Set(this.#users.values());
-    if (this.#used.size >= this.#typesMax) this.#withRoom.clear();
+    if (this.#used.size >= this.#typesMax) this.#withCapacity.clear();
     for (const [request, types] of this.#lists)
       this.#lists.set(
         request,
@@ -155,12 +158,12 @@ export class TypeQuota implements Checker {
   asked(_node: NodeId, request: string, operation: Operation): void {
     if (operation.type === 'agentTypes' && operation.consistency === 'linearizable')
       this.#lists.set(request, [...this.#used]);
-    if (bringingTypes.has(operation.type) && this.#used.size < this.#typesMax) this.#withRoom.add(request);
+    if (bringingTypes.has(operation.type) && this.#used.size < this.#typesMax) this.#withCapacity.add(request);
   }
 
   answered(node: NodeId, request: string, { type }: Operation, outcome: Outcome): void {
     const max = this.#typesMax;
-    if (this.#withRoom.delete(request) && !outcome.ok && outcome.error.message.includes('limit of agent types'))
+    if (this.#withCapacity.delete(request) && !outcome.ok && outcome.error.message.includes('limit of agent types'))
       throw new Violation(
         this.name,
         `${node} has no room for the type of ${type}, with ${this.#used.size} of ${max} types in use`,

@@ -27,7 +27,7 @@ export interface FillerSettings {
   via?: true;
 }
 
-/** The low value of each limit. The other clients leave much of it free, so they get on once the fillers have stopped. */
+/** The low value of each limit. The other clients leave much of it free, so they make progress once the fillers have stopped. */
 const low = {
   kvKeysMax: 128,
   kvBytesMax: 8_192,
@@ -94,7 +94,7 @@ function drawCombined(random: Random, allowed: Allowed): Lowering | undefined {
   };
 }
 
-/** Draws one of the limits that are lowered alone, since their fillers need all the room that the others would take. */
+/** Draws one of the limits that are lowered alone, since their fillers need all the capacity that the others would take. */
 function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
   const lowering = (lowered: Partial<Quotas>, fillers: FillerSettings): Lowering => ({ lowered, fillers });
   const holders = random.fork('holders').pick([1, 2, 3, 3]);
@@ -102,7 +102,7 @@ function drawAlone(random: Random, allowed: Allowed): Lowering | undefined {
   if (membersMax !== undefined && random.fork('members').chance(0.15))
     return lowering({ membersMax }, { members: true });
   if (allowed.tasks && allowed.timers && random.fork('mailbox').chance(0.35)) {
-    // Clients get half of the room, as they do under the real limits.
+    // Clients get half of the capacity, as they do under the real limits.
     const { clientsMailboxBytesMax } = low;
     const lowered = { clientsMailboxBytesMax, mailboxBytesMax: 2 * clientsMailboxBytesMax };
     return lowering(lowered, { messages: { limit: 'mailboxBytesMax', holders } });
@@ -165,7 +165,7 @@ export function allowedQuotas(plan: Plan): Allowed {
   const canBranch = !disaster && !new LoweredLimits(settings).isLowered('messagesMax') && !tallies?.isSplitAtEnd;
   // A large state would take minutes in small pieces.
   const copiesFast = statePartBytes >= 100 && stateChunkBytes > 200 && stateFetchBytesMax > 500;
-  // Other autonomous agents would take the room of the tallies' branches.
+  // Other autonomous agents would take the capacity of the tallies' branches.
   const hasOthers =
     plan.picky || plan.namesakes?.isAutonomous || plan.extensions?.deployments.some(({ isAutonomous }) => isAutonomous);
   return {
@@ -173,7 +173,7 @@ export function allowedQuotas(plan: Plan): Allowed {
     keys: !disaster && !plan.rareOperations,
     branches: !disaster && tallies?.forkOperator !== undefined && !tallies.isSplitAtEnd,
     forks: canBranch && tallies !== undefined && tallies.plain > 0,
-    // The agent needs room on the nodes, and its refusals must have no other cause.
+    // The agent needs capacity on the nodes, and its refusals must have no other cause.
     tasks: plan.agentsMax >= 100 && tallies?.flood?.atMs === undefined && settings.agentQueueMax === undefined,
     // A full mailbox is replicated with each step, which takes seconds in the smallest chunks.
     timers: stateChunkBytes >= 200 && stateFetchBytesMax >= 500,
@@ -202,7 +202,7 @@ const addingMembers: ReadonlySet<FaultKind> = new Set([
 
 /**
  * A limit on members that leaves room for every node that the faults may add; undefined if it would take many nodes to
- * reach it. A successor without room could wait forever, since a dead holder is a member until it is replaced.
+ * reach it. A successor without capacity could wait forever, since a dead holder is a member until it is replaced.
  */
 function membersMaxFor({ nodes, strikes, admissions, disaster }: Plan): number | undefined {
   const added = strikes.filter(({ kind }) => addingMembers.has(kind)).length;

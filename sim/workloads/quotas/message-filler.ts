@@ -143,7 +143,7 @@ export class MessageFiller implements Participant {
     const state = this.#awaitState(withinMs, whatIsUnderWay);
     if (state === undefined) return;
     if (this.#crashes) return this.#judgeLateAnswers(state, withinMs);
-    // An empty mailbox must have all its room again, and no more.
+    // An empty mailbox must have all its capacity again, and no more.
     for (const bytes of [this.#bytesMax + 1, this.#bytesMax - 3 * entryBytesMax])
       this.#client.awaitOutcome(this.#sending({ bytes, afterMs: 100 }), withinMs, name);
     const last = this.#awaitState(withinMs, whatIsUnderWay);

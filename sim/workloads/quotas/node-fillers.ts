@@ -26,12 +26,12 @@ const isTurnedAway = (outcome: Outcome | undefined): boolean =>
 
 /**
  * A client that sends a node more requests at once than may wait there: reads, which cost the log nothing, and a few
- * writes. A refused write must not take effect, and in the end every node must have all its room again.
+ * writes. A refused write must not take effect, and in the end every node must have all its capacity again.
  */
 export class RequestFiller implements Participant {
   readonly #world: World;
   readonly #ledger: Pick<Ledger, 'leader'>;
-  readonly #room: number;
+  readonly #capacity: number;
   readonly #random: Random;
   /** By key, whether its write took effect according to the answer. */
   readonly #told = new Map<string, boolean>();
@@ -42,7 +42,7 @@ export class RequestFiller implements Participant {
   constructor(world: World, ledger: Pick<Ledger, 'leader'>, quotas: Quotas) {
     this.#world = world;
     this.#ledger = ledger;
-    this.#room = quotas.forwardsPendingMax ?? limits.forwardsPendingMax;
+    this.#capacity = quotas.forwardsPendingMax ?? limits.forwardsPendingMax;
     this.#random = world.random.fork('request filler');
     world.watch({
       asked: (node, request, { type }) => {
@@ -59,7 +59,7 @@ export class RequestFiller implements Participant {
     const world = this.#world;
     if (world.nowMs >= untilMs) return;
     const node = this.#random.pick(world.nodes);
-    for (let i = writes / 2; i < this.#room; i++) world.request(node, read);
+    for (let i = writes / 2; i < this.#capacity; i++) world.request(node, read);
     for (let i = 0; i < writes; i++) this.#write(node, `${prefix}${++this.#count}`);
     world.timeline.after(this.#random.between(0, everyMsMax), () => this.begin(untilMs));
   }
@@ -76,13 +76,13 @@ export class RequestFiller implements Participant {
   }
 
   /**
-   * Sends reads that take all the room, and one that is too much. The node's own requests may take some room for a
-   * moment, so the probe is repeated; room that has leaked never comes back.
+   * Sends reads that take all the capacity, and one that is too much. The node's own requests may take some capacity for a
+   * moment, so the probe is repeated; capacity that has leaked never comes back.
    */
   #probe(node: NodeId, withinMs: number): void {
     const world = this.#world;
     for (const endMs = world.nowMs + withinMs; world.running.includes(node); world.runFor(lookMs)) {
-      const free = Math.max(0, this.#room - [...this.#open.values()].filter((at) => at === node).length);
+      const free = Math.max(0, this.#capacity - [...this.#open.values()].filter((at) => at === node).length);
       const asked = Array.from({ length: free + 1 }, () => world.request(node, read));
       world.runUntil(() => asked.every(({ state }) => state !== 'waiting'), withinMs, 'an answer to every probe', name);
       const refused = asked.filter(({ outcome }) => isTurnedAway(outcome)).length;
@@ -114,7 +114,7 @@ export class RequestFiller implements Participant {
 const memberLookMs = 100;
 
 /**
- * Starts one node more than the cluster has room for, all at once, so that the leader may propose too many. The surplus
+ * Starts one node more than the cluster has capacity for, all at once, so that the leader may propose too many. The surplus
  * node must be reported, and must be admitted once another newcomer has died. This is the last phase of a run: the other
  * checks expect every running node to be a member.
  */
@@ -159,7 +159,7 @@ const isNeeded = ({ voters, agents }: Ledger, node: NodeId): boolean =>
   agents.values().some(({ placement, active }) => placement?.holders.includes(node) || active?.holders.includes(node));
 
 const bulk = 'bulk';
-/** Shares of a node's room. The ballast leaves enough for the small states of the other clients, but not for `bulk`. */
+/** Shares of a node's capacity. The ballast leaves enough for the small states of the other clients, but not for `bulk`. */
 const shares = { ballast: 0.75, bulk: 0.3 };
 
 /** An agent whose state of `bytes` never changes. */
@@ -195,7 +195,7 @@ export class StateFiller {
     const world = this.#world;
     const nodes = this.#random.shuffle(world.running.filter((node) => this.#ledger.members.has(node)));
     const holders = this.#random.pick([3, 3, 5].filter((count) => count <= Math.max(3, nodes.length)));
-    // The nodes with room are a majority of the holders, so that the agent can run.
+    // The nodes with capacity are a majority of the holders, so that the agent can run.
     const roomyMin = Math.floor(holders / 2) + 1;
     if (nodes.length < holders) return;
     const roomy = nodes.slice(0, roomyMin + this.#random.below(nodes.length - roomyMin));

@@ -18,7 +18,7 @@ const sweepEveryMs = 500;
 
 /**
  * A client that fills the key-value space during the faults, and then overwrites and deletes keys at the limit. It
- * deletes its keys as soon as the faults end, since other clients need room. `anytime-kv-quota` judges the answers.
+ * deletes its keys as soon as the faults end, since other clients need capacity. `anytime-kv-quota` judges the answers.
  */
 export class KeyFiller implements Participant {
   readonly #world: World;
@@ -29,7 +29,7 @@ export class KeyFiller implements Participant {
   /** The keys that the client believes to exist. */
   readonly #keys: string[] = [];
   #count = 0;
-  /** Whether the last write was refused for lack of room. */
+  /** Whether the last write was refused for lack of capacity. */
   #isFull = false;
   #isFinishing = false;
   #isSwept = false;

@@ -41,7 +41,7 @@ const movedWithinMs = 8_000;
 
 /**
  * A client that sends its own agent more tasks, bytes or timers than one limit allows, each task once. What was
- * acknowledged must take effect once, and what was refused must not. In the end every node must have all its room again.
+ * acknowledged must take effect once, and what was refused must not. In the end every node must have all its capacity again.
  */
 export class TaskFiller implements Participant {
   readonly #world: World;
@@ -51,7 +51,7 @@ export class TaskFiller implements Participant {
   readonly #random: Random;
   readonly #client: PatientClient;
   /** How much of the limit the agent may take while no other agent takes any. */
-  readonly #room: number;
+  readonly #capacity: number;
   /** By task, whether it took effect according to its answer. */
   readonly #told = new Map<number, boolean>();
   /** The tasks after which the agent may have had too many timers, or too large ones. */
@@ -72,7 +72,7 @@ export class TaskFiller implements Participant {
     this.#ledger = ledger;
     this.#settings = settings;
     this.#quotas = quotas;
-    this.#room = { ...limits, ...quotas }[settings.limit] / (shared.includes(settings.limit) ? 2 : 1);
+    this.#capacity = { ...limits, ...quotas }[settings.limit] / (shared.includes(settings.limit) ? 2 : 1);
     this.#random = world.random.fork('task filler');
     const askedAgain = new Set([...retried, 'agentUnplaceable'] as const);
     this.#client = new PatientClient({ world, random: this.#random, askedAgain, entryNodes: () => this.entryNodes });
@@ -135,10 +135,15 @@ export class TaskFiller implements Participant {
     if (world.nowMs >= untilMs) return;
     const { limit } = this.#settings;
     const node = random.pick(world.nodes);
-    const count = limit === 'tasksPendingMax' ? random.pick([2, this.#room + 2]) : 1 + random.below(5);
+    const count = limit === 'tasksPendingMax' ? random.pick([2, this.#capacity + 2]) : 1 + random.below(5);
     for (let i = 0; i < count; i++) {
       if (this.#setsTimers) this.#send(node, this.#drawTimers());
-      else this.#send(node, {}, limit === 'tasksPendingMax' ? 0 : random.below(this.#room * random.pick([0.5, 1.125])));
+      else
+        this.#send(
+          node,
+          {},
+          limit === 'tasksPendingMax' ? 0 : random.below(this.#capacity * random.pick([0.5, 1.125])),
+        );
     }
     world.timeline.after(random.between(0, everyMsMax), () => this.#burst(untilMs));
   }
@@ -147,8 +152,8 @@ export class TaskFiller implements Participant {
     const random = this.#random;
     const afterMs = random.pick([300, 3_000, 6_000]);
     if (this.#settings.limit === 'timersMax')
-      return { timers: { count: random.pick([1, 2, this.#room / 2, this.#room - 1]), bytes: 0, afterMs } };
-    return { timers: { count: 1, bytes: random.below(this.#room / 2), afterMs } };
+      return { timers: { count: random.pick([1, 2, this.#capacity / 2, this.#capacity - 1]), bytes: 0, afterMs } };
+    return { timers: { count: 1, bytes: random.below(this.#capacity / 2), afterMs } };
   }
 
   #send(node: NodeId, task: AlarmTask, bytes = 0): void {
@@ -159,7 +164,7 @@ export class TaskFiller implements Participant {
     });
   }
 
-  /** Pads the payload to `bytes`. Some tasks expire in their queues, which must release their room as well. */
+  /** Pads the payload to `bytes`. Some tasks expire in their queues, which must release their capacity as well. */
   #taskOf(task: AlarmTask, bytes: number): Operation {
     const payload = toBytes(JSON.stringify(task).padEnd(bytes));
     const ms = task.id === undefined ? ttlMs : this.#random.pick([30, ttlMs, ttlMs]);
@@ -185,7 +190,7 @@ export class TaskFiller implements Participant {
   #onDone(id: number, bytes: number, { value }: Results['task']): void {
     this.#told.set(id, true);
     const timers = JSON.parse(fromBytes(value)) as number[];
-    if (bytes > this.#room || (!this.#hasDeadLetters && this.#isTooMuch(timers, timerBytesMin)))
+    if (bytes > this.#capacity || (!this.#hasDeadLetters && this.#isTooMuch(timers, timerBytesMin)))
       throw new Violation(name, `t${id} of ${agent} was acknowledged, though it exceeds ${this.#settings.limit}`);
   }
 
@@ -209,7 +214,7 @@ export class TaskFiller implements Participant {
       const wentBack = this.#ledger.agents.get(agent)?.wentOnAt !== undefined;
       for (const [id, isDone] of this.#told) {
         const count = done.filter((other) => other === id).length;
-        // A host keeps no record of a refusal for lack of room, so it may accept a copy that the network has made.
+        // A host keeps no record of a refusal for lack of capacity, so it may accept a copy that the network has made.
         const isExcused = isDone ? wentBack && count === 0 : this.#duplicated.has(`t${id}`) && count === 1;
         if (count !== Number(isDone) && !isExcused)
           this.#fail(`t${id} of ${agent} was ${isDone ? 'acknowledged' : 'refused'}, and took effect ${count} times`);
@@ -231,14 +236,16 @@ export class TaskFiller implements Participant {
   }
 
   /**
-   * Sends tasks that take all the room, and one that is too much. Other agents' messages may take some room for a
-   * moment, so the probe is repeated; room that has leaked never comes back.
+   * Sends tasks that take all the capacity, and one that is too much. Other agents' messages may take some capacity for a
+   * moment, so the probe is repeated; capacity that has leaked never comes back.
    */
   #probe(node: NodeId, withinMs: number): void {
     const world = this.#world;
     const { limit } = this.#settings;
     const sizes =
-      limit === 'tasksPendingMax' ? new Array<number>(this.#room + 1).fill(0) : [this.#room + 1, this.#room];
+      limit === 'tasksPendingMax'
+        ? new Array<number>(this.#capacity + 1).fill(0)
+        : [this.#capacity + 1, this.#capacity];
     for (const endMs = world.nowMs + withinMs; ; world.runFor(lookMs)) {
       const asked = sizes.map((bytes) => world.request(node, this.#taskOf({}, bytes)));
       world.runUntil(() => asked.every(({ state }) => state !== 'waiting'), withinMs, 'an answer to every probe', name);

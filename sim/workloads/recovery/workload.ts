@@ -362,7 +362,7 @@ export class Disaster {
     }
   }
 
-  /** Agents that have to run in the end. The others may lack room, or belong to operators who have left. */
+  /** Agents that have to run in the end. The others may lack capacity, or belong to operators who have left. */
   get #wanted(): string[] {
     const tallies = this.#cluster.of(branchesWorkload).load;
     const desks = this.#cluster.of(messagingWorkload)?.load;

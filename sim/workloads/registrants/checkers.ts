@@ -242,10 +242,10 @@ const mayShare = (a: Claim, b: Claim): boolean =>
   a.owner === b.owner && [a, b].every(({ protocol, source }) => protocol === 'earlier' && source === 'registered');
 
 /**
- * A remote agent gets a registrant that offers what it requires and has room, its preferred one if possible, and its
+ * A remote agent gets a registrant that offers what it requires and has capacity, its preferred one if possible, and its
  * `config` there. Its tasks run under one protocol. Two active registrants share an address only if one owner has
  * registered both with the earlier protocol. The checker is for runs in which a name always registers the same offer,
- * and all affinities are required ones to a site or to a label with a value. A deleted agent frees its room, and leaves
+ * and all affinities are required ones to a site or to a label with a value. A deleted agent frees its capacity, and leaves
  * nothing to a later agent of its name.
  */
 export class AsRegistered implements Checker {
@@ -260,7 +260,7 @@ export class AsRegistered implements Checker {
   /** The instances that have run a task, in the order of their first ones. */
   readonly #used = new Set<Instance>();
 
-  /** For each id that a deployment has preferred, the number of its tries that may have taken effect. */
+  /** For each id that a deployment has preferred, the number of its attempts that may have taken effect. */
   readonly #triesById = new Map<string, number>();
 
   /** The registrants that have reported a low score. An agent may pass them over, even if it prefers them. */
@@ -392,7 +392,7 @@ export class AsRegistered implements Checker {
   }
 
   #isPreferred(id: string | undefined): boolean {
-    // After tries with several ids it is unknown which one the agents prefer.
+    // After attempts with several ids it is unknown which one the agents prefer.
     if (this.#triesById.size > 0) return this.#triesById.size === 1 && this.#triesById.has(id ?? '');
     return id !== undefined && this.#claimOf(id).name === this.#wanted.preferredContainer;
   }

@@ -28,7 +28,7 @@ export interface Rival {
 export const plainOffer: Offer = { protocol: 'conclave', capabilities: [], resources: {} };
 
 /** Draws an offer for each program, and perhaps a rival. The first program can take all remote counters. */
-export function drawOffers(random: Random, programs: number): { offers: Offer[]; rival?: Rival } {
+function drawOffers(random: Random, programs: number): { offers: Offer[]; rival?: Rival } {
   const first = random.pick(registrantProtocols);
   const offers = Array.from({ length: programs }, (_, i): Offer => {
     const protocol = i === 0 ? first : random.pick([first, ...registrantProtocols]);

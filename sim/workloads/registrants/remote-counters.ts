@@ -31,13 +31,13 @@ export class RemoteCounters extends Counters {
     this.#preferredName = settings.remoteSpec?.preferredContainer;
   }
 
-  /** Makes each try of the deployment name the preferred program by the id that it has then. */
+  /** Makes each attempt of the deployment name the preferred program by the id that it has then. */
   preferById(programs: readonly RegistrantProgram[]): void {
     this.#preferred = programs.find(({ registration }) => registration.name === this.#preferredName);
   }
 
   protected override preference(): Pick<RemoteSpec, 'preferredContainer'> {
-    // A program that is not registered has no id. The try is refused, as it would be with the name.
+    // A program that is not registered has no id. The attempt is refused, as it would be with the name.
     return this.#preferred ? { preferredContainer: this.#preferred.id ?? `${this.#preferredName}-0` } : {};
   }
 

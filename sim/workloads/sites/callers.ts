@@ -59,7 +59,7 @@ export class Cancellations {
 }
 
 const ttlMs = 3_000;
-/** Time to live of a try that may be the only one, ms. It lasts until home has noticed a silent line. */
+/** Time to live of an attempt that may be the only one, ms. It lasts until home has noticed a silent line. */
 const onlyTryTtlMs = 2 * defaultSettings.siteSilentMs;
 /** Time beyond a request's time to live after which a client gives up on a silent node, ms. */
 const silenceMs = 1_000;
@@ -104,16 +104,16 @@ interface Way {
 }
 
 interface SendOptions {
-  /** Chooses the way of each try; any way when omitted. */
+  /** Chooses the way of each attempt; any way when omitted. */
   way?: (tries: number) => Way;
   draw?: DrawOutputs | undefined;
-  /** The client gives up if the answer to its first try says that nothing was changed. */
+  /** The client gives up if the answer to its first attempt says that nothing was changed. */
   mayAbandon?: boolean;
   /** The sizes to which the payload and the result are padded. */
   payloadBytes?: number;
   resultBytes?: number;
   fields?: { ttlMs?: number; key?: string; priority?: number };
-  /** Is told the total if the first try is acknowledged. */
+  /** Is told the total if the first attempt is acknowledged. */
   onFirstTry?: (serial: number, total: number) => void;
 }
 
@@ -153,8 +153,8 @@ export class Callers {
   readonly #cancellations: Cancellations | undefined;
   /** The agent of each task that has no answer yet, by its serial number. */
   readonly #unanswered = new Map<number, string>();
-  /** The tasks whose last try was refused because the mailbox of their agent was full. */
-  readonly #withoutRoom = new Set<number>();
+  /** The tasks whose last attempt was refused because the mailbox of their agent was full. */
+  readonly #withoutCapacity = new Set<number>();
   /** The bytes of the large results that each agent was asked for. */
   readonly #resultBytes = new Map<string, number>();
   #serial = 0;
@@ -209,7 +209,7 @@ export class Callers {
     // Messages for such agents fill a small mailbox, and then their sender takes no task that sends more.
     const mayBeFull = (): boolean => this.#limits.isLowered('messagesMax') && this.agents.some(isUnreachable);
     return [...this.#unanswered].every(
-      ([serial, agent]) => isUnreachable(agent) || (this.#withoutRoom.has(serial) && mayBeFull()),
+      ([serial, agent]) => isUnreachable(agent) || (this.#withoutCapacity.has(serial) && mayBeFull()),
     );
   }
 
@@ -341,12 +341,12 @@ export class Callers {
     };
     const attempt = (tries: number, isAside: boolean): void => {
       const { cluster, name, node } = way(tries);
-      // A refusal says nothing about an earlier try.
+      // A refusal says nothing about an earlier attempt.
       const mayBeOnly = mayAbandon && tries === 1;
       const extras = { ...(mayBeOnly && { ttlMs: onlyTryTtlMs }), ...(isAside && { retry: `wish-${tries}` }) };
       const onOutcome = (outcome: Outcome | undefined): void => {
-        if (isMailboxFull(outcome)) this.#withoutRoom.add(serial);
-        else this.#withoutRoom.delete(serial);
+        if (isMailboxFull(outcome)) this.#withoutCapacity.add(serial);
+        else this.#withoutCapacity.delete(serial);
         if ((mayBeOnly && changedNothing(outcome)) || (outcome?.ok === false && isFinal(outcome.error))) {
           this.oracle.refused(agent, serial);
           return end({ type: 'failed' });
@@ -376,7 +376,7 @@ export class Callers {
 
   /**
    * Gives one node of home several tasks with one key, under any name of their agent. Those that are acknowledged at the
-   * first try must have taken effect in order, whatever their priorities and sizes, and wherever the agent went.
+   * first attempt must have taken effect in order, whatever their priorities and sizes, and wherever the agent went.
    */
   #sendWithKey(key: string, agent: string, done: () => void): void {
     const random = this.#random;

@@ -8,7 +8,7 @@ import { newClusterPlan } from '../backup/new-cluster.ts';
 import { countersWorkload } from '../counters/workload.ts';
 import { withIdPrefix } from '../placement/picky-sets.ts';
 import { builtinCodeOf, builtinType, filler, sharedCodeOf } from './checkers/sites-checker.ts';
-import { crews } from './crews.ts';
+import { crews } from './operators.ts';
 import { SitesWorld } from './sites-world.ts';
 
 /** The names of the clusters, with the prefix of their nodes' ids. */

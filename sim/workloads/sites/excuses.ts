@@ -68,7 +68,7 @@ export interface ExcusesInit {
   brokenSite(): Cluster | undefined;
 }
 
-/** Decides which agents and moves owe no progress while minorities or a line stay broken, or for lack of room. */
+/** Decides which agents and moves owe no progress while minorities or a line stay broken, or for lack of capacity. */
 export class Excuses {
   readonly #init: ExcusesInit;
 
@@ -106,7 +106,7 @@ export class Excuses {
 
   /** Whether an agent cannot run by design, since most of its holders stay broken or no node can take it. */
   isStranded(agent: string): boolean {
-    return this.#lacksState(agent) || this.#lacksRoom(agent);
+    return this.#lacksState(agent) || this.#lacksCapacity(agent);
   }
 
   #lacksState(agent: string): boolean {
@@ -120,9 +120,9 @@ export class Excuses {
 
   /**
    * Whether an agent runs on no healthy node of its cluster, and none of these can take it. A second copy ends this
-   * excuse, unless it is behind the broken line: a move must drop a copy that has found no room.
+   * excuse, unless it is behind the broken line: a move must drop a copy that has found no capacity.
    */
-  #lacksRoom(agent: string): boolean {
+  #lacksCapacity(agent: string): boolean {
     const { all, brokenSite } = this.#init;
     if (all.majorities.size === 0 && !isScarce(all.home.plan.remoteSites)) return false;
     const places = all.clusters.filter(({ ledger }) => ledger.agents.has(agent));

@@ -9,7 +9,7 @@ import type { Callers } from './callers.ts';
 import { home, onEntry } from './checkers/sites-checker.ts';
 import type { Line, Mend } from './line.ts';
 import { envoyAt, roamers, type SitesOperators } from './operators.ts';
-import { emptying, filling } from './room.ts';
+import { emptying, filling } from './scarcity.ts';
 import type { Cluster, RemoteSite, SitesWorld } from './sites-world.ts';
 
 /** Critical moments between home and a site. Each entry of either log about a move is a `move step`. */
@@ -190,7 +190,7 @@ const parting = (type: 'siteRemove' | 'homeLeave', moment: Moment = 'move step')
 const readdress = request(({ operators }, { cluster, line }) => operators.setAddresses(cluster, line.readdress()));
 
 /** The owner of the tight cluster fills it. Without one, a node fails that meets the roamers' constraints. */
-const takeRoom: SiteBlow = (scene, site) => {
+const takeCapacity: SiteBlow = (scene, site) => {
   const { all, operators, random, lastsMs, later } = scene;
   const { tight } = operators;
   if (tight !== undefined) {
@@ -238,7 +238,7 @@ export const sitesFaults = {
   atEventsSent: aimed('events sent'),
   atCallAnswered: aimed('call answered'),
   atMoveStep: aimed('move step'),
-  roomTaken: aimed('move step', takeRoom),
+  roomTaken: aimed('move step', takeCapacity),
   siteRemove: parting('siteRemove'),
   homeLeave: parting('homeLeave'),
   siteRemoveAtCommit: parting('siteRemove', 'move to a site committed'),

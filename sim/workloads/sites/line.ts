@@ -40,7 +40,7 @@ interface Segment {
  * direction is cut, and are lost only together with the link. As in the real transport, an end closes the link when too
  * much is unsent; here that is all that has not arrived.
  */
-export class Link {
+class Link {
   readonly site: End;
   readonly home: End;
   readonly #carrier: Carrier;

@@ -1,3 +1,4 @@
+import type { CodeSpec } from '../../../node/agents/model/agent-spec.ts';
 import { type Allowance, allowanceDefault, runtimes } from '../../../node/features/sites/model/allowance.ts';
 import type { Order } from '../../../node/features/sites/model/intent.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
@@ -8,10 +9,23 @@ import { deploymentOf, PatientClient, retried } from '../../world/clients.ts';
 import { sourceOf } from '../../world/counter.ts';
 import { constraintsOf } from '../../world/needs.ts';
 import { builtinType, ownAgent } from './checkers/sites-checker.ts';
-import { crews } from './crews.ts';
 import { Parting } from './parting.ts';
 import type { RemoteSites } from './settings.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
+
+/** The types that home orders at its sites, one of each runtime, with their code. All of them count. */
+export const crews = {
+  crew: { source: 'simulated' },
+  'process-crew': { source: 'simulated', interpreter: 'node' },
+  'container-crew': { container: { image: 'crew:1', memoryMb: 64, cpus: 0.25, pids: 16 } },
+  'remote-crew': { remote: true },
+} as const satisfies Record<string, CodeSpec>;
+
+/** What a node needs to host all crews that an owner may allow. */
+export const crewNode = {
+  capabilities: ['interpreter:node', 'container:crew:1'],
+  traits: { labels: [], taints: [], dedicated: [], capacity: { cpu: 4_000 } },
+};
 
 /** What the owners allow at the beginning and at the end of a run. */
 export const generous: Allowance = { ...allowanceDefault, code: true, agentsMax: 8, movesIn: true, movesOut: true };
@@ -163,7 +177,7 @@ export class SitesOperators {
   }
 
   /**
-   * Orders an agent at every site, and room for it and the roamers. Returns the names of these agents. They are of the
+   * Orders an agent at every site, and capacity for it and the roamers. Returns the names of these agents. They are of the
    * built-in type, if the nodes have one.
    */
   deployLate(): string[] {

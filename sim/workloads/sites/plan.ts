@@ -11,7 +11,7 @@ import type { TallySettings } from '../branches/tallies.ts';
 import { withoutShortSenderMemory } from '../messaging/workload.ts';
 import { withoutQuotas } from '../quotas/workload.ts';
 import { burstBandwidths, type SitesFault, sitesFaults } from './faults.ts';
-import { drawScarcity } from './room.ts';
+import { drawScarcity } from './scarcity.ts';
 import { isScarce, lineBreaks, type RemoteSites, type SitesStrike } from './settings.ts';
 
 const groups: readonly FaultGroup[] = ['network', 'partition', 'crash', 'pause', 'disk', 'clock', 'aimed'];
@@ -126,7 +126,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   if (wishes.faults === undefined)
     Object.assign(remoteSites, drawScarcity(random.fork('room'), { ...taken, nodes }, remoteSites));
   if (isScarce(remoteSites))
-    remoteSites.strikes.push(...drawRoomStrikes(random.fork('room strikes'), ordinary.faultsMs));
+    remoteSites.strikes.push(...drawScarcityStrikes(random.fork('room strikes'), ordinary.faultsMs));
   Object.assign(remoteSites, drawUpgrades(random.fork('upgrades of roamers'), remoteSites));
   // In an overlay, a broken link is noticed only between nodes that watch each other.
   const isMesh = wishes.faults === undefined && ordinary.settings?.fullMeshMax === undefined;
@@ -137,7 +137,7 @@ export function drawSitesPlan(seed: string, wishes: Wishes = {}): Plan {
   const { fillers, quotas } = limits === shortWindow ? {} : drawQuotasKept(random.fork('quotas'), full, remoteSites);
   if (fillers) remoteSites.filled = random.fork('filled cluster').pick([0, 0, 1, 2]);
   if (!quotas && wanted.includes('throttle')) addBursts(random.fork('bursts'), remoteSites, ordinary.faultsMs);
-  // A crash loop takes an agent off its host. Its tasks would then wait for room, in a cluster that counts as healthy.
+  // A crash loop takes an agent off its host. Its tasks would then wait for capacity, in a cluster that counts as healthy.
   const poison = isScarce(remoteSites) && { poisonChance: 0 };
   if (wishes.faults === undefined && !isScarce(remoteSites)) addPoisonAndNamesakes(random, remoteSites);
   return calmPlan(seed, {
@@ -176,7 +176,7 @@ function drawQuotasKept(
   sites: RemoteSites,
 ): Partial<Pick<Plan, 'fillers'> & Pick<Settings, 'quotas'>> {
   const { keys, tasks, requests, messages, forks } = fillers ?? {};
-  // The fillers' agents need room, and programs that a restored cluster lacks. Forks need tallies.
+  // The fillers' agents need capacity, and programs that a restored cluster lacks. Forks need tallies.
   const isPossible = (keys ?? tasks ?? requests ?? messages) && !forks && !sites.tight && !sites.takeOver;
   return fillers && isPossible && random.chance(quotasChance) ? { fillers, quotas: settings?.quotas } : {};
 }
@@ -187,7 +187,7 @@ function addPoisonAndNamesakes(random: Random, sites: RemoteSites): void {
   if (!sites.takeOver && random.fork('namesakes').chance(0.3)) sites.hasNamesakes = true;
 }
 
-/** Not for runs with lowered limits, which may have no room for a large task. */
+/** Not for runs with lowered limits, which may have no capacity for a large task. */
 function addBursts(random: Random, sites: RemoteSites, faultsMs: number): void {
   if (!random.chance(burstsChance)) return;
   sites.burstBytesPerMs = random.pick(burstBandwidths);
@@ -244,8 +244,8 @@ function drawBreak(random: Random, wanted: readonly string[]): Pick<RemoteSites,
   return random.chance(0.6) && wanted.includes(like[how]) ? { brokenLine: { site: random.below(2), how } } : {};
 }
 
-/** Only runs with little room or with constraints have these strikes, and all of them do. */
-function drawRoomStrikes(random: Random, faultsMs: number): SitesStrike[] {
+/** Only runs with little capacity or with constraints have these strikes, and all of them do. */
+function drawScarcityStrikes(random: Random, faultsMs: number): SitesStrike[] {
   const strikes: SitesStrike[] = [];
   for (let atMs = gap(random, 3_000); atMs < faultsMs; atMs += 2_000 + gap(random, 4_000)) {
     const lastsMs = Math.round(random.between(50, random.pick([1_000, 6_000])));

@@ -13,6 +13,7 @@ import { breakLink } from '../outages/broken-link.ts';
 import { abandonUpgrade } from '../upgrade/workload.ts';
 import { BrokenLine, watchLeaders, watchLinks } from './broken-line.ts';
 import { Callers } from './callers.ts';
+import { CapacityDemands } from './capacity-demands.ts';
 import { AsAllowed } from './checkers/allowance.ts';
 import { AccountInOrder, IntentOnce, Parted, SitesApart } from './checkers/links.ts';
 import { awaitAgreed, OnePlace, SealedSource } from './checkers/moves.ts';
@@ -22,7 +23,6 @@ import { Excuses, LoggedMoves, type MoveEvent } from './excuses.ts';
 import { type SitesFaultKind, SitesMoments, sitesFaults } from './faults.ts';
 import { Namesakes } from './namesakes.ts';
 import { envoyAt, generous, roamers, SitesOperators } from './operators.ts';
-import { RoomDemands } from './room-demands.ts';
 import { isScarce, type RemoteSites, type SitesStrike } from './settings.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 import { TakeOver } from './take-over.ts';
@@ -62,8 +62,8 @@ export class SitesSimulation extends Run {
   readonly linearizable = new Linearizable(() => this.world.nowMs);
   readonly #moves = new LoggedMoves();
   readonly #excuses: Excuses;
-  /** Undefined while every cluster has room for every agent. */
-  readonly #room: RoomDemands | undefined;
+  /** Undefined while every cluster has capacity for every agent. */
+  readonly #capacity: CapacityDemands | undefined;
   readonly #takeOver: TakeOver | undefined;
   readonly #namesakes: Namesakes | undefined;
   /** Undefined unless a line stays broken at present. */
@@ -93,7 +93,7 @@ export class SitesSimulation extends Run {
       parted: this.#parted,
       brokenSite: () => this.#broken?.site,
     });
-    this.#room = isScarce(settings) ? this.#createRoomDemands() : undefined;
+    this.#capacity = isScarce(settings) ? this.#createCapacityDemands() : undefined;
     const named = (name: string): NamedSimulation => all.clusters.find((each) => each.name === name) ?? all.home;
     this.#checkers = [
       this.#intents,
@@ -128,13 +128,13 @@ export class SitesSimulation extends Run {
     this.world.watch({ ...counting, ...(settings.takeOver?.lost === 'site' && { outlastsCluster: true }) });
   }
 
-  #createRoomDemands(): RoomDemands {
+  #createCapacityDemands(): CapacityDemands {
     const { all, callers } = this;
     const settle = (ordered?: readonly string[]): void => {
       this.#awaitOperators(all.home.patienceMs);
       this.#reconcile(all.home.patienceMs, ordered);
     };
-    return new RoomDemands({ all, operators: this.#operators, callers, settle });
+    return new CapacityDemands({ all, operators: this.#operators, callers, settle });
   }
 
   counts(): Verdict['counts'] {
@@ -351,7 +351,7 @@ export class SitesSimulation extends Run {
       'eventually-progress',
     );
     const free = roamers.filter(isFree);
-    if (this.#room !== undefined) return this.#room.expectMoves(free, this.#connectedSites);
+    if (this.#capacity !== undefined) return this.#capacity.expectMoves(free, this.#connectedSites);
     this.callers.poke();
     const moves = free.map((agent) => {
       const target = this.#operators.targetOf(agent, this.#connectedSites);
@@ -382,7 +382,7 @@ export class SitesSimulation extends Run {
     // A removed site learns of its removal only over its line.
     if (parting.site !== this.#broken?.site) {
       const haveMovesEnded = (): boolean => this.#excuses.openMoves().length === 0;
-      parting.complete(this.#parted, roamers, haveMovesEnded, withinMs + (this.#room?.stuckMs ?? 0));
+      parting.complete(this.#parted, roamers, haveMovesEnded, withinMs + (this.#capacity?.stuckMs ?? 0));
     }
     // Intents and moves have to end under the allowance that the faults have left, too.
     this.#reconcile(withinMs);
@@ -400,14 +400,14 @@ export class SitesSimulation extends Run {
       'eventually-restored',
     );
     this.#completeRequests(settleWithinMs);
-    this.#room?.makeRoom();
-    if ((this.#settings.hasBuiltinType || this.#room) && !this.#settings.leavesMinority)
+    this.#capacity?.makeRoom();
+    if ((this.#settings.hasBuiltinType || this.#capacity) && !this.#settings.leavesMinority)
       this.#deployLate(settleWithinMs);
     awaitIdle(callers, 'an answer to every task');
     all.home.prompt.begin();
-    if (this.#room !== undefined) {
+    if (this.#capacity !== undefined) {
       this.#reconcile(settleWithinMs, this.#orderedLate.splice(0));
-      this.#room.expectRecovery();
+      this.#capacity.expectRecovery();
     }
     if (this.#settings.messageChance !== undefined) {
       // The owners must have relented.
@@ -470,8 +470,8 @@ export class SitesSimulation extends Run {
     });
     const isRead = (): boolean => reads.filter((read) => !read.isMet()).length === 0;
     world.runUntil(isRead, all.home.patienceMs, "a read of every site's agent at every node", 'eventually-bypassed');
-    // Upgrades may keep a roamer in its place, and so may a lack of room.
-    if (this.#settings.upgradeEveryMs === undefined && this.#room === undefined) {
+    // Upgrades may keep a roamer in its place, and so may a lack of capacity.
+    if (this.#settings.upgradeEveryMs === undefined && this.#capacity === undefined) {
       world.runFor(brokenLinkKnownMs * Math.max(...all.clusters.map((cluster) => cluster.slowestFactor('host'))));
       this.#moveRoamers();
     }
@@ -511,6 +511,6 @@ export class SitesSimulation extends Run {
         ...[this.#accounts.differenceWithout(cutOff) ?? []].flat(),
       ],
     });
-    awaitAgreed(this.world, look, withinMs + (this.#room?.stuckMs ?? 0), all.majorities.get(all.home)?.[0]);
+    awaitAgreed(this.world, look, withinMs + (this.#capacity?.stuckMs ?? 0), all.majorities.get(all.home)?.[0]);
   }
 }

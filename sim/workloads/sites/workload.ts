@@ -3,8 +3,8 @@ import { nodesMax, type Plan } from '../../faults/plan.ts';
 import { valuesOf } from '../../faults/settings.ts';
 import { areStrikes, droppingFrom, isCount, type Workload } from '../../harness/workload.ts';
 import { labelled } from '../../world/needs.ts';
-import { crewNode } from './crews.ts';
 import { sitesFaults } from './faults.ts';
+import { crewNode } from './operators.ts';
 import { isScarce, lineBreaks, type RemoteSites, type TakeOverSettings } from './settings.ts';
 import { SitesSimulation } from './simulation.ts';
 
@@ -46,7 +46,7 @@ export const sitesWorkload: Workload = {
 };
 
 /**
- * The leader answers an unfinished move after two thirds of the request timeout. Lack of room excuses that, and so does a
+ * The leader answers an unfinished move after two thirds of the request timeout. Lack of capacity excuses that, and so does a
  * slow timeout profile: a link that the faults have left silent is then replaced long after the healing.
  */
 function moveWaitMsOf(plan: Plan): number {

@@ -58,7 +58,7 @@ export interface UpgradeSettings {
 }
 
 /** A quarter of the runs upgrade nodes. */
-export function drawUpgrades(random: Random): UpgradeSettings | undefined {
+function drawUpgrades(random: Random): UpgradeSettings | undefined {
   if (!random.chance(0.25)) return undefined;
   return {
     patienceMs: random.pick([500, 2_000, 5_000]),
@@ -75,7 +75,7 @@ const noticeMs = 400;
  * it does not wait until the cluster is well, so its steps meet all other faults. A program is the present one, acting as if
  * it knew a higher cluster version. Once the cluster has that version, the upgrade to the next one begins.
  */
-export class RollingUpgrades implements Observer {
+class RollingUpgrades implements Observer {
   /** Number of nodes that came back with a newer program, and with an older one. */
   readonly counts = { upgraded: 0, takenBack: 0 };
   readonly #world: World;

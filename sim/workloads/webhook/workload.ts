@@ -27,7 +27,7 @@ interface Sender {
  * The senders of the webhook, one in each process. A sender reads the backlog while its node believes that it leads,
  * delivers the events and reports its progress. Its process may end between the two.
  */
-export class WebhookSenders implements Observer {
+class WebhookSenders implements Observer {
   readonly #world: World;
   readonly #random: Random;
   readonly #deliver: (event: Report) => void;

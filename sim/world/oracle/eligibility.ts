@@ -100,8 +100,11 @@ export class Eligibility {
     return counts;
   }
 
-  /** For how many agents like this one the nodes have room, up to `most`. They are alike, so their order is no matter. */
-  roomFor(agent: Tenant, most: number): number {
+  /**
+   * For how many agents like this one the nodes have capacity, up to `most`. They are alike, so their order is no
+   * matter.
+   */
+  capacityFor(agent: Tenant, most: number): number {
     const added: NodeId[] = [];
     const placed = this.without(agent.name);
     const layout: Layout = (node) => [...placed(node), ...added.filter((one) => one === node).map(() => agent)];

@@ -37,7 +37,7 @@ export class LoweredLimits {
   /** Whether a lowered limit explains this final refusal of a task. */
   explains({ code, message }: ErrorBody): boolean {
     switch (code) {
-      // A task that was sent twice and found no room for its messages is refused for good.
+      // A task that was sent twice and found no capacity for its messages is refused for good.
       case 'taskFailed':
         return this.isLowered('messagesMax') && message.includes('no room now for its messages');
       // The task was dead-lettered, and a newer one has evicted it.

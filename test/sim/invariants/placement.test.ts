@@ -37,7 +37,7 @@ describe('anytime-sound-placement', () => {
     return { tell, checker };
   }
 
-  test('placements on living, suitable nodes with room and distinct living holders are accepted', () => {
+  test('placements on living, suitable nodes with capacity and distinct living holders are accepted', () => {
     const { tell } = watching();
     tell(placed(5, 'a', 'n3', 5, ['n3', 'n1']), placed(6, 'c', 'n3', 6, ['n3']), placed(7, 'b', 'n1', 7, ['n2', 'n1']));
     tell(placed(8, 'a', 'n1', 8, ['n1', 'n2', 'n3']), placed(9, 'b', 'n3', 9, ['n3']));
@@ -50,7 +50,7 @@ describe('anytime-sound-placement', () => {
     expect(() => tell(activated(9, 'a', 7))).toThrow('entry 9 activates epoch 7 of a, which has epoch 8');
   });
 
-  test('an affinity is met by room that is reserved, and need not hold for an agent that stays', () => {
+  test('an affinity is met by capacity that is reserved, and need not hold for an agent that stays', () => {
     const { tell } = watching();
     tell(placed(5, 'near', 'n3', 5, ['n3']), placed(6, 'a', 'n1', 6, ['n1']), placed(7, 'near', 'n3', 7, ['n3']));
     tell(report(8, 'migrationBegun', { agent: 'a', target: 'n2' }), placed(9, 'near', 'n2', 9, ['n2']));

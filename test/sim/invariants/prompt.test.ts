@@ -42,7 +42,7 @@ test('a slow log excuses a full backlog, and no unknown leader', () => {
   expect(() => ask(10, refusal(errors.leaderUnknown({})), { isLogSlow: true })).toThrow('with leaderUnknown');
 });
 
-test('only a move that may wait for room may have an unknown outcome', () => {
+test('only a move that may wait for capacity may have an unknown outcome', () => {
   const operation: Operation = { type: 'siteMove', agent: 'a' };
   const unknown = refusal(errors.outcomeUnknown({ what: 'migration' }));
   ask(2_000, unknown, { operation, moveWaitMs: 1_000 });

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { reportPage } from '../../../sim/report/page.ts';
-import { stretchBefore, violationMsOf } from '../../../sim/report/violation.ts';
+import { stretchBefore, violationMsOf } from '../../../sim/report/run-history.ts';
 import type { RecordedEvent, Recording } from '../../../sim/run/recording.ts';
 import { recordingFixture } from './recording-fixture.ts';
 

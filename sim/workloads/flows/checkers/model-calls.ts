@@ -4,7 +4,7 @@ import type { FactOf, FlowChecker } from '../facts.ts';
 import { budgetTokens } from '../script.ts';
 import type { Scripts } from '../scripts.ts';
 
-/** An answer of a model that the journal has confirmed is never paid again, and later tries get that very answer. */
+/** An answer of a model that the journal has confirmed is never paid again, and later attempts get that very answer. */
 export class PaidOnce implements FlowChecker {
   readonly name = 'anytime-paid-once';
   readonly #kept = new Map<string, { epoch: number; answer: string }>();

@@ -29,7 +29,7 @@ export class RightResult implements FlowChecker {
   readonly #keys = new Map<string, string>();
   /** By the value of an event: the action that has taken it. */
   readonly #takers = new Map<string, string>();
-  /** By step: the tries that have begun. */
+  /** By step: the attempts that have begun. */
   readonly #tries = new Map<string, number>();
   /** By root run. */
   readonly #tokens = new Map<string, { paid: number; kept: number }>();
@@ -284,7 +284,7 @@ export class RestoredRuns implements FlowChecker {
       throw new Violation(this.name, `${action} has ${kept} in the backup, and gives ${value} on ${at.node}`);
   }
 
-  /** The journals of the new cluster have room for all runs. */
+  /** The journals of the new cluster have capacity for all runs. */
   forgotten({ agent, run }: FactOf<'forgotten'>): void {
     throw new Violation(this.name, `${run} is in the backup, and the restored ${agent} does not have it`);
   }

@@ -51,7 +51,7 @@ export class DurableFirst implements FlowChecker {
 
 /**
  * A step whose outcome a function has seen is never begun again, and each replay sees the same outcome. Only a host of an
- * older epoch, which does not know that it was replaced, may still begin a try: for that the step has its key.
+ * older epoch, which does not know that it was replaced, may still begin an attempt: for that the step has its key.
  */
 export class StepOnce implements FlowChecker {
   readonly name = 'anytime-step-once';
@@ -98,7 +98,7 @@ function holdsIn(actions: readonly Action[]): HoldAction[] {
 export class ReleasedOnce implements FlowChecker {
   readonly name = 'anytime-released-once';
   readonly #scripts: Scripts;
-  /** By step: the keys of its tries, and the numbers of the facts at which it first began and first finished. */
+  /** By step: the keys of its attempts, and the numbers of the facts at which it first began and first finished. */
   readonly #steps = new Map<string, { keys: Set<string>; began: number; finished?: number }>();
   #count = 0;
 
@@ -200,7 +200,7 @@ export class OneAnswer implements FlowChecker {
 }
 
 /**
- * The event at a position never changes and is never missing. The pieces of a stream have no gap, a new try is announced,
+ * The event at a position never changes and is never missing. The pieces of a stream have no gap, a new attempt is announced,
  * and in the end a reader has the text that the function got.
  */
 export class Positions implements FlowChecker {

@@ -130,9 +130,9 @@ export interface EndedMove {
   agent: string;
   target: string;
   /** Whether a node could take the agent when the move began. A broken node counts until it is declared dead. */
-  hadRoom: boolean;
+  hadCapacity: boolean;
   /** Whether a healthy node could take the agent both then and when the move had ended. */
-  keptRoom: boolean;
+  keptCapacity: boolean;
   hasArrived: boolean;
   /** Whether the agent was stopped for the move. */
   wasSealed: boolean;
@@ -141,8 +141,8 @@ export interface EndedMove {
 }
 
 /**
- * A move succeeds if its target has room throughout. Without room it is refused for that reason, before the agent
- * stops. A target that loses its room meanwhile may also let the copy wait until the move's time is up.
+ * A move succeeds if its target has capacity throughout. Without capacity it is refused for that reason, before the agent
+ * stops. A target that loses its capacity meanwhile may also let the copy wait until the move's time is up.
  */
 export function judgeMove(move: EndedMove): Violation | undefined {
   const wrong = whatIsWrong(move);
@@ -152,10 +152,10 @@ export function judgeMove(move: EndedMove): Violation | undefined {
     : new Violation('eventually-moved', `the move of ${agent} to ${target} ${wrong}; its reason: ${reason}`);
 }
 
-function whatIsWrong({ hadRoom, keptRoom, hasArrived, wasSealed, reason = '' }: EndedMove): string | undefined {
-  if (hasArrived) return hadRoom ? undefined : 'succeeded, though no node could take the agent';
-  if (keptRoom) return 'failed, though a node could take the agent';
-  if (!hadRoom && wasSealed) return 'stopped the agent, though no node could take it';
+function whatIsWrong({ hadCapacity, keptCapacity, hasArrived, wasSealed, reason = '' }: EndedMove): string | undefined {
+  if (hasArrived) return hadCapacity ? undefined : 'succeeded, though no node could take the agent';
+  if (keptCapacity) return 'failed, though a node could take the agent';
+  if (!hadCapacity && wasSealed) return 'stopped the agent, though no node could take it';
   const isNamed =
     /no node of .* can take the agent/.test(reason) || (wasSealed && /at the target in time/.test(reason));
   return isNamed ? undefined : 'failed for another reason than the lack of room';

@@ -281,7 +281,7 @@ describe('names of agents', () => {
     expect(again('agentUnknown')).toBe('violation');
   });
 
-  test('deleting a missing agent may succeed, since an earlier try may have deleted it', () => {
+  test('deleting a missing agent may succeed, since an earlier attempt may have deleted it', () => {
     expect(judgeNames(['a', 0, 1, remove, 'ok'], ['a', 2, 3, remove, 'agentUnknown'])).toBe('linearizable');
     expect(judgeNames(['a', 0, 1, deploy('r'), 'ok'], ['b', 2, 3, remove, 'agentUnknown'])).toBe('violation');
   });

@@ -245,7 +245,7 @@ describe('names in a cluster', () => {
 
 /**
  * Clients of one name, each with one request after the other, and a log that applies them in its order. A request that
- * is repeated because the first try or its answer was lost takes effect once.
+ * is repeated because the first attempt or its answer was lost takes effect once.
  */
 function clusterOfNames(random: Random): Operation<NamesInput, NamesOutput>[] {
   const operations: Operation<NamesInput, NamesOutput>[] = [];

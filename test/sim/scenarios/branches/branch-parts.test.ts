@@ -215,7 +215,7 @@ describe('a part of a branch with more steps than it keeps results of', () => {
     const { world } = parts.cluster;
     const sides = parts.split();
     const [one, other] = sides;
-    // The records of first tries push the common task out of the part's results, and the agent adopts none of them.
+    // The records of first attempts push the common task out of the part's results, and the agent adopts none of them.
     parts.flood(sides[long]?.[0], resultsMax - 8);
     parts.rejoin(one, other);
     expect(parts.ends(1)).toEqual(['merged']);

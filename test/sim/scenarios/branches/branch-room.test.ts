@@ -25,7 +25,7 @@ test('a node that is cut off runs only one of two branches that need the same po
   expect(branchesOnLoneNode()).toEqual({ running: ['web-1~'], refused: [] });
 });
 
-test('a host refuses a branch without room and reports that, though the acting manager orders it', () => {
+test('a host refuses a branch without capacity and reports that, though the acting manager orders it', () => {
   const unaware = vi
     .spyOn(BranchRoom.prototype, 'offer')
     .mockImplementation((_agent, nodes, choose) => choose([...nodes]));

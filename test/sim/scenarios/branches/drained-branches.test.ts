@@ -105,7 +105,7 @@ test('an upgrade meanwhile does not turn a branch without work into a fork', () 
   expect(alone.view.branches).toMatchObject([{ end: { outcome: 'contained', reason: 'no task was done on it' } }]);
 });
 
-test('a branch that only recorded the try of a task does not become a fork', () => {
+test('a branch that only recorded the attempt of a task does not become a fork', () => {
   const alone = new Alone('cut short');
   const { world } = alone.cluster;
   const { node } = alone;

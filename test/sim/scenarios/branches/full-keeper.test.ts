@@ -39,7 +39,7 @@ test.each([0, 1])('a full keeper that runs one branch takes over the other one (
   expect(agents.map((agent) => branchOf(cluster, stays, agent, 'second'))).toEqual(before);
 });
 
-test('a node whose forks fill its room runs no further branch, and reports that', () => {
+test('a node whose forks fill its capacity runs no further branch, and reports that', () => {
   const cluster = clusterWithRoomForTwo();
   const { world } = cluster;
   const hosts = agents.map((agent) => cluster.hostOf(agent));

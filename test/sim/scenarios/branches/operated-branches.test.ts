@@ -175,7 +175,7 @@ test.each(['fastForwarded', 'merged'])(
   },
 );
 
-test('a deleted fork stays deleted if the log has no room to remember its end', () => {
+test('a deleted fork stays deleted if the log has no capacity to remember its end', () => {
   // With the real limit the test would need 64 partitions.
   const limit = vi.spyOn(limits, 'branchesEndedMax', 'get').mockReturnValue(1 as 64);
   onTestFinished(() => limit.mockRestore());

@@ -231,7 +231,7 @@ describe('a broken link between two followers', () => {
     }
   });
 
-  test("leaves the leader room for its own clients' requests", () => {
+  test("leaves the leader capacity for its own clients' requests", () => {
     const { cluster, world, leader, one, other, expectSoon, deployOn } = withFollowers();
     const many = Array.from({ length: limits.forwardsPendingMax / 256 }, (_, at) => `a${at}`);
     deployOn(other, many);

@@ -90,7 +90,7 @@ describe('timeout profiles', () => {
     expect(outcome).toMatchObject({ result: { profile: 'wan', electionMsMin: 1_800, hostSilentMs: 10_000 } });
   });
 
-  test("the founders' setting becomes the cluster's profile, and gives way to an operator's choice", () => {
+  test("the founders' setting becomes the cluster's profile, and yields to an operator's choice", () => {
     const cluster = new Cluster('founded slowly', { nodes: 3, settings: { timeoutProfile: 'busy' } }).begin();
     const { world } = cluster;
     const view = () => cluster.ask(cluster.leader, { type: 'timeouts', consistency: 'leader' });

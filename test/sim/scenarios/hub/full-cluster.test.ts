@@ -12,7 +12,7 @@ import { Cluster } from '../../cluster.ts';
 /** Only the creation of inboxes and shards matters here, so a counter stands in for their code. */
 const standIn: Program = { ...counter, version: () => standIn };
 
-test.each([operatorsInbox, shardName(0)])('%s waits for room for its type, and the log does not grow', (agent) => {
+test.each([operatorsInbox, shardName(0)])('%s waits for capacity for its type, and the log does not grow', (agent) => {
   const types = Array.from({ length: limits.typesMax }, (_, number) => `type-${number}`);
   const programs = Object.fromEntries([inboxType, blobsType, ...types].map((type) => [type, standIn]));
   const cluster = new Cluster('full', { nodes: 1, settings: { inboxSource: 'inbox' } }, {}, programs);

@@ -608,7 +608,7 @@ describe('an agent that cannot start, while the others take longer to settle tha
     cluster.finish();
   });
 
-  test('it gets its old version again if the rollout is cancelled at the end of that try', () => {
+  test('it gets its old version again if the rollout is cancelled at the end of that attempt', () => {
     // A first run with the same seed finds the moment at which the leader gives the agent up.
     const rehearsal = rollOutBeside('cancelled', [1, 2], 2);
     let leftMs = 0;
@@ -634,7 +634,7 @@ describe('an agent that cannot start, while the others take longer to settle tha
     expect(versions()).toEqual([1, 1, 1]);
   });
 
-  test('it gets its old version again if the rollout is cancelled after that try', () => {
+  test('it gets its old version again if the rollout is cancelled after that attempt', () => {
     const { cluster, world, agent, left, end, versions } = rollOutBeside('cancelled', [1, 2], 2);
     world.runUntil(() => left.has(agent), 30_000, 'the end of the try');
     expect(cluster.ask(cluster.leader, { type: 'cancelUpgrade', agentType })).toMatchObject({ ok: true });

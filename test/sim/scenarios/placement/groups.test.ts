@@ -278,7 +278,7 @@ describe('a group', () => {
     expect(tookMs).toBeLessThan(500);
   });
 
-  test('a group that is placed together waits until there is room for all of it, also under another leader', () => {
+  test('a group that is placed together waits until there is capacity for all of it, also under another leader', () => {
     const cluster = new Cluster('together', { agentsMax: 2, nodes: 3 }, { agents: 1 }).begin();
     const { world } = cluster;
     insist(cluster, { ...declared, replicas: 6, holders: 1, together: true } as Operation);

@@ -83,7 +83,7 @@ test('a node with a very slow disk is degraded, loses its agents one by one, and
   cluster.finish();
 });
 
-test('agents that are placed together run on a degraded node if the others have no room for all', () => {
+test('agents that are placed together run on a degraded node if the others have no capacity for all', () => {
   const cluster = new Cluster('gang', { nodes: 3, settings: { degradedAfterMs: 500 } }, quiet).begin();
   const { world, leader } = cluster;
   const [slow = ''] = world.nodes.filter((node) => node !== leader);
@@ -112,7 +112,7 @@ test('an agent leaves a drained node for a degraded one if no other can take it'
   expect(told(cluster, 'nodeWell')).toEqual([]);
 });
 
-test('an agent leaves a drained node for a degraded one if its host cannot reach the healthy one with room', () => {
+test('an agent leaves a drained node for a degraded one if its host cannot reach the healthy one with capacity', () => {
   const settings = { degradedAfterMs: 500, wellAfterMs: 600_000 };
   const cluster = new Cluster('drained apart', { nodes: 4, settings }, quiet).begin();
   const { world, leader } = cluster;

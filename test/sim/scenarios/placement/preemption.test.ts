@@ -64,7 +64,7 @@ test('an important agent can leave a draining node by preempting others', () => 
   ask(cluster, deploy('high', 1, { priority: 9, preempts: true }));
   ask(cluster, deploy('fill', 9 - status(cluster).agents.length, {}));
   world.runFor(3_000);
-  // There is no room at all: these agents wait, where a single one would be refused.
+  // There is no capacity at all: these agents wait, where a single one would be refused.
   expect(cluster.ask(cluster.leader, deploy('one', 1, {}))).toMatchObject({ error: { code: 'agentUnplaceable' } });
   ask(cluster, deploy('pair', 2, { together: true }));
   const never = deploy('never', 2, { together: true, capabilities: ['tape-drive'] });
@@ -81,7 +81,7 @@ test('an important agent can leave a draining node by preempting others', () => 
   cluster.finish();
 });
 
-test('an important agent finds room among ordinary ones, and an equally important one does not', () => {
+test('an important agent finds capacity among ordinary ones, and an equally important one does not', () => {
   const cluster = new Cluster('ordinary', { nodes: 3, agentsMax: 3 }, quiet).begin();
   ask(cluster, deploy('fill', 9 - status(cluster).agents.length, {}));
   cluster.world.runFor(3_000);
@@ -131,7 +131,7 @@ test('a container agent preempts only on a node whose container engine answers',
   expect(preempted).toContain('low');
 });
 
-test('the second of two important agents preempts after the first has taken the last room', () => {
+test('the second of two important agents preempts after the first has taken the last capacity', () => {
   const cluster = new Cluster('last room', { nodes: 1, agentsMax: 3 }, { agents: 1, clients: 0 }).begin();
   cluster.ask('n1', deploy('low', 1, { priority: 0 }));
   cluster.world.request('n1', deploy('high', 2, { priority: 9, preempts: true }));

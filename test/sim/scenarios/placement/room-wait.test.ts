@@ -10,7 +10,7 @@ function countsAt(cluster: Cluster, node: string): CountsView {
   return outcome.result as CountsView;
 }
 
-/** Waits until that many agents have no node, and expects the same number of them to wait for room at every node. */
+/** Waits until that many agents have no node, and expects the same number of them to wait for capacity at every node. */
 function expectWaiting(cluster: Cluster, pending: number, forRoom: number): void {
   const { world } = cluster;
   const running = world.nodes.filter((node) => world.host(node).state === 'running');
@@ -30,7 +30,7 @@ function declare(cluster: Cluster, group: string, changes: object): void {
   });
 }
 
-test('agents wait for room only if a further node would take them', () => {
+test('agents wait for capacity only if a further node would take them', () => {
   const cluster = new Cluster('room', { nodes: 3, agentsMax: 2 }, oneAgent).begin();
   const { world } = cluster;
   declare(cluster, 'exotic', { capabilities: ['quantum'] });
@@ -49,7 +49,7 @@ test('agents wait for room only if a further node would take them', () => {
   expectWaiting(cluster, 6, 3);
 });
 
-test('all agents of a set that does not fit wait for room', () => {
+test('all agents of a set that does not fit wait for capacity', () => {
   const cluster = new Cluster('room together', { nodes: 3, agentsMax: 2 }, oneAgent).begin();
   declare(cluster, 'web', { replicas: 6, together: true });
   expectWaiting(cluster, 6, 6);
@@ -57,7 +57,7 @@ test('all agents of a set that does not fit wait for room', () => {
   expectWaiting(cluster, 0, 0);
 });
 
-test('an agent whose only suitable node is dead does not wait for room', () => {
+test('an agent whose only suitable node is dead does not wait for capacity', () => {
   const cluster = new Cluster('room lost', { nodes: 3 }, oneAgent).begin();
   expect(cluster.ask(cluster.leader, deployment('rare', { capabilities: ['npu'] })).ok).toBe(true);
   cluster.world.runFor(1_000);

@@ -66,7 +66,7 @@ describe('an agent in a crash loop', () => {
     world.runUntil(() => view().epoch !== epoch, 1_000, 'the next placement');
   });
 
-  test('the next try is that of the new host when the agent has lost its host during a pause', () => {
+  test('the next attempt is that of the new host when the agent has lost its host during a pause', () => {
     const { cluster, world, view } = crashing('next try', 120_000, 300);
     const last = () => world.reports.get(cluster.leader)?.findLast(({ kind }) => kind === 'agentCrashLooping')?.details;
     const isPaused = (): boolean => Number(last()?.retryInMs) > 15_000 && view().host !== cluster.leader;
@@ -77,7 +77,7 @@ describe('an agent in a crash loop', () => {
     expect(last()?.retryInMs).toBeLessThan(2_000);
   });
 
-  test('the next try is corrected when the leader hears late that the host has given up', () => {
+  test('the next attempt is corrected when the leader hears late that the host has given up', () => {
     const { cluster, world } = crashing('late relinquish', 120_000);
     const lost = new Set<string>();
     const send = world.network.send.bind(world.network);

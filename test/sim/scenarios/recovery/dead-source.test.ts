@@ -58,7 +58,7 @@ test('the copies of moves whose host has died do not hold up the recovery of its
   expect(tasks.map(({ outcome }) => outcome?.ok)).toEqual([true, true, true, true]);
 });
 
-test("the copy of a move whose host has died leaves its room to a living host's copy", () => {
+test("the copy of a move whose host has died leaves its capacity to a living host's copy", () => {
   // With more holders, the target would become one, and the next epoch's copy would replace the dead one.
   const { world, leader, target, agentsOn } = killHostDuringMoves(1, { copyingBytesMax: 1 });
   const [agent = ''] = agentsOn(leader);

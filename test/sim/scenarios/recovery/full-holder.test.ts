@@ -62,7 +62,7 @@ class Stage {
 }
 
 describe('a large state whose holder was lost', () => {
-  test('the state gets a replica on a node with room, even if others hold fewer states', () => {
+  test('the state gets a replica on a node with capacity, even if others hold fewer states', () => {
     const stage = new Stage(['large', 4], ['small', 9]);
     const [full = '', roomy = ''] = stage.loseHolder();
     const { holders, failures } = stage.view();
@@ -71,7 +71,7 @@ describe('a large state whose holder was lost', () => {
     expect(failures).toMatchObject({ caughtUp: 3 });
   });
 
-  test('the state keeps its replicas while no other node has room, and its agent reports that', () => {
+  test('the state keeps its replicas while no other node has capacity, and its agent reports that', () => {
     const stage = new Stage(['large', 4], ['large', 4]);
     const rest = stage.loseHolder();
     const { epoch, failures, holders } = stage.view();
@@ -102,7 +102,7 @@ test('a drain moves on from a target that fills up, without waiting for timeouts
   for (const node of [tight, roomy]) ask(world, { type: 'drain', node });
   deploy('moved', 4);
   for (const node of [tight, roomy]) ask(world, { type: 'undrain', node });
-  // The node that all agents prefer has room for one more state.
+  // The node that all agents prefer has capacity for one more state.
   deploy('ballast', 3);
   // A drained leader would hand over, and its successor knows of no refusal.
   ask(world, { type: 'lead', node: roomy });

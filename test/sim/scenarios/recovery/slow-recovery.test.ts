@@ -7,7 +7,7 @@ const agent = 'counter';
 const settings = { recoveryTimeoutMs: 30 };
 const network = { latencyMsMin: 70, latencyMsMax: 80 };
 
-test('a recovery that times out gets more time on each try, and succeeds', () => {
+test('a recovery that times out gets more time on each attempt, and succeeds', () => {
   const parts = { nodes: 5, settings, network };
   const cluster = new Cluster('slow recovery', parts, { agents: 1, clients: 2, holders: 3 }).begin();
   const { world } = cluster;

@@ -193,7 +193,7 @@ describe('failures around remote agents', () => {
 });
 
 describe('the placement of remote agents', () => {
-  test('capabilities, resources and room decide, and the preferred registrant goes first', () => {
+  test('capabilities, resources and capacity decide, and the preferred registrant goes first', () => {
     const stage = new Stage('needs', { remoteAgents: 1 });
     const [one, two] = stage.programs;
     stage.change(one, { capabilities: ['gpu=2'], resources: { memory_limit: 1e9 } });

@@ -139,7 +139,7 @@ describe('the trace context of a task', () => {
     expect(scene.runs.slice(0, 2).map((run) => run.trace)).toEqual([trace, undefined]);
   });
 
-  test('the contexts of earlier timers do not take the room of a message', () => {
+  test('the contexts of earlier timers do not take the capacity of a message', () => {
     const scene = new Scene('timers');
     const trace = { ...contextOf('a'), tracestate: `shop=${'1'.repeat(250)}` };
     const timers = Array.from({ length: 60 }, (_, at) => ({

@@ -42,7 +42,7 @@ test('a task for an unknown agent is refused after a former leader has sent it b
   expect(cluster.ask(entry, task)).toMatchObject({ error: { code: 'agentUnknown' } });
 });
 
-test('a task is not refused by a new leader while its first try may still reach the former one', () => {
+test('a task is not refused by a new leader while its first attempt may still reach the former one', () => {
   const { cluster, world, leader, entry, next, seen } = begun();
   world.network.cut([[entry, leader]], true);
   const asked = world.request(entry, task);

@@ -113,7 +113,7 @@ describe('anytime-bounded-journal', () => {
     expect(grow(three)).toThrow(/the unfinished runs of flow take \d+ bytes, and the limit is 20000/);
   });
 
-  test('the checker reports a start that an agent with room refuses', () => {
+  test('the checker reports a start that an agent with capacity refuses', () => {
     expect(refuse(three + ended(1))).not.toThrow();
     expect(refuse(three + ended(1) + ended(2))).toThrow('flow refuses a start');
   });
@@ -177,7 +177,7 @@ describe('eventually-right-result', () => {
     expect(() => see('race', '[1,[7]]')).toThrow('race gives [1,[7]]');
   });
 
-  test('a step with a retry may fail only after its second try', () => {
+  test('a step with a retry may fail only after its second attempt', () => {
     const step: Action = { kind: 'step', id: 'step', requests: [], tokens: 0, fails: 'caught', exhausts: 'retries' };
     const { checker, see } = checkerOf(step);
     const tried = { type: 'tried', at, step: 'step', key: '1' } as const;

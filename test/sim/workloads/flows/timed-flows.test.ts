@@ -30,7 +30,7 @@ test.each([
   time(seed, gatherMsMax);
 });
 
-test('a step that needs a second try is a violation', () => {
+test('a step that needs a second attempt is a violation', () => {
   const from = 'if (signal.aborted && !action.isSteady) throw';
   expect(code).toContain(from);
   const planted = code.replace(from, 'if (header.endsWith("/1")) throw');

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { type Bypass, expectBypassed } from '../../../../sim/workloads/outages/broken-link.ts';
-import { expectStopped } from '../../../../sim/workloads/outages/shutdown.ts';
+import { expectStopped } from '../../../../sim/workloads/outages/workload.ts';
 import { Cluster } from '../../cluster.ts';
 
 describe('eventually-bypassed', () => {

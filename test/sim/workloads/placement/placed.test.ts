@@ -87,7 +87,7 @@ test('an agent of a dead node must run on a node of the bare majority on which i
   expect(judgeMajority([dead, placed(11, 'a1', 'n2', 11, ['n2']), activated(12, 'a1', 11)])).toBeUndefined();
 });
 
-test('an agent may wait in a bare majority without its state, without room, or while a member is unheard', () => {
+test('an agent may wait in a bare majority without its state, without capacity, or while a member is unheard', () => {
   expect(judgeMajority([dead], port, false)).toBeUndefined();
   expect(judgeMajority([dead, report(11, 'drainBegun', { node: 'n2' })])).toBeUndefined();
   expect(judgeMajority([])).toBeUndefined();

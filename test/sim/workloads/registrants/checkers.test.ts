@@ -228,7 +228,7 @@ describe('anytime-as-registered', () => {
     ['deleted', 'agentDeleted', { agent: 'a' }],
     ['replaced by a restore', 'agentsRestoring', { agents: ['a'], replaced: ['a'] }],
   ])('an agent that is %s', (_how, kind, details) => {
-    test('its room in the registrant is free for one other agent', () => {
+    test('its capacity in the registrant is free for one other agent', () => {
       const { log, place } = watching({}, { resources: { agents: 1 } });
       place('a', 'p-1');
       log(kind, details);

@@ -32,7 +32,7 @@ test('a node of home reaches a site through the leader while its link to the nod
   home.result({ type: 'lead', node: leader });
   breakLink(home.world, entryNode, carrier);
   expect(said(home.ask(task('envoy-1', 1), entryNode))).toBe('ok');
-  // Large tasks wait for room on the line, so that each request gets several answers.
+  // Large tasks wait for capacity on the line, so that each request gets several answers.
   const large = [2, 3, 4, 5].map((serial) => task('envoy-1', serial, { padding: 'x'.repeat(200_000) }));
   const asked = large.map((each) => home.world.request(entryNode, each));
   sites.runUntil(() => asked.every(({ state }) => state !== 'waiting'), 1_000);

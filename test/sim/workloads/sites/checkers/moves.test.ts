@@ -79,8 +79,8 @@ describe('eventually-moved', () => {
   const refused: EndedMove = {
     agent: 'roamer',
     target: 'eu-1',
-    hadRoom: false,
-    keptRoom: false,
+    hadCapacity: false,
+    keptCapacity: false,
     hasArrived: false,
     wasSealed: false,
     reason: 'no node of the site can take the agent',
@@ -89,16 +89,16 @@ describe('eventually-moved', () => {
 
   test.each<[string, Partial<EndedMove>]>([
     ['is refused without room', {}],
-    ['takes the last room', { hadRoom: true, hasArrived: true, wasSealed: true, reason: undefined }],
-    ['loses its room before the target is asked', { hadRoom: true }],
-    ['loses its room afterwards', { hadRoom: true, ...overdue }],
+    ['takes the last room', { hadCapacity: true, hasArrived: true, wasSealed: true, reason: undefined }],
+    ['loses its room before the target is asked', { hadCapacity: true }],
+    ['loses its room afterwards', { hadCapacity: true, ...overdue }],
   ])('accepts a move that %s', (_, changes) => {
     expect(judgeMove({ ...refused, ...changes })).toBeUndefined();
   });
 
   test.each<[string, Partial<EndedMove>]>([
     ['succeeded, though no node could', { hasArrived: true }],
-    ['failed, though a node could', { hadRoom: true, keptRoom: true }],
+    ['failed, though a node could', { hadCapacity: true, keptCapacity: true }],
     ['stopped the agent', overdue],
     ['failed for another reason', { reason: 'the site did not answer' }],
   ])('reports a move that %s', (words, changes) => {

@@ -7,7 +7,7 @@ import type { Needs } from '../../world/needs.ts';
 import { filler } from './checkers/sites-checker.ts';
 import type { RemoteSites } from './settings.ts';
 
-/** Probability that one cluster has little room, and also that the roamers have constraints. */
+/** Probability that one cluster has little capacity, and also that the roamers have constraints. */
 const scarceChance = 0.12;
 /** Room on a bare majority of a tight site: for the owner's agent, the envoy and both roamers. */
 const majorityAgents = 4;
@@ -38,10 +38,10 @@ export function drawScarcity(
   sites: RemoteSites,
 ): Pick<RemoteSites, 'tight' | 'roamerNeeds'> {
   const draw = random.next();
-  // A take-over demands room for all that it orders and moves.
+  // A take-over demands capacity for all that it orders and moves.
   if (draw >= 2 * scarceChance || sites.takeOver) return {};
   if (draw < scarceChance) {
-    // These agents of home count on room.
+    // These agents of home count on capacity.
     const isHomeBusy = plan.picky ?? plan.extensions ?? plan.tallies ?? plan.backups;
     const cluster = random.pick(isHomeBusy ? [1, 2] : [0, 0, 0, 0, 1, 2]);
     const nodes = [plan.nodes, ...sites.nodes][cluster] as number;
@@ -55,7 +55,10 @@ export function drawScarcity(
   return { roamerNeeds: random.pick(needs.filter(isJudged)) };
 }
 
-/** The request that fills a cluster with room for `replicas` agents. The fillers that wait take any room that gets free. */
+/**
+ * The request that fills a cluster with capacity for `replicas` agents. The fillers that wait take any capacity that
+ * gets free.
+ */
 export const filling = (replicas: number): Operation => ({
   type: 'setGroup',
   group: filler,

@@ -8,14 +8,14 @@ import { type EndedMove, judgeMove } from './checkers/moves.ts';
 import { filler, onEntry } from './checkers/sites-checker.ts';
 import type { NamedSimulation } from './clusters.ts';
 import { roamers, type SitesOperators } from './operators.ts';
-import { emptying, filling } from './room.ts';
+import { emptying, filling } from './scarcity.ts';
 import type { Cluster, SitesWorld } from './sites-world.ts';
 
-export interface RoomDemandsInit {
+export interface CapacityDemandsInit {
   all: SitesWorld<NamedSimulation>;
   operators: SitesOperators;
   callers: Callers;
-  /** Waits until all requests, intents and moves have ended, and these agents run or have no room. */
+  /** Waits until all requests, intents and moves have ended, and these agents run or have no capacity. */
   settle(ordered?: readonly string[]): void;
 }
 
@@ -29,15 +29,15 @@ interface Migration {
 const checker = 'eventually-moved';
 
 /** The demands of a run in which a cluster is tight, or the roamers have constraints. */
-export class RoomDemands {
-  readonly #init: RoomDemandsInit;
+export class CapacityDemands {
+  readonly #init: CapacityDemandsInit;
   readonly #random: Random;
   /** What home's log has said of the move that is judged. */
   #seen: Pick<EndedMove, 'agent' | 'wasSealed' | 'reason'> = { agent: '', wasSealed: false, reason: undefined };
   /** The migrations within the clusters that were under way at some time during that move. */
   #migrations: Migration[] = [];
 
-  constructor(init: RoomDemandsInit) {
+  constructor(init: CapacityDemandsInit) {
     this.#init = init;
     const { world } = init.all.home;
     this.#random = world.random.fork('room');
@@ -62,12 +62,12 @@ export class RoomDemands {
       this.#migrations.push({ agent: String(agent), nodes: [host, target], isOver: false });
   }
 
-  /** Time for which a move waits whose copy finds no room at the target, ms. */
+  /** Time for which a move waits whose copy finds no capacity at the target, ms. */
   get stuckMs(): number {
     return this.#init.all.home.plan.settings?.migrationTimeoutMs ?? defaultSettings.migrationTimeoutMs;
   }
 
-  /** Moves roamers over the lines of these sites. They take turns, so that it is known what room each of them finds. */
+  /** Moves roamers over the lines of these sites. They take turns, so that it is known what capacity each of them finds. */
   expectMoves(agents: readonly string[], sites: readonly Cluster[]): void {
     for (const agent of agents) {
       const target = this.#init.operators.targetOf(agent, sites);
@@ -80,20 +80,23 @@ export class RoomDemands {
     const { all, operators, callers, settle } = this.#init;
     const isHealthy = (node: string): boolean => all.nodesOf(target).includes(node);
     const places = this.#placesFor(agent, target);
-    const hadRoom = places.length > 0;
+    const hadCapacity = places.length > 0;
     this.#seen = { agent, wasSealed: false, reason: undefined };
     this.#migrations = this.#migrations.filter(({ isOver }) => !isOver);
     callers.poke();
     operators.move(agent, target);
     meanwhile();
     settle();
-    const keptRoom = places.some(isHealthy) && this.#placesFor(agent, target, this.#migrations).some(isHealthy);
+    const keptCapacity = places.some(isHealthy) && this.#placesFor(agent, target, this.#migrations).some(isHealthy);
     const hasArrived = target.ledger.agents.has(agent);
-    const violation = judgeMove({ target: target.name, hadRoom, keptRoom, hasArrived, ...this.#seen });
+    const violation = judgeMove({ target: target.name, hadCapacity, keptCapacity, hasArrived, ...this.#seen });
     if (violation !== undefined) throw all.home.world.failure(violation.message, violation);
   }
 
-  /** The living nodes of a cluster that could take a roamer now. An agent of `migrations` has room on both of its nodes. */
+  /**
+   * The living nodes of a cluster that could take a roamer now. An agent of `migrations` has capacity on both of its
+   * nodes.
+   */
   #placesFor(agent: string, target: Cluster, migrations: readonly Migration[] = []): string[] {
     const { all } = this.#init;
     const { eligibility } = target;
@@ -106,7 +109,10 @@ export class RoomDemands {
     return eligibility.openNodes.filter((node) => eligibility.fits(tenant, node, layout));
   }
 
-  /** Deletes the agents that may keep the room from an envoy or a roamer. Home cannot do that at a site that has parted. */
+  /**
+   * Deletes the agents that may keep the capacity from an envoy or a roamer. Home cannot do that at a site that has
+   * parted.
+   */
   makeRoom(): void {
     const { all, operators } = this.#init;
     for (const cluster of all.clusters) {
@@ -117,8 +123,8 @@ export class RoomDemands {
   }
 
   /**
-   * Takes the room of a healthy cluster away, before a move there or during it. The roamer must go on, and an ordered
-   * agent must wait. With room again, the ordered agent must run and the move must succeed.
+   * Takes the capacity of a healthy cluster away, before a move there or during it. The roamer must go on, and an ordered
+   * agent must wait. With capacity again, the ordered agent must run and the move must succeed.
    */
   expectRecovery(): void {
     const { all, operators, settle } = this.#init;
@@ -137,7 +143,7 @@ export class RoomDemands {
     if (home.ledger.agents.has(agent) === (target === home)) this.#expectMove(agent, target === home ? site : home);
     if (home.ledger.agents.has(agent) === (target === home)) return;
     home.world.act('phase', 'world', `${target.name} loses its room for ${agent}, and gets it back`);
-    const hadRoom = this.#placesFor(agent, target).length > 0;
+    const hadCapacity = this.#placesFor(agent, target).length > 0;
     const { take, giveBack } = this.#requestsAt(target, agent, tight?.agentsMax);
     const send = (requests: Operation[]): void => requests.forEach((request) => operators.ask(target, request));
     if (random.chance(0.4)) {
@@ -154,9 +160,9 @@ export class RoomDemands {
     for (const name of ordered) operators.order(target.name, { kind: 'delete', name, force: true });
     settle();
     if (!target.ledger.agents.has(agent)) this.#expectMove(agent, target);
-    // A rebalance may follow the return of the room, and a migrating agent takes room on two nodes.
+    // A rebalance may follow the return of the capacity, and a migrating agent takes capacity on two nodes.
     if (!target.ledger.agents.has(agent) && this.#migrations.length > 0) this.#expectMove(agent, target);
-    if (!hadRoom || target.ledger.agents.has(agent)) return;
+    if (!hadCapacity || target.ledger.agents.has(agent)) return;
     const what = `${agent} did not move to ${target.name}, which has got its room back: ${this.#seen.reason}`;
     throw home.world.failure(what, new Violation(checker, what));
   }
