@@ -154,12 +154,7 @@ const rules = [
     '^sdk/flow/',
     '^docker/engine-api\\.ts$',
   ]),
-  only('routes-know-no-other-host', '', httpParts, [
-    ...pure,
-    httpParts,
-    '^(node/store|sdk/flow)/',
-    '^node/features/backup/host/service\\.ts$',
-  ]),
+  only('routes-know-no-other-host', '', httpParts, [...pure, httpParts, '^(node/store|sdk/flow)/']),
   only('simulator-knows-no-other-host', '', '^sim/', [
     ...pure,
     pureMigrations,
@@ -190,7 +185,8 @@ const rules = [
     ...pure,
     cliParts,
     httpParts,
-    '^(docker|node/features/backup/host/(file|stores|recover|restore)|sdk|sim)/',
+    '^(docker|node/features/backup/host/(file|recover)|sdk|sim)/',
+    '^node/features/backup/host/opened-backup\\.ts$',
   ]),
   never(
     'outside-takes-types-only',
@@ -199,7 +195,7 @@ const rules = [
     {
       path: [
         core,
-        '^node/(features/[^/]+/(?!(cli|host|http)[./])|modules\\.ts$|features/backup/host/(recover|restore)/)',
+        '^node/(features/[^/]+/(?!(cli|host|http)[./])|modules\\.ts$|features/backup/host/(recover/|opened-backup))',
         '^sim/',
         httpParts,
       ],

@@ -46,7 +46,7 @@ const simulations = ['test/sim/{faults,marks,run,scenarios}/**/*.test.ts', 'test
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = [
   'test/{agents,consensus,kernel,lib,strategies,sim}/**/*.test.ts',
-  'test/features/{*/module,registrants/*,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
+  'test/features/{*/module,backup/{cut-attempt,restored-version},registrants/*,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
 ];
 
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */

@@ -224,7 +224,7 @@ function bundles() {
       entryPoints: [
         { in: 'sim/main.ts', out: 'sim' },
         { in: 'node/http/routes/all-routes.ts', out: 'api' },
-        { in: 'node/features/backup/host/restore/main.ts', out: 'restore' },
+        { in: 'node/features/backup/host/opened-backup.ts', out: 'restore' },
         { in: 'node/features/backup/host/recover/main.ts', out: 'recover' },
       ],
       outdir: 'dist',

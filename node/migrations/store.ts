@@ -6,3 +6,14 @@
  * crash, either the store is as the old program left it, or the old program refuses it and changes nothing.
  */
 export const migratedStoreVersions: readonly number[] = [2];
+
+/**
+ * Completes the record that `conclave recover` leaves in a store. That of release 256b772 has only the two ids and the
+ * index: it raised no epochs and deleted no agents. The end of its log is unknown, so no late survivor counts as longer.
+ */
+export const migrateRecovered = <Recovered extends object>(stored: Recovered): Recovered => ({
+  epochsRaised: false,
+  deleted: [],
+  logEnd: { lastTerm: Number.MAX_SAFE_INTEGER, lastIndex: 0 },
+  ...stored,
+});

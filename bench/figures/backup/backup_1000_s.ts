@@ -1,7 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { summarizeBackup } from '../../../node/features/backup/host/file/summary.ts';
+import { summarizeBackup } from '../../../node/features/backup/host/file/records.ts';
 import type { Figure } from '../../figure.ts';
 import { agents, conclave, openThousandAgents, secondsOf } from './thousand-agents.ts';
 

@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { PullPolicy } from '../../../docker/base-image.ts';
 import { FleetError } from '../../../docker/fleet.ts';
-import { passphraseOption } from '../../features/backup/cli/passphrase.ts';
+import { passphraseOption } from '../../features/backup/cli/backup-file.ts';
 import { type Migrated, migrateCluster, needsMigration, planText } from '../../migrations/cli/cluster-upgrade.ts';
 import type { Globals, Session } from '../client/session.ts';
 import { openFleet } from '../local-cluster/fleet.ts';

@@ -7,9 +7,9 @@ import { duration, whole } from '../../cli/options/values.ts';
 import { CommandRefused, UsageError } from '../../cli/output/command-error.ts';
 import { bytesText, print, tableOf } from '../../cli/output/output.ts';
 import { printable } from '../../cli/output/terminal-text.ts';
-import { passphraseOption } from './cli/passphrase.ts';
+import { passphraseOption } from './cli/backup-file.ts';
 import { type TakeOptions, takeBackup } from './cli/take-backup.ts';
-import { isS3, listBackups } from './host/stores/location.ts';
+import { isS3, listBackups } from './host/file/location.ts';
 import type { BackupsAnswer, ScheduleAnswer } from './http.ts';
 import type { scheduleLimits } from './limits.ts';
 
@@ -25,7 +25,7 @@ interface ScheduleOptions {
   off?: boolean;
 }
 
-/** The command line takes only types from the core; this type keeps the two limits equal. */
+/** The command line takes only types from the node; this type keeps the two limits equal. */
 const everyMsMin: (typeof scheduleLimits)['everyMsMin'] = 5_000;
 
 const timeText = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`;

@@ -34,7 +34,7 @@ function send(response: ServerResponse, bytes: Uint8Array): Promise<boolean> {
   });
 }
 
-/** An answer that is not whole ends without its last chunk, so that any HTTP client reports a failure. */
+/** An answer that is incomplete ends without its last chunk, so that any HTTP client reports a failure. */
 async function sendAll(response: ServerResponse, first: Uint8Array, rest: AsyncGenerator<Uint8Array>): Promise<void> {
   try {
     for (let next: IteratorResult<Uint8Array> = { value: first }; !next.done; next = await rest.next())

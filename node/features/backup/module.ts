@@ -4,7 +4,8 @@ import { conclude } from '../../kernel/rpc/conclusion.ts';
 import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import { changesMembers } from '../../kernel/state/apply.ts';
 import { backupErrors, backupEvents } from './codes.ts';
-import { Backups } from './cut/backups.ts';
+import { Coordinator } from './cut/coordinator.ts';
+import { Pins } from './cut/pins.ts';
 import { type Input, operations } from './operations.ts';
 import { clusterRestoreAppliers } from './restore/cluster-restore-apply.ts';
 import { pauseAppliers } from './restore/pause-apply.ts';
@@ -83,14 +84,15 @@ export const backup: Module<typeof declared, Command> = {
 
   start(kernel) {
     const { log } = kernel;
-    const backups = new Backups(kernel);
+    const coordinator = new Coordinator(kernel);
+    const pins = new Pins(kernel);
     const uploads = new Uploads(kernel);
     return {
       handle: {
-        backupBegin: (input, { id, done }) => backups.begin(id, input, done),
-        backupEnd: (input, { done }) => done(backups.end(input.backup)),
-        backupStep: (input, { done }) => backups.pins.step(input, done),
-        backupPiece: (input, { done }) => done(backups.pins.piece(input)),
+        backupBegin: (input, { id, done }) => coordinator.begin(id, input, done),
+        backupEnd: (input, { done }) => done(coordinator.end(input.backup)),
+        backupStep: (input, { done }) => pins.step(input, done),
+        backupPiece: (input, { done }) => done(pins.piece(input)),
         restoreState: (part, { done }) => uploads.receive(part, done),
         ...scheduleHandlers(kernel),
         ...restoreHandlers(kernel),
@@ -100,12 +102,13 @@ export const backup: Module<typeof declared, Command> = {
       createOnUse: (agent) => refuseCreationOnUse(log, agent),
       lead: new PerTerm(() => ({ reconcile: () => clearAbandonedRestore(log) })),
       onApplied({ kind, details }) {
-        if (changesMembers(kind)) backups.pins.onMembersChanged();
-        if (kind === 'memberDead') backups.onDead(String(details['node']));
+        if (changesMembers(kind)) pins.onMembersChanged();
+        if (kind === 'memberDead') coordinator.onDead(String(details['node']));
       },
-      onSnapshotInstalled: () => backups.pins.onMembersChanged(),
+      onSnapshotInstalled: () => pins.onMembersChanged(),
       tick() {
-        backups.tick();
+        pins.tick();
+        coordinator.tick();
         uploads.tick();
       },
     };

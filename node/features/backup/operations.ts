@@ -20,7 +20,7 @@ import {
   typed,
   whole,
 } from '../../kernel/schema.ts';
-import { type Cut, type CutAnswer, cutSteps } from './cut/cut.ts';
+import { type Cut, type CutAnswer, type CutOptions, cutSteps } from './cut/cut.ts';
 import { restoreLimits, scheduleLimits } from './limits.ts';
 import type { RestoredRecord } from './restore/restore.ts';
 import {
@@ -30,7 +30,7 @@ import {
   checkRestoredAgent,
   firstProblem,
 } from './restore/restored-checks.ts';
-import type { ScheduledBackups } from './state.ts';
+import type { BackupSchedule, ScheduledBackups } from './state.ts';
 
 const Text = textUpTo(scheduleLimits.textLengthMax);
 
@@ -235,3 +235,24 @@ export const operations = {
 
 export type Input<T extends keyof typeof operations> = TypeIn<(typeof operations)[T], 'input'>;
 export type Output<T extends keyof typeof operations> = TypeIn<(typeof operations)[T], 'output'>;
+
+/** A backup in a store, as the HTTP API and the command line print it. */
+export interface BackupJson {
+  location: string;
+  cluster: string;
+  due_ms: number;
+  bytes: number;
+  partial: boolean;
+}
+
+/** What the routes need besides operations. The host has it, in a bundle that is loaded at its first use. */
+export interface BackupService {
+  /** The bytes of a plain backup. If the cluster refuses, the first step throws an error with that refusal as `body`. */
+  take(options: CutOptions): AsyncGenerator<Uint8Array>;
+  /** Rejects if the times of a schedule make no sense, or this node could not store a backup by it. */
+  check(schedule: BackupSchedule): Promise<void>;
+  /** The backups in a store, as this node sees it. */
+  list(store: string): Promise<BackupJson[]>;
+  /** When the next backup is due, ms since 1970; undefined if never. */
+  dueMs(backups: ScheduledBackups): number | undefined;
+}

@@ -1,5 +1,5 @@
 import type { FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
-import type { BackupService } from '../../features/backup/host/service.ts';
+import type { BackupService } from '../../features/backup/operations.ts';
 import type { BlobStore } from '../../features/blobs/protocol.ts';
 import type { RunStreams } from '../../features/flows/http/run-stream.ts';
 import type * as Schedules from '../../features/flows/model/schedule.ts';

@@ -1,5 +1,5 @@
-import { resultsRangeIn } from '../../../node/features/backup/cut/checkpoint-bytes.ts';
 import type { Cut } from '../../../node/features/backup/cut/cut.ts';
+import { resultsRangeIn } from '../../../node/features/backup/cut/cut.ts';
 import { restoreLimits } from '../../../node/features/backup/limits.ts';
 import type { RestoreTarget } from '../../../node/features/backup/restore/restore.ts';
 import {

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import type { AgentStep } from '../../../node/features/backup/cut/contents.ts';
+import type { AgentStep } from '../../../node/features/backup/cut/cut.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from '../../../node/features/backup/cut/cut-attempt.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 import { nodeContext } from '../../kernel/node-context.ts';
 import { ThreeHolders } from '../../kernel/three-holders.ts';
 
-test('while a holder is away, a cut waits for the next host and takes no step of the holders that it may drop', () => {
+test('while a replica is down, a cut waits for the next host instead of taking a step that the host may drop', () => {
   const log = new ThreeHolders();
   const { state } = log;
   const { created, active } = state.agents.get('a') as AgentRecord;

@@ -1,6 +1,6 @@
 import { StateBytes } from '../../../node/agents/replication/state-bytes.ts';
-import { CheckpointBytes } from '../../../node/features/backup/cut/checkpoint-bytes.ts';
 import type { Cut } from '../../../node/features/backup/cut/cut.ts';
+import { CheckpointBytes } from '../../../node/features/backup/cut/cut.ts';
 import type { OperationOf } from '../../../node/kernel/interface/operation.ts';
 import type { TaskResult } from '../../../node/kernel/wire/message.ts';
 

@@ -1,13 +1,11 @@
 import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { backupText } from '../../../node/features/backup/cli/backup-text.ts';
-import { BackupError } from '../../../node/features/backup/host/file/backup-error.ts';
+import { backupText } from '../../../node/features/backup/cli/backup-file.ts';
 import { encrypted } from '../../../node/features/backup/host/file/encryption.ts';
-import { readBackup } from '../../../node/features/backup/host/file/reader.ts';
+import { BackupError } from '../../../node/features/backup/host/file/frames.ts';
 import type { BackupRecord } from '../../../node/features/backup/host/file/records.ts';
-import { summarizeBackup } from '../../../node/features/backup/host/file/summary.ts';
-import { writeBackup } from '../../../node/features/backup/host/file/writer.ts';
+import { readBackup, summarizeBackup, writeBackup } from '../../../node/features/backup/host/file/records.ts';
 import { bufferOf, listOf, sampleRecords } from './sample.ts';
 
 const passphrase = 'correct horse';

@@ -1,4 +1,4 @@
-import type { Bytes } from '../../../node/features/backup/host/file/byte-source.ts';
+import type { Bytes } from '../../../node/features/backup/host/file/frames.ts';
 import type { BackupRecord } from '../../../node/features/backup/host/file/records.ts';
 
 /** The records of a backup whose agents have these states. The other bytes mean nothing. */

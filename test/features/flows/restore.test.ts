@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { decodeMailbox, emptyMailbox, encodeMailbox } from '../../../node/agents/model/mailbox.ts';
 import { commandTaskId } from '../../../node/agents/model/task.ts';
 import { nodeCodeTypes } from '../../../node/agents/operations/node-code.ts';
-import { OpenedBackup } from '../../../node/features/backup/host/restore/opened-backup.ts';
+import { OpenedBackup } from '../../../node/features/backup/host/opened-backup.ts';
 import { declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import { flowLimits } from '../../../node/features/flows/model/limits.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';

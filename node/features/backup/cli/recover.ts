@@ -1,17 +1,18 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { open, rm } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
 import type { Session } from '../../../cli/client/session.ts';
+import { loadBundle } from '../../../cli/commands/load-bundle.ts';
+import { readVersion } from '../../../cli/commands/version.ts';
 import { shortId } from '../../../cli/output/cluster-table.ts';
 import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts';
 import { exitCodes, print, tableOf } from '../../../cli/output/output.ts';
-import { quoted } from '../../../cli/output/terminal-text.ts';
+import { printable, quoted } from '../../../cli/output/terminal-text.ts';
+import { encrypted } from '../host/file/encryption.ts';
+import { writeBackup } from '../host/file/records.ts';
 import type * as Recoverer from '../host/recover/main.ts';
-import { passphraseOption, readPassphrase } from './passphrase.ts';
-import { salvageJson, salvageText, writeSalvage } from './snapshots.ts';
-
-const ownUrl = new URL('./recover.mjs', import.meta.url);
-const builtUrl = new URL('../../../../dist/recover.mjs', import.meta.url);
+import type { Salvage, SalvagedAgent } from '../host/recover/main.ts';
+import { passphraseOption, readPassphrase } from './backup-file.ts';
 
 const help = `
 For a cluster that lost the majority of its voters for good: a new cluster, with
@@ -47,7 +48,7 @@ interface Given {
 }
 
 /**
- * Registers `conclave recover`. The program that works on the disks is a separate bundle, which is loaded when needed.
+ * Registers `conclave recover`. The code that works on the disks is a separate bundle, which is loaded when needed.
  */
 export function registerRecoverCommand(program: Command, session: Session): void {
   program
@@ -70,8 +71,7 @@ export function registerRecoverCommand(program: Command, session: Session): void
     .action((directories: string[], given: Given) =>
       session.run(async ({ json }) => {
         checkUsage(directories, given);
-        const url = existsSync(ownUrl) ? ownUrl : builtUrl;
-        const recoverer = (await import(url.href)) as typeof Recoverer;
+        const recoverer = await loadBundle<typeof Recoverer>('recover.mjs');
         if (given.inspect) {
           const inspection = await recoverer.inspect(directories);
           print(session.console, json, inspectionJson(inspection), () => inspectionText(inspection));
@@ -127,8 +127,6 @@ async function refusing<T>(recoverer: typeof Recoverer, work: Promise<T>): Promi
   }
 }
 
-// ---- output ----
-
 function inspectionJson({ inspected, best, command, advice }: Recoverer.Inspection) {
   const survivors = inspected.map(({ directory, survivor, problem }) => ({
     directory,
@@ -161,7 +159,7 @@ function inspectionText({ inspected, best, command, advice }: Recoverer.Inspecti
 }
 
 function recoveryText(recovery: Recoverer.Recovery): string {
-  const { name, from, cluster, followers, lostVoters, resumed, index, epochsRaised, deleted = [] } = recovery;
+  const { name, from, cluster, followers, lostVoters, resumed, index, epochsRaised, deleted } = recovery;
   const others = followers.length === 0 ? '' : ` and ${followers.map(shortId).join(', ')}`;
   return [
     `Cluster ${from} is recovered as ${cluster}${resumed ? '; a recovery that was begun is complete' : ''}.`,
@@ -174,5 +172,72 @@ function recoveryText(recovery: Recoverer.Recovery): string {
       : []),
     'Agents that lost most of their holders wait: "conclave agents" lists them, and "conclave recover-agent <agent>" shows their remaining checkpoints.',
     `If a lost node${lostVoters.length === 0 ? '' : ` (${lostVoters.join(', ')})`} returns, empty its data directory before it starts: it joins as a new node.`,
+  ].join('\n');
+}
+
+const rowsMax = 50;
+
+/** Writes what `conclave recover --snapshots` has found as a backup. An existing file is never replaced. */
+async function writeSalvage(salvage: Salvage, path: string, passphrase: string | undefined): Promise<void> {
+  const refused = (error: unknown): CommandRefused =>
+    new CommandRefused(`${path} cannot be written: ${(error as Error).message}. Nothing was changed.`);
+  await using file = await open(path, 'wx', 0o600).catch((error: unknown) => Promise.reject(refused(error)));
+  try {
+    const plain = writeBackup(salvage.records(readVersion(), passphrase !== undefined));
+    await file.writeFile(passphrase === undefined ? plain : encrypted(plain, passphrase));
+    await file.sync();
+  } catch (error) {
+    await rm(path, { force: true });
+    throw refused(error);
+  }
+}
+
+const salvageJson = ({ cluster, log, absent, agents }: Salvage, path: string | undefined) => ({
+  ok: true,
+  cluster,
+  file: path ?? null,
+  log: { node: log.node, index: log.index, last_ms: log.lastMs ?? null },
+  absent_nodes: absent,
+  agents: agents.map(({ name, step }) => ({
+    name,
+    epoch: step?.epoch ?? null,
+    step: step?.sequence ?? null,
+    node: step?.node ?? null,
+    last_task: step?.lastTask ?? null,
+    behind_log: step?.isBehindLog ?? true,
+    redeployed: step?.isRedeployed ?? false,
+  })),
+});
+
+function rowOf({ name, step }: SalvagedAgent): string[] {
+  if (step === undefined) return [name, '-', '-', '-', 'LOST: no snapshot has its state'];
+  const age = step.isBehindLog ? 'older than the log' : '';
+  const note = step.isRedeployed ? 'REDEPLOYED: the state may be of other code than the log has' : age;
+  return [name, `${step.epoch}:${step.sequence}`, step.node, step.lastTask ?? '-', note];
+}
+
+const worstFirst = ({ step }: SalvagedAgent): number =>
+  step === undefined || step.isRedeployed ? 0 : step.isBehindLog ? 1 : 2;
+
+function salvageText({ cluster, log, absent, agents }: Salvage, path: string | undefined): string {
+  const rows = agents.toSorted((a, b) => worstFirst(a) - worstFirst(b)).slice(0, rowsMax);
+  const table = tableOf(
+    ['agent', 'step', 'from', 'last task', 'note'],
+    rows.map((agent) => rowOf(agent).map(printable)),
+  );
+  const at = log.lastMs === undefined ? '' : `, of ${new Date(log.lastMs).toISOString()}`;
+  return [
+    printable(`The newest log of cluster ${cluster} is that of ${log.node}. It ends with entry ${log.index}${at}.`),
+    ...(agents.length > 0 ? [table] : []),
+    ...(agents.length > rowsMax ? [`… and ${agents.length - rowsMax} more agents; --json lists all.`] : []),
+    'Gone: the deployments, keys and other decisions after that entry, and the tasks of each agent after its last task.',
+    'A message between two agents is gone, too, if the step of its sender is newer than that of its receiver.',
+    'If that of the sender is older, a message takes effect twice when its task or timer runs again.',
+    ...(absent.length > 0
+      ? [printable(`No directory of ${absent.join(', ')} was given: it may have later steps.`)]
+      : []),
+    path === undefined
+      ? 'Nothing was written. Add "--out <file>" to save this as a backup.'
+      : `Next: start a new cluster with empty data directories, and run "conclave restore ${quoted(path)}".`,
   ].join('\n');
 }

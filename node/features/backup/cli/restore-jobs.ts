@@ -3,10 +3,18 @@ import type { Deletion } from '../../../cli/commands/deletion.ts';
 import { CallRefused, ClusterUnreachable, CommandRefused } from '../../../cli/output/command-error.ts';
 import { plural } from '../../../cli/output/output.ts';
 import type { StatusLine } from '../../../cli/output/progress-view.ts';
-import type { AgentCheckpoint } from '../host/restore/checkpoints.ts';
-import type { OpenedBackup } from '../host/restore/opened-backup.ts';
-import { waitingLines } from './restore-pause.ts';
-import type { RestoreJson, Restoring, Waiting } from './restoring.ts';
+import type { AgentCheckpoint, OpenedBackup } from '../host/opened-backup.ts';
+import type { RestoreTarget } from '../restore/restore.ts';
+import type { RestoreClient, RestoreJson, Waiting } from './restore-client.ts';
+
+const waitingShownMax = 10;
+
+function waitingLines(waiting: readonly Waiting[]): string[] {
+  if (waiting.length === 0) return [];
+  const shown = waiting.slice(0, waitingShownMax).map(({ id, reason }) => `  ${id}: ${reason}`);
+  const count = plural(waiting.length, 'agent');
+  return [`Not running yet, with the state kept: ${count}. See "conclave explain <agent>".`, ...shown];
+}
 
 /** The end of a restore is refused if nodes that had checkpoints were lost. These are sent again, in so many rounds. */
 const roundsMax = 3;
@@ -30,8 +38,8 @@ interface Done {
 
 /** The restore of a whole cluster, or that of one agent. */
 export interface Job {
-  forecast(cluster: Restoring): Promise<Forecast>;
-  run(cluster: Restoring): Promise<Done>;
+  forecast(cluster: RestoreClient): Promise<Forecast>;
+  run(cluster: RestoreClient): Promise<Done>;
 }
 
 const counted = (count: number): string => plural(count, 'agent');
@@ -88,7 +96,7 @@ const accessLine = (keepsAccess: boolean): string =>
     ? "The old cluster's tokens and accounts count here. Revoke again what you have revoked since the backup."
     : `The old cluster's tokens and accounts do not count here. Make new ones, or repeat with "--unsafe-old-tokens".`;
 
-export interface ClusterWish {
+export interface ClusterOptions {
   resume?: boolean | undefined;
   takeOver?: boolean | undefined;
   unsafeOldTokens?: boolean | undefined;
@@ -98,7 +106,7 @@ export function clusterRestore(
   backup: OpenedBackup,
   checkpoints: () => AsyncIterable<AgentCheckpoint>,
   line: StatusLine,
-  { takeOver: takesOver = false, resume = false, unsafeOldTokens = false }: ClusterWish,
+  { takeOver: takesOver = false, resume = false, unsafeOldTokens = false }: ClusterOptions,
 ): Job {
   const staysPaused = !resume && !takesOver;
   const { id, lacking } = backup;
@@ -114,8 +122,8 @@ export function clusterRestore(
     accessLine(unsafeOldTokens),
     ...secretLines(backup.secretCommands),
   ];
-  const look = async (cluster: Restoring) => clusterForecast(id, agents.length, await cluster.status());
-  const fill = async (cluster: Restoring, rounds = roundsMax): Promise<void> => {
+  const look = async (cluster: RestoreClient) => clusterForecast(id, agents.length, await cluster.status());
+  const fill = async (cluster: RestoreClient, rounds = roundsMax): Promise<void> => {
     const awaited = new Set<string>();
     for (const step of contents) for (const agent of await cluster.step(step)) awaited.add(agent);
     const onStored = () => line.show(() => `stored ${agents.length - awaited.size} of ${counted(agents.length)}`);
@@ -125,7 +133,7 @@ export function clusterRestore(
       return isRefused && rounds > 1 ? fill(cluster, rounds - 1) : Promise.reject(error);
     });
   };
-  const finish = async (cluster: Restoring): Promise<void> => {
+  const finish = async (cluster: RestoreClient): Promise<void> => {
     for (const step of unsafeOldTokens ? access : []) await cluster.step(step);
     if (!staysPaused) await cluster.step({ type: 'restoreResume', id });
     if (!takesOver) return;
@@ -158,7 +166,7 @@ export function clusterRestore(
   };
 }
 
-export interface AgentWish {
+export interface AgentOptions {
   agent: string;
   as: string | undefined;
   replace: boolean | undefined;
@@ -167,7 +175,7 @@ export interface AgentWish {
 
 export function agentRestore(
   backup: OpenedBackup,
-  { agent, as: name = agent, replace, resume = false }: AgentWish,
+  { agent, as: name = agent, replace, resume = false }: AgentOptions,
   deletion: Deletion,
 ): Job {
   const { id, type, checkpoint, step } = backup.oneAgent(agent, name);
@@ -206,7 +214,7 @@ export function agentRestore(
 }
 
 /** A dry run needs no cluster. */
-export async function dryRun(job: Job, connect: () => Promise<Restoring>) {
+export async function dryRun(job: Job, connect: () => Promise<RestoreClient>) {
   try {
     return await job.forecast(await connect());
   } catch (error) {
@@ -214,4 +222,58 @@ export async function dryRun(job: Job, connect: () => Promise<Restoring>) {
     const [why] = (error as Error).message.split('. ');
     return { action: null, text: `The backup is whole. No cluster said what a restore would do: ${why}.` };
   }
+}
+
+/** What the end of a pause has done. */
+interface PauseEnd {
+  id: string;
+  action: 'resumed' | 'abandoned' | 'nothing';
+  waiting: Waiting[];
+  text: string;
+}
+
+/** The restored agent of that name, or the cluster's last restore. */
+function targetOf(status: RestoreJson, agent: string | undefined): RestoreTarget & { isPaused: boolean } {
+  const { cluster, restore, agent: there } = status;
+  if (agent === undefined && restore !== null) return { id: restore.id, isPaused: restore.paused };
+  if (there?.origin)
+    return {
+      id: there.origin,
+      name: agent,
+      created: there.created,
+      isPaused: there.paused || restore?.paused === true,
+    };
+  throw new CommandRefused(
+    agent === undefined
+      ? `Cluster ${cluster} is not restored from a backup. Nothing was changed. For one agent, add "--agent <name>".`
+      : `There is no restored agent "${agent}". Nothing was changed. "conclave agents" shows which agents are paused.`,
+  );
+}
+
+/** Lets a restored cluster or agent run. */
+export async function resume(cluster: RestoreClient, agent: string | undefined): Promise<PauseEnd> {
+  const { isPaused, ...target } = targetOf(await cluster.status(agent), agent);
+  const what = agent ?? `the cluster that is restored from ${target.id}`;
+  if (!isPaused) return { id: target.id, action: 'nothing', waiting: [], text: `Nothing to resume: ${what} runs.` };
+  await cluster.step({ type: 'restoreResume', ...target });
+  const waiting = await cluster.awaitStarts(agent === undefined ? undefined : [agent]);
+  return { id: target.id, action: 'resumed', waiting, text: [`Resumed ${what}.`, ...waitingLines(waiting)].join('\n') };
+}
+
+/** Deletes a restored cluster's contents or a restored agent, if they have not run. */
+export async function abandon(
+  cluster: RestoreClient,
+  agent: string | undefined,
+  confirm: (statement: string) => Promise<void>,
+): Promise<PauseEnd> {
+  const status = await cluster.status(agent);
+  const { isPaused, ...target } = targetOf(status, agent);
+  const { id } = target;
+  const what = agent ?? `the cluster's ${status.contents}`;
+  // The cluster refuses by itself what has run.
+  if (isPaused) await confirm(`This deletes ${what}, restored from ${id}.`);
+  await cluster.step({ type: 'restoreAbandon', ...target });
+  if (agent !== undefined) return { id, action: 'abandoned', waiting: [], text: `Deleted the restored ${agent}.` };
+  await cluster.awaitEmpty();
+  return { id, action: 'abandoned', waiting: [], text: `Abandoned the restore of ${id}. The cluster is empty.` };
 }

@@ -7,17 +7,22 @@ import { CommandRefused, UsageError } from '../../../cli/output/command-error.ts
 import { confirm } from '../../../cli/output/confirm.ts';
 import { print } from '../../../cli/output/output.ts';
 import { StatusLine } from '../../../cli/output/progress-view.ts';
-import { BackupError } from '../host/file/backup-error.ts';
-import { readBackup } from '../host/file/reader.ts';
+import { BackupError } from '../host/file/frames.ts';
 import type { BackupRecord } from '../host/file/records.ts';
-import { Summing } from '../host/file/summary.ts';
-import type * as Bundle from '../host/restore/main.ts';
-import { openBackup } from './backup-input.ts';
-import { backupText, backupWarnings } from './backup-text.ts';
-import { passphraseOption, readPassphrase } from './passphrase.ts';
-import { type AgentWish, agentRestore, type ClusterWish, clusterRestore, dryRun, type Job } from './restore-jobs.ts';
-import { abandon, resume } from './restore-pause.ts';
-import { Restoring } from './restoring.ts';
+import { readBackup, SummaryBuilder } from '../host/file/records.ts';
+import type * as Bundle from '../host/opened-backup.ts';
+import { backupText, backupWarnings, openBackup, passphraseOption, readPassphrase } from './backup-file.ts';
+import { RestoreClient } from './restore-client.ts';
+import {
+  type AgentOptions,
+  abandon,
+  agentRestore,
+  type ClusterOptions,
+  clusterRestore,
+  dryRun,
+  type Job,
+  resume,
+} from './restore-jobs.ts';
 
 const help = `
 Without --agent, the cluster has to be empty. The whole file is verified before
@@ -34,7 +39,7 @@ Examples:
   conclave restore shop.backup --agent cart-7 --replace
   conclave restore --resume --agent cart-7`;
 
-interface Given extends Partial<AgentWish>, ClusterWish {
+interface Given extends Partial<AgentOptions>, ClusterOptions {
   dryRun?: boolean;
   abandon?: boolean;
   yes?: boolean;
@@ -91,7 +96,7 @@ export function registerRestore(program: Command, session: Session): void {
 }
 
 async function endPause({ console }: Session, globals: Globals, given: Given): Promise<void> {
-  const cluster = new Restoring(await Client.open(globals));
+  const cluster = new RestoreClient(await Client.open(globals));
   const { text, ...done } = given.abandon
     ? await abandon(cluster, given.agent, (statement) => confirm(statement, given, console))
     : await resume(cluster, given.agent);
@@ -101,24 +106,24 @@ async function endPause({ console }: Session, globals: Globals, given: Given): P
 async function restore(session: Session, globals: Globals, bundle: typeof Bundle, location: string, given: Given) {
   const { agent, as, replace } = given;
   const passphrase = await readPassphrase(given);
-  const connect = async (options = globals) => new Restoring(await Client.open(options));
+  const connect = async (options = globals) => new RestoreClient(await Client.open(options));
   // A missing cluster is reported before a long file is read.
   const cluster = given.dryRun ? undefined : await connect();
   const isReadTwice = agent === undefined && cluster !== undefined;
   const input = await openBackup(location, isReadTwice);
   const line = new StatusLine(session.console, globals.json !== true);
   try {
-    const summing = new Summing();
-    const onOpened = (file: object) => Object.assign(summing.sums, file);
+    const builder = new SummaryBuilder();
+    const onOpened = (file: object) => Object.assign(builder.sums, file);
     async function* verified(): AsyncGenerator<BackupRecord> {
       for await (const record of readBackup(input.read(), { passphrase, onOpened })) {
-        summing.add(record);
-        line.show(() => `verified ${summing.sums.agents.length} agents`);
+        builder.add(record);
+        line.show(() => `verified ${builder.sums.agents.length} agents`);
         yield record;
       }
     }
     const backup = await bundle.OpenedBackup.read(verified(), agent);
-    const summary = summing.summary();
+    const summary = builder.summary();
     const job: Job =
       agent === undefined
         ? clusterRestore(backup, () => bundle.checkpointsIn(readBackup(input.read(), { passphrase })), line, given)

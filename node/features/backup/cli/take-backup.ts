@@ -8,16 +8,13 @@ import { bytesText, type Console } from '../../../cli/output/output.ts';
 import { StatusLine } from '../../../cli/output/progress-view.ts';
 import { printable } from '../../../cli/output/terminal-text.ts';
 import { backsUpAllKeys } from '../../../migrations/cli/earlier-releases.ts';
-import { BackupError } from '../host/file/backup-error.ts';
-import type { Bytes } from '../host/file/byte-source.ts';
 import { encrypted } from '../host/file/encryption.ts';
-import { readBackup } from '../host/file/reader.ts';
+import type { Bytes } from '../host/file/frames.ts';
+import { BackupError } from '../host/file/frames.ts';
 import type { BackupRecord } from '../host/file/records.ts';
-import { Summing } from '../host/file/summary.ts';
-import { writeBackup } from '../host/file/writer.ts';
-import { writeWhole } from '../host/stores/folder-store.ts';
-import { backupWarnings } from './backup-text.ts';
-import { readPassphrase } from './passphrase.ts';
+import { readBackup, SummaryBuilder, writeBackup } from '../host/file/records.ts';
+import { writeWhole } from '../host/file/store.ts';
+import { backupWarnings, readPassphrase } from './backup-file.ts';
 
 export interface TakeOptions {
   out?: string;
@@ -60,14 +57,14 @@ function failureOf(error: unknown, out: string | undefined): Error {
   return new CommandRefused(`The backup failed: ${printable(reason)}. ${left}. Take it again.`);
 }
 
-/** Takes a backup. Its records are verified on their way, so the file gets a trailer only if it is whole. */
+/** Takes a backup. Its records are verified on their way, so the file gets a trailer only if it is complete. */
 export async function takeBackup(client: Client, console: Console, options: TakeOptions): Promise<void> {
   const { out, partial = false, json } = options;
   await checkTarget(console, options);
   const passphrase = await readPassphrase(options);
   const hasAllKeys = backsUpAllKeys(await protocolAt([await client.address()]));
-  const summing = new Summing();
-  const { sums } = summing;
+  const builder = new SummaryBuilder();
+  const { sums } = builder;
   const status = new StatusLine(console, true);
   const interrupted = new AbortController();
   async function* records(): AsyncGenerator<BackupRecord> {
@@ -75,7 +72,7 @@ export async function takeBackup(client: Client, console: Console, options: Take
     const body = hasAllKeys ? { partial } : { partial, unsafe_link_keys: passphrase !== undefined };
     for await (const record of readBackup(client.download('/backups', body, interrupted.signal))) {
       if (record.kind === 'header') agents = record.header.contents.agents;
-      summing.add(record);
+      builder.add(record);
       status.show(() => `${sums.agents.length} of ${agents} agents, ${bytesText(sums.agentBytes)}`);
       yield record;
     }
@@ -90,7 +87,7 @@ export async function takeBackup(client: Client, console: Console, options: Take
     listening.dispose();
     status.clear();
   }
-  const summary = summing.summary();
+  const summary = builder.summary();
   const { cluster, index, takenMs, agents, clusterBytes, agentBytes, missing } = summary;
   const bytes = clusterBytes + agentBytes;
   const isEncrypted = passphrase !== undefined;

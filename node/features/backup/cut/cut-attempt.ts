@@ -1,6 +1,8 @@
 import { blobOfSource } from '../../../agents/model/blob-references.ts';
+import { isFork } from '../../../agents/model/branch.ts';
+import { firstVersion } from '../../../agents/model/mailbox.ts';
 import { isStranded } from '../../../agents/placement/placement.ts';
-import { hasRecoveryQuorum } from '../../../agents/registry/recovery.ts';
+import { hasRecoveryQuorum, sealingOf } from '../../../agents/registry/recovery.ts';
 import { hasDroppedCode } from '../../../agents/registry/type-version.ts';
 import type { Context } from '../../../kernel/interface/context.ts';
 import type { Done, OperationOf } from '../../../kernel/interface/operation.ts';
@@ -10,11 +12,51 @@ import { nameOf } from '../../../kernel/state/member-name.ts';
 import { StateEncoder } from '../../../kernel/state/state-snapshot.ts';
 import type { NodeId } from '../../../kernel/wire/message.ts';
 import { backupErrors } from '../codes.ts';
+import { countOf, firstKindOf } from '../restore/cluster-restore-apply.ts';
 import { backupHead } from './backup-head.ts';
-import { contentsOf, type PinnedStep, stepOfHolders } from './chosen-steps.ts';
-import type { MissingAgent } from './contents.ts';
-import type { Cut, CutAnswer, CutStep } from './cut.ts';
-import { cutTimes } from './cut-times.ts';
+import {
+  type AgentStep,
+  type BackupContents,
+  type Cut,
+  type CutAnswer,
+  type CutStep,
+  cutTimes,
+  type MissingAgent,
+} from './cut.ts';
+
+/** A step, and the node that has pinned it. */
+type PinnedStep = AgentStep & { node: NodeId };
+
+/**
+ * The step of an agent that no host has read, among those of its replicas. It is what a recovery would find at the
+ * replicas that are furthest behind: it includes every acknowledged step, and if all replicas have answered, a majority
+ * of them has it.
+ */
+function stepOfReplicas(agent: AgentRecord, replicas: readonly PinnedStep[]): PinnedStep | undefined {
+  const holders = agent.active?.holders ?? [];
+  const steps = replicas.toSorted((a, b) => a.epoch - b.epoch || a.sequence - b.sequence);
+  const step = steps[sealingOf(agent)(holders.length) - 1];
+  // An older step is that of a deleted agent of the same name.
+  return step !== undefined && step.epoch >= agent.created ? { ...step, created: agent.created } : undefined;
+}
+
+export function contentsOf(state: ClusterState): BackupContents {
+  const { agents, types, groups, modules } = state;
+  const counts = new Map<string, number>();
+  const branched: string[] = [];
+  const counted = modules.backedUp.filter(({ backup }) => backup.isInHeader);
+  for (const { id, type, branches } of agents.values()) {
+    counts.set(type, (counts.get(type) ?? 0) + 1);
+    if (branches?.some((branch) => branch.end === undefined || isFork(branch))) branched.push(id);
+  }
+  return {
+    types: [...types].map(([name, { version = firstVersion }]) => ({ name, version, agents: counts.get(name) ?? 0 })),
+    agents: agents.size,
+    groups: groups.size,
+    ...Object.fromEntries(counted.map((module) => [`${firstKindOf(module)}s`, countOf(state, module)])),
+    branched,
+  } as BackupContents;
+}
 
 export interface AttemptInit {
   context: Context;
@@ -24,7 +66,7 @@ export interface AttemptInit {
   ask(operation: OperationOf<'backupStep'>, done: Done<'backupStep'>): void;
 }
 
-/** `isFinal`: the missing agents have lost too many holders for another attempt to help. */
+/** `isFinal`: the missing agents have lost too many replicas for another attempt to help. */
 export type AttemptOutcome = { ok: true; cut: Cut; isFinal: boolean } | { ok: false; error: ErrorBody };
 
 type Answers = ReadonlyMap<NodeId, CutAnswer>;
@@ -43,13 +85,13 @@ function hasNewBlob(type: TypeRecord, before: TypeRecord | undefined): boolean {
 }
 
 /**
- * One attempt at a consistent cut, on the entry node. Every living member first holds the messages of its agents and
+ * One attempt at a consistent cut, on the coordinator. Every living member first holds the messages of its agents and
  * their answers back; then the hosts capture their agents; then all release. A message that a captured receiver has run
  * therefore left before the hold, from a step that the sender's checkpoint has. A message that a captured sender has
  * settled was answered before the hold, by a step that the receiver's checkpoint has.
  *
- * An agent without a host, or whose host was declared dead and may still run it, is read from its holders. That is as
- * good if their replicas did not change during the hold, except that the step may be unacknowledged if a holder is away.
+ * An agent without a host, or whose host was declared dead and may still run it, is read from its replicas. That is as
+ * good if they did not change during the hold, except that the step may be unacknowledged if a replica is away.
  */
 export class CutAttempt {
   readonly id: string;
@@ -129,7 +171,7 @@ export class CutAttempt {
     }
   }
 
-  /** Goes on once this node has applied all that any node had applied when it answered. */
+  /** Continues once this node has applied all that any node had applied when it answered. */
   #catchUp(answers: Answers, then: () => void): void {
     const { context, state } = this.#init;
     const index = Math.max(...[...answers.values()].map((answer) => answer.index));
@@ -142,7 +184,7 @@ export class CutAttempt {
     look();
   }
 
-  /** Whether every node that may have run the agent since the beginning takes part in the hold. */
+  /** True if every node that may have run the agent since the beginning takes part in the hold. */
   #isHeld({ id, created }: AgentRecord): boolean {
     const before = this.#agents.get(id);
     return before?.created !== created || before.active === undefined || this.#members.has(before.active.host);
@@ -178,7 +220,7 @@ export class CutAttempt {
     const { placement, gaveWay } = agent;
     if (placement === undefined || gaveWay !== undefined || placement.lost !== undefined) return false;
     const isHosted = this.#members.get(placement.host)?.boot === placement.boot;
-    // While a holder is away, the others may offer a step that the next host drops, so that host is worth the wait.
+    // While a replica is away, the others may offer a step that the next host drops, so that host is worth the wait.
     const awaitsHost = !isStranded(state, agent) && agent.active?.holders.some((node) => !state.isAlive(node)) === true;
     return (isHosted || awaitsHost) && this.#isHeld(agent) && hasRecoveryQuorum(agent, (node) => state.isAlive(node));
   }
@@ -219,10 +261,10 @@ export class CutAttempt {
     const chosen = { agents: [] as PinnedStep[], missing: [] as MissingAgent[], isFinal: true };
     for (const agent of state.agents.values()) {
       const { id: name, active } = agent;
-      // In a later epoch other holders may have taken steps.
+      // In a later epoch other replicas may have taken steps.
       const isSameEpoch = active?.epoch === this.#agents.get(name)?.active?.epoch;
       const step =
-        this.#stepOfHost(agent) ?? (isSameEpoch ? stepOfHolders(agent, replicas.get(name) ?? []) : undefined);
+        this.#stepOfHost(agent) ?? (isSameEpoch ? stepOfReplicas(agent, replicas.get(name) ?? []) : undefined);
       if (step !== undefined) chosen.agents.push(step);
       // An agent that has never run has no state, unless a restore is about to bring one.
       else if (active !== undefined || agent.arrival?.step !== undefined) {

@@ -6,20 +6,19 @@ import { RecentSet } from '../../../lib/recent.ts';
 import { backupErrors } from '../codes.ts';
 import { backupLimits } from '../limits.ts';
 import type { Input } from '../operations.ts';
-import { CheckpointBytes } from './checkpoint-bytes.ts';
-import type { AgentStep } from './contents.ts';
-import { cutTimes } from './cut-times.ts';
+import type { AgentStep } from './cut.ts';
+import { CheckpointBytes, cutTimes } from './cut.ts';
 
 /** This node's part of one attempt. */
 interface Part {
-  /** The entry node's log index when the attempt began. */
+  /** The coordinator's log index when the attempt began. */
   index: number;
   holdUntilMs: number;
   leaseUntilMs: number;
   /** The steps of this node's replicas when the hold began. */
   replicas: Map<string, string>;
   pins: Map<string, CheckpointBytes>;
-  /** The steps of the agents that run here, and the agents whose holders are still asked. */
+  /** The steps of the agents that run here, and the agents whose replicas are still asked. */
   captured: Map<string, AgentStep>;
   reading: Set<string>;
   /** The `capture` that waits for these. */
@@ -160,7 +159,7 @@ export class Pins {
 
   /**
    * Ends the holds of attempts during which a member has joined, restarted or died. Such an attempt has to fail, and its
-   * entry node may no longer be there to end it.
+   * coordinator may no longer be there to end it.
    */
   onMembersChanged(): void {
     const { members } = this.#kernel.log.state;

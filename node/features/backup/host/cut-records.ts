@@ -1,9 +1,9 @@
 import type { Operation, Outcome, Results } from '../../../kernel/interface/operation.ts';
 import type { ErrorBody } from '../../../kernel/model/errors.ts';
-import { resultsRangeIn } from '../cut/checkpoint-bytes.ts';
 import type { Cut, CutOptions } from '../cut/cut.ts';
+import { resultsRangeIn } from '../cut/cut.ts';
 import { backupLimits } from '../limits.ts';
-import { ByteSource } from './file/byte-source.ts';
+import { ByteSource } from './file/frames.ts';
 import type { BackupKeys, BackupRecord } from './file/records.ts';
 
 export type Ask = (operation: Operation) => Promise<Outcome>;
@@ -11,7 +11,7 @@ export type Ask = (operation: Operation) => Promise<Outcome>;
 export interface CutSource {
   ask: Ask;
   keys(): BackupKeys;
-  /** Version of this program. */
+  /** The version of this release. */
   release: string;
 }
 

@@ -1,18 +1,18 @@
 // The entry of dist/backup.mjs.
+
 import { randomUUID } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseEnv } from 'node:util';
 import type { KeyFiles } from '../../../host/network/key-files.ts';
 import { fileText, isGarbled, withLineFeeds } from '../../../lib/file-text.ts';
+import type { BackupService } from '../operations.ts';
 import type { BackupSchedule, ScheduledBackups } from '../state.ts';
 import { type Ask, beginCut, cutRecords, endCut } from './cut-records.ts';
-import { dueMsOf } from './due-times.ts';
-import { writeBackup } from './file/writer.ts';
-import { placeOf, type ScheduleHost, takeNextBackup } from './scheduled-backup.ts';
-import type { BackupService } from './service.ts';
-import { listBackups } from './stores/location.ts';
-import { type BackupSecrets, passphraseName } from './stores/store.ts';
+import { listBackups } from './file/location.ts';
+import { writeBackup } from './file/records.ts';
+import { type BackupSecrets, passphraseName } from './file/store.ts';
+import { dueMsOf, placeOf, type ScheduleHost, takeNextBackup } from './scheduled-backup.ts';
 
 export interface NodeBackupsInit {
   ask: Ask;

@@ -1,14 +1,41 @@
+import { Cron } from 'croner';
 import { scheduleLimits } from '../limits.ts';
 import type { Input } from '../operations.ts';
 import type { BackupSchedule, ScheduledBackups, StoredBackup } from '../state.ts';
 import { beginCut, type CutSource, cutRecords, endCut, reasonIn } from './cut-records.ts';
-import { dueMsOf } from './due-times.ts';
 import { encrypted } from './file/encryption.ts';
-import type { BackupRecord } from './file/records.ts';
-import { writeBackup } from './file/writer.ts';
-import { openStore } from './stores/location.ts';
-import { backupName, outdated } from './stores/names.ts';
-import { type BackupSecrets, passphraseName, type Store } from './stores/store.ts';
+import { openStore } from './file/location.ts';
+import { type BackupRecord, writeBackup } from './file/records.ts';
+import { type BackupSecrets, backupName, outdated, passphraseName, type Store } from './file/store.ts';
+
+function checkTimeZone(timeZone: string): void {
+  try {
+    new Intl.DateTimeFormat('en', { timeZone }).format(0);
+  } catch {
+    throw new Error(`"${timeZone}" is no time zone, such as Europe/Berlin`);
+  }
+}
+
+/**
+ * The time of the schedule that is to get the next backup, ms since 1970; undefined if there is none. Of the times that
+ * were missed only the last counts. Throws for a malformed expression or an unknown time zone.
+ */
+export function dueMsOf(
+  { schedule: { when }, setMs, doneThroughMs }: Pick<ScheduledBackups, 'schedule' | 'setMs' | 'doneThroughMs'>,
+  nowMs: number,
+): number | undefined {
+  if ('everyMs' in when) {
+    const passed = (untilMs: number): number => Math.floor((untilMs - setMs) / when.everyMs);
+    return setMs + Math.max(passed(doneThroughMs) + 1, passed(nowMs)) * when.everyMs;
+  }
+  // Croner would take a text with a colon for a single date.
+  if (when.cron.includes(':')) throw new Error('a cron expression has five fields');
+  checkTimeZone(when.timeZone);
+  const cron = new Cron(when.cron, { timezone: when.timeZone, mode: '5-part' });
+  const nextMs = cron.nextRun(new Date(doneThroughMs))?.getTime();
+  if (nextMs === undefined || nextMs > nowMs) return nextMs;
+  return Math.max(nextMs, cron.previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0);
+}
 
 export interface ScheduleHost extends CutSource {
   /** Reads the node's file anew, so that credentials can change while it runs. */
@@ -20,7 +47,7 @@ export interface ScheduleHost extends CutSource {
   pause(ms: number, signal: AbortSignal): Promise<void>;
 }
 
-const triesMax = 3;
+const attemptsMax = 3;
 const retryMs = 20_000;
 /** The wall clock may be set while a timer runs. */
 const pauseMsMax = 60_000;
@@ -68,7 +95,7 @@ async function takeOnce(
   return { name, bytes, takenMs, missing: missing.length };
 }
 
-/** Tries a few times, unless the next backup of the schedule comes as soon. */
+/** Makes a few attempts, unless the next backup of the schedule comes as soon. */
 async function take(
   host: ScheduleHost,
   backups: ScheduledBackups,
@@ -76,13 +103,13 @@ async function take(
   signal: AbortSignal,
 ): Promise<Input<'recordBackup'>['outcome']> {
   const followingMs = dueMsOf({ ...backups, doneThroughMs: dueMs }, dueMs) ?? Number.POSITIVE_INFINITY;
-  for (let tries = 1; ; tries++) {
+  for (let attempts = 1; ; attempts++) {
     try {
       signal.throwIfAborted();
       return await takeOnce(host, backups.schedule, dueMs, signal);
     } catch (error) {
       const reason = (reasonIn(error as object) ?? (error as Error).message).slice(0, scheduleLimits.textLengthMax);
-      if (signal.aborted || tries === triesMax || host.nowMs() + retryMs >= followingMs) return { reason };
+      if (signal.aborted || attempts === attemptsMax || host.nowMs() + retryMs >= followingMs) return { reason };
       host.warn(`the scheduled backup is tried again in ${retryMs / 1_000} s: ${reason}`);
       await host.pause(retryMs, signal);
     }

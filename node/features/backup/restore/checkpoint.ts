@@ -31,7 +31,7 @@ export function readCheckpoint(
     const restored = isOfItsCode ? versionOf(agent) : foreignVersion(version);
     const own = restored === version ? whole : joined([whole.subarray(0, length), encodeMailbox(mailbox, restored)]);
     const state = StateBytes.of(own, statePartBytes);
-    // Decoded bytes are views, which would keep the whole checkpoint in the memory of this node's holder.
+    // Decoded bytes are views, which would keep the whole checkpoint in the memory of this node's replica.
     const kept = results.map(({ value, aside, ...result }) => ({
       ...result,
       value: value.slice(),

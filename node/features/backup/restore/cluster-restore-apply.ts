@@ -98,7 +98,7 @@ const namesIn = (state: ClusterState): Brought => ({
 const nothingBrought = (state: ClusterState): Brought =>
   Object.fromEntries(Object.keys(namesIn(state)).map((kind) => [kind, []])) as never;
 
-/** Adds records to the cluster. While the restore can be abandoned, it notes the names that are new. */
+/** Adds records to the cluster. While the restore can be abandoned, it records the names that are new. */
 function bring(state: ClusterState, add: () => ConclaveError | undefined, ownKeys: readonly string[] = []) {
   const before = namesIn(state);
   const error = add();

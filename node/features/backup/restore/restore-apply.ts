@@ -15,10 +15,10 @@ import { backupOf } from '../state.ts';
 import { type AgentsRestoration, type RestoreAppliers, skippedIndexMax } from './restore.ts';
 import { typeWithCode } from './restored-code.ts';
 
-const namesToldMax = 8;
+const namesShownMax = 8;
 
 /**
- * Whether the agent's checkpoint is needed. The holders of an agent that waits for the end of a restore may have been
+ * Whether the agent's checkpoint is needed. The replicas of an agent that waits for the end of a restore may have been
  * lost meanwhile.
  */
 export const awaitsState = (state: ClusterState, agent: AgentRecord): boolean =>
@@ -135,9 +135,9 @@ export const restoreAppliers = {
       if (before !== undefined) state.deleteAgent(before, index);
       state.changeAgent(record, {});
     }
-    const more = names.length > namesToldMax ? ` and ${names.length - namesToldMax} more` : '';
+    const more = names.length > namesShownMax ? ` and ${names.length - namesShownMax} more` : '';
     const instead = replaced.length > 0 ? `, in place of ${replaced.length} with the same name` : '';
-    const text = `${names.slice(0, namesToldMax).join(', ')}${more} to be restored from ${id}${instead}`;
+    const text = `${names.slice(0, namesShownMax).join(', ')}${more} to be restored from ${id}${instead}`;
     const details = { id, agents: names, replaced, type: type.type, version, skipped: state.skipped };
     return accepted('agentsRestoring', text, details, names);
   },
@@ -147,7 +147,7 @@ export const restoreAppliers = {
     const [host] = holders;
     if (agent?.created !== created || host === undefined || !awaitsState(state, agent))
       return refuse(`agent ${id} does not wait for its checkpoint`);
-    // The first placement recovers the state from these holders. No node has boot 0, so none takes itself for the host.
+    // The first placement recovers the state from these replicas. No node has boot 0, so none takes itself for the host.
     const active = { epoch: created, host, boot: 0, holders };
     const isHeld = backup.isRestoring(agent.origin?.id);
     state.changeAgent(agent, { active, ...(isHeld ? { reason: waitsForRest } : arrived) });

@@ -75,7 +75,7 @@ export type RestoreCommand =
   | ({ kind: 'typesForget' } & TypeRoom)
   /** `pauses` is missing for a move between clusters. */
   | ({ kind: 'agentsRestore'; pauses?: true } & AgentsRestoration)
-  /** A majority of these holders has the checkpoint of the agent that was created at that index. */
+  /** A majority of these replicas has the checkpoint of the agent that was created at that index. */
   | { kind: 'agentArrive'; agent: string; created: number; holders: string[] }
   | { kind: 'restoreBegin'; source: RestoreSource }
   /** `batch` counts from 0. */

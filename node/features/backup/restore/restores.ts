@@ -168,7 +168,7 @@ export function refuseCreationOnUse(log: Decisions, agent: string): ConclaveErro
   return isUnderWay ? errors.agentNotReady({ agent }) : undefined;
 }
 
-/** Deletes the agents of an abandoned restore, and then the rest of it. A new leader goes on with what is left. */
+/** Deletes the agents of an abandoned restore, and then the rest of it. A new leader continues with what is left. */
 export function clearAbandonedRestore(log: Decisions): void {
   const { restore } = backupOf(log.state);
   if (!restore?.isAbandoned) return;

@@ -17,7 +17,7 @@ import { awaitsState } from './restore-apply.ts';
 
 /** A checkpoint of which nobody has sent a part or asked for this long is dropped, ms. */
 const idleMsMax = 30_000;
-/** The answer to a last part waits this long for the holders, ms. */
+/** The answer to a last part waits this long for the replicas, ms. */
 const answerWithinMs = 1_000;
 
 interface Upload {
@@ -28,13 +28,13 @@ interface Upload {
   content: Uint8Array | Source;
   next: number;
   askedMs: number;
-  /** `retryMs`: when the holders that have not answered get the state again. */
+  /** `retryMs`: when the replicas that have not answered get the state again. */
   copy?: { replication: Replication; holders: NodeId[]; sinceMs: number; retryMs: number; isFirst: boolean };
   waiting?: Done<'restoreState'> | undefined;
 }
 
 /**
- * The checkpoints that the leader receives for restored agents. It copies each to holders, as a host would, in the epoch
+ * The checkpoints that the leader receives for restored agents. It copies each to replicas, as a host would, in the epoch
  * of the agent's creation. Every attempt of any leader has the same content, so attempts need no fence between them.
  * Nothing here outlasts a leader: the sender then begins again.
  */
@@ -89,7 +89,7 @@ export class Uploads {
     });
   }
 
-  /** Undefined if there is no room for another one. */
+  /** Undefined if there is no capacity for another one. */
   #uploadOf({ id: agent, created }: AgentRecord, total: number): Upload | undefined {
     const known = this.#uploads.get(agent);
     if (known?.created === created && known.total === total) return known;
@@ -101,13 +101,13 @@ export class Uploads {
     return upload;
   }
 
-  /** Copies a complete checkpoint, and proposes the arrival once a majority of the holders has it. */
+  /** Copies a complete checkpoint, and proposes the arrival once a majority of the replicas has it. */
   #advance(upload: Upload): void {
     const { agent: id, created, content: source, copy } = upload;
     const { state } = this.#decisions;
     const agent = state.agents.get(id);
     if (agent?.created !== created || !awaitsState(state, agent)) return this.#drop(upload);
-    // The holders of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
+    // The replicas of a replaced agent have to be fenced first, which they refuse once they have a later epoch.
     if (source instanceof Uint8Array || state.deletedAgents.has(id)) return;
     if (copy !== undefined && copy.replication.durableSequence() >= 0) {
       if (this.#decisions.isProposed('arrival', id)) return;
@@ -132,7 +132,7 @@ export class Uploads {
     this.#beginCopy(upload, source, holders);
   }
 
-  /** Other holders, if one of these has left, or is draining and can be replaced. */
+  /** Other replicas, if one of these has left, or is draining and can be replaced. */
   #insteadOfLeaving(agent: AgentRecord, holders: readonly NodeId[]): NodeId[] | undefined {
     const { state } = this.#decisions;
     const isDraining = (node: NodeId): boolean => state.isDraining(node);
@@ -161,15 +161,15 @@ export class Uploads {
     replication.pump();
   }
 
-  /** The pauses grow with the wait: whole states that are sent again would slow an overloaded holder down further. */
+  /** The backoff grows with the wait: full states that are sent again would slow an overloaded replica down further. */
   #retryMsSince(sinceMs: number): number {
     const { nowMs, settings } = this.#context;
     return nowMs + Math.min(2 * settings.holderRetryMs + nowMs - sinceMs, settings.copyIdleMs / 2);
   }
 
   /**
-   * The holders that have taken nothing for long, or have not even answered a heartbeat since the first copy began. Later
-   * copies get the whole grace period: on a slow line, heartbeats wait behind the state, whichever holder is chosen.
+   * The replicas that have taken nothing for long, or have not even answered a heartbeat since the first copy began. Later
+   * copies get the whole grace period: on a slow connection, heartbeats wait behind the state, whichever replica is chosen.
    */
   #unfitHolders({ replication, sinceMs, isFirst }: NonNullable<Upload['copy']>): Set<NodeId> {
     const { self, nowMs, settings } = this.#context;
@@ -182,7 +182,7 @@ export class Uploads {
       ({ node, known, isFull, ageMs }) =>
         !known && (isSilent(node) || (isLate && (isFull || ageMs >= settings.holderGraceMs))),
     );
-    // A holder that is still fetching a large state may complete the majority.
+    // A replica that is still fetching a large state may complete the majority.
     const isHopeless = 2 * unfit.length >= steps.length;
     return new Set(isHopeless ? unfit.map(({ node }) => node) : []);
   }
@@ -216,6 +216,6 @@ export class Uploads {
   }
 }
 
-/** Whether to restart a copy with the chosen holders. A subset helps only if it is no majority of the present ones. */
+/** Whether to restart a copy with the chosen replicas. A subset helps only if it is no majority of the present ones. */
 const areBetter = (chosen: readonly NodeId[], present: readonly NodeId[]): boolean =>
   chosen.some((node) => !present.includes(node)) || chosen.length < majorityOf(present.length);

@@ -6,7 +6,7 @@ import { encodeConfiguration } from '../../../../consensus/configuration.ts';
 import { type Entry, entryKinds } from '../../../../consensus/entry.ts';
 import { Raft } from '../../../../consensus/raft.ts';
 import { restore } from '../../../../node/agents/replication/restored.ts';
-import { type RecoveryOptions, recover } from '../../../../node/features/backup/host/recover/disaster-recovery.ts';
+import { type RecoveryOptions, recover } from '../../../../node/features/backup/host/recover/main.ts';
 import { loadIdentity } from '../../../../node/host/network/identity.ts';
 import { openStore } from '../../../../node/host/store/store.ts';
 import type { Write } from '../../../../node/kernel/interface/effect.ts';

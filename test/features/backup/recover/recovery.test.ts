@@ -14,7 +14,7 @@ import { stateAfter } from '../../../../node/features/backup/host/recover/surviv
 import { indexAfterBackup } from '../../../../node/features/backup/restore/restore.ts';
 import { loadIdentity } from '../../../../node/host/network/identity.ts';
 import { openStore } from '../../../../node/host/store/store.ts';
-import { keys, writeEntry } from '../../../../node/kernel/log/records.ts';
+import { keys, writeEntry, writeJson } from '../../../../node/kernel/log/records.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../../node/kernel/state/cluster-state.ts';
 import { type Command, decodeCommand, encodeCommand } from '../../../../node/kernel/state/command.ts';
@@ -84,6 +84,14 @@ describe('a recovery of the cluster', () => {
     expect(raft.configuration()).toEqual({ voters: [best.node], learners: [other.node] });
     expect(after.get(keys.holder('counter'))).toEqual(before.get(keys.holder('counter')));
     expect(peerIdFromPrivateKey(await loadIdentity(other.directory)).toString()).toBe(other.node);
+  });
+
+  test('a recovery that release 256b772 began is completed, without raised epochs', async () => {
+    const { best, other } = await remains();
+    const { from, cluster, index } = await recoverFrom(best, []);
+    await writeStore(best.directory, [writeJson(keys.recovered, { from, cluster, index })]);
+    expect(await recoverFrom(best, [other])).toMatchObject({ resumed: true, epochsRaised: false, deleted: [] });
+    expect((await readBack(other.directory)).restored.cluster).toBe(cluster);
   });
 
   test('epochs continue far above those that a survivor knows', async () => {

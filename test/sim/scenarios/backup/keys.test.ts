@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Cut } from '../../../../node/features/backup/cut/cut.ts';
 import { cutRecords } from '../../../../node/features/backup/host/cut-records.ts';
-import { OpenedBackup } from '../../../../node/features/backup/host/restore/opened-backup.ts';
+import { OpenedBackup } from '../../../../node/features/backup/host/opened-backup.ts';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { fromBytes, joined } from '../../../../node/lib/text.ts';
 import { Cluster } from '../../cluster.ts';

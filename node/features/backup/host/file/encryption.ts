@@ -2,9 +2,7 @@
 // each file, and the nonce is the number of the frame, so a chunk opens only in its place. The plain file's trailer
 // authenticates the end.
 import { createCipheriv, createDecipheriv, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
-import { BackupError } from './backup-error.ts';
-import { ByteSource, type Bytes } from './byte-source.ts';
-import { type Frame, FrameWriter } from './frames.ts';
+import { BackupError, ByteSource, type Bytes, type Frame, FrameWriter } from './frames.ts';
 
 const cipherName = 'aes-256-gcm';
 const keyBytes = 32;

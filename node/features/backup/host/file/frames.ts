@@ -1,15 +1,102 @@
+import { randomBytes } from 'node:crypto';
+import { crc32 } from 'node:zlib';
+
+/** Bytes in pieces of any size, such as a file stream or the body of an answer. */
+export type Bytes = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** Reads given numbers of bytes from a stream, which is only pulled as far as needed. */
+export class ByteSource {
+  readonly #pieces: AsyncGenerator<Uint8Array>;
+  #rest: Uint8Array = new Uint8Array(0);
+  /** Number of bytes that were read. */
+  position = 0;
+
+  constructor(bytes: Bytes) {
+    this.#pieces = (async function* () {
+      yield* bytes;
+    })();
+  }
+
+  /** The next bytes, in a buffer of their own; fewer than `length` only at the end of the stream. */
+  async read(length: number): Promise<Buffer> {
+    const pieces: Uint8Array[] = [];
+    let missing = length;
+    while (missing > 0) {
+      if (this.#rest.byteLength === 0) {
+        const next = await this.#pieces.next();
+        if (next.done) break;
+        this.#rest = next.value;
+      }
+      const piece = this.#rest.subarray(0, missing);
+      this.#rest = this.#rest.subarray(piece.byteLength);
+      missing -= piece.byteLength;
+      pieces.push(piece);
+    }
+    this.position += length - missing;
+    return Buffer.concat(pieces);
+  }
+
+  /** Releases the stream. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#pieces.return(undefined);
+  }
+}
+
+/**
+ * Why bytes are no usable backup. `foreign`: not a backup, or parts of two. `newer`: of a later format. `torn`: the end
+ * is missing. `altered`: a checksum does not match. `reordered`: a record is missing, doubled or misplaced. `aborted`:
+ * the node that wrote the file gave up.
+ */
+export type BackupProblem =
+  | 'foreign'
+  | 'newer'
+  | 'torn'
+  | 'altered'
+  | 'reordered'
+  | 'aborted'
+  | 'notEncrypted'
+  | 'passphraseNeeded'
+  | 'passphraseWrong';
+
+const anotherCopy = 'Use another copy of the file, or another backup.';
+
+const texts: Record<BackupProblem, [what: string, next: string]> = {
+  foreign: ['The file is foreign', 'Name a file that "conclave backup" wrote.'],
+  newer: ['The backup is of a newer format', 'Use the release that wrote it, or a later one.'],
+  torn: ['The backup is torn', anotherCopy],
+  altered: ['The backup is altered', anotherCopy],
+  reordered: ['The backup is reordered', anotherCopy],
+  aborted: ['The backup was aborted', 'Take another backup.'],
+  notEncrypted: [
+    'The backup is not encrypted',
+    'If you expect that, leave out "--passphrase-file" and unset CONCLAVE_BACKUP_PASSPHRASE.',
+  ],
+  passphraseNeeded: ['The backup is encrypted', 'Give it with "--passphrase-file" or CONCLAVE_BACKUP_PASSPHRASE.'],
+  passphraseWrong: ['The passphrase is wrong', 'Give the passphrase with which the backup was taken.'],
+};
+
+/** A file is no complete backup, or cannot be opened. */
+export class BackupError extends Error {
+  override readonly name = 'BackupError';
+  readonly problem: BackupProblem;
+  readonly detail: string;
+
+  constructor(problem: BackupProblem, detail: string) {
+    const [what, next] = texts[problem];
+    super(`${what}: ${detail}. Nothing was changed. ${next}`);
+    this.problem = problem;
+    this.detail = detail;
+  }
+}
+
 // The layout of a file, with all numbers in big endian:
 //
 //   preamble: magic (16), format (2), 1 if encrypted (1), id of the file (8), CRC-32 of these (4)
 //   frame:    id of the file (8), number (4), kind (1), length (4), CRC-32 of these (4), payload, its CRC-32 (4)
 //
 // The head of a frame has a checksum of its own, so that an altered length is not taken for a torn file.
-import { randomBytes } from 'node:crypto';
-import { crc32 } from 'node:zlib';
-import { BackupError } from './backup-error.ts';
-import type { ByteSource } from './byte-source.ts';
 
-/** The version of the format that this program writes, and the newest that it reads. */
+/** The version of the format that this release writes, and the newest that it reads. */
 export const backupFormat = 1;
 /** The largest payload is an agent's remembered results, or the list of the agents that a partial backup lacks. */
 export const payloadBytesMax = 32 * 1024 * 1024;

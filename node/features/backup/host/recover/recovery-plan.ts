@@ -32,7 +32,7 @@ export interface RecoveryChoices {
   /** Whether to start from this log although another survivor has a longer one. */
   forceThisOne: boolean;
   /**
-   * Whether agents that lost most of their holders (replicas of their state) continue from what the survivors have,
+   * Whether agents that lost most of their replicas continue from what the survivors have,
    * which may lack acknowledged tasks.
    */
   acceptOlderState: boolean;
@@ -174,7 +174,7 @@ function refuseStranger(
 
 /**
  * Returns the index to which the log skips, beyond the epochs of the lost cluster. An epoch
- * is a log index: holders take equal epochs for equal histories, and outside systems use them as fencing tokens.
+ * is a log index: replicas take equal epochs for equal histories, and outside systems use them as fencing tokens.
  */
 function indexBeyondEpochs(survivors: readonly Survivor[], atMs: number): number {
   const known = Math.max(...survivors.flatMap(({ epoch, lastIndex, skipped }) => [epoch, lastIndex + skipped]));

@@ -11,7 +11,7 @@ import { Checkpoint } from '../../../../kernel/wire/messages.ts';
 import { noBytes } from '../../../../lib/text.ts';
 import { modules } from '../../../../modules.ts';
 import { backupHead } from '../../cut/backup-head.ts';
-import { contentsOf } from '../../cut/chosen-steps.ts';
+import { contentsOf } from '../../cut/cut-attempt.ts';
 import type { BackupRecord } from '../file/records.ts';
 import { openSurvivor } from './data-directory.ts';
 import { byLog, isOfSuccessor, RecoverRefused, type Survivor, stateAfter } from './survivor.ts';
@@ -26,7 +26,7 @@ export interface SalvagedAgent {
         sequence: number;
         /** Name of the node whose snapshot has the step. */
         node: string;
-        /** Id of the last task of a client that the step includes, if its result is still kept. */
+        /** Id of the last task of a client that the step includes, if its result is still retained. */
         lastTask: string | undefined;
         /** Whether the log knows a later epoch: then the step is older than the log. */
         isBehindLog: boolean;
@@ -38,7 +38,7 @@ export interface SalvagedAgent {
 
 export interface Salvage {
   cluster: string;
-  /** The newest log: the name of its node, and the time of its last entry, ms since 1970. Later decisions are gone. */
+  /** The newest log: the name of its node, and the time of its last entry, ms since 1970. Later entries are gone. */
   log: { node: string; index: number; lastMs: number | undefined };
   /** Names of the members of which no directory was given. Their snapshots may have later steps. */
   absent: string[];
@@ -53,7 +53,7 @@ interface Replica extends RestoredHolder {
 
 /**
  * Reads the data directories of a cluster whose machines were restored from snapshots of different times, and takes the
- * newest log and the newest step of each agent, wherever they are. The nodes themselves cannot go on from these disks:
+ * newest log and the newest step of each agent, wherever they are. The nodes themselves cannot continue from these disks:
  * each has forgotten promises on which the others rely. A restore makes a new cluster, with higher epochs than the old one
  * gave out after the snapshots. Throws like `openSurvivor`; changes no stored data.
  */

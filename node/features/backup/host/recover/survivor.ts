@@ -9,6 +9,7 @@ import type { NodeId } from '../../../../kernel/wire/message.ts';
 import { fromBytes, fromJson } from '../../../../lib/text.ts';
 import { replayEntry } from '../../../../migrations/log.ts';
 import { migrateSnapshot } from '../../../../migrations/snapshots.ts';
+import { migrateRecovered } from '../../../../migrations/store.ts';
 import { modules } from '../../../../modules.ts';
 
 type LogEnd = Pick<Survivor, 'lastTerm' | 'lastIndex'>;
@@ -21,12 +22,12 @@ export interface Recovered {
   cluster: string;
   /** Log index of the recovery. Every lower epoch belongs to the lost cluster. */
   index: number;
-  /** Whether the log skipped beyond every epoch of the lost cluster; omitted by older programs, which did not. */
-  epochsRaised?: boolean;
+  /** Whether the log skipped beyond every epoch of the lost cluster. */
+  epochsRaised: boolean;
   /** The redeployed agents that the recovery deleted. */
-  deleted?: string[];
-  /** End of the log from which the new cluster starts; omitted by older programs. */
-  logEnd?: LogEnd;
+  deleted: string[];
+  /** End of the log from which the new cluster starts. */
+  logEnd: LogEnd;
 }
 
 /** Content of a stopped node's data directory, as far as a recovery needs it. */
@@ -97,16 +98,9 @@ export function readSurvivor(directory: string, node: NodeId, records: ReadonlyM
     epoch: highestEpoch(restored.holders),
     agents: new Map([...state.agents.values()].map(({ id, created }) => [id, created])),
     replicas: new Map(
-      [...restored.holders].map(
-        ([
-          id,
-          {
-            record: { epoch, created },
-          },
-        ]) => [id, { epoch, created }],
-      ),
+      [...restored.holders].map(([id, { record }]) => [id, { epoch: record.epoch, created: record.created }]),
     ),
-    recovered: note === undefined ? undefined : (fromJson(fromBytes(note)) as Recovered),
+    recovered: note === undefined ? undefined : migrateRecovered(fromJson(fromBytes(note)) as Recovered),
   };
 }
 
@@ -137,7 +131,7 @@ export const isRemoved = ({ node }: Survivor, all: readonly Survivor[]): boolean
 export const isOfSuccessor = (replica: ReplicaOrigin, created: number): boolean =>
   replica.epoch >= created && (replica.created ?? created) !== created;
 
-/** Returns the agents in the log of `first` that lost decisions created again, as the replicas of `survivors` show. */
+/** Returns the agents in the log of `first` that lost entries created again, as the replicas of `survivors` show. */
 export function redeployedOf(first: Survivor, survivors: readonly Survivor[]): string[] {
   const hasSuccessor = (agent: string, created: number): boolean =>
     survivors.some(({ replicas }) => isOfSuccessor(replicas.get(agent) ?? { epoch: 0 }, created));
@@ -166,7 +160,7 @@ export const endOf = ({ lastTerm, lastIndex }: LogEnd): string => `term ${lastTe
 /** Says which survivor, not yet part of a recovered cluster, has a longer log than the recovery used; undefined if none. */
 export function longerLogText({ from, logEnd }: Recovered, others: readonly Survivor[]): string | undefined {
   const [late] = others.filter(({ cluster }) => cluster === from).sort(byLog);
-  if (late === undefined || logEnd === undefined || byLog(late, logEnd) >= 0) return undefined;
+  if (late === undefined || byLog(late, logEnd) >= 0) return undefined;
   return `The log of ${late.directory} ends at ${endOf(late)}, and the recovered cluster has the lost one's only up to ${endOf(logEnd)}`;
 }
 
@@ -186,7 +180,7 @@ export function lostVoters(survivor: Survivor, present: readonly NodeId[]): Node
 }
 
 /**
- * Returns the highest epoch that any agent's holder knows. Branches are left out, because their numbers are no epochs.
+ * Returns the highest epoch that any replica knows. Branches are left out, because their numbers are no epochs.
  */
 export function highestEpoch(holders: Restored['holders']): number {
   let highest = 0;

@@ -7,7 +7,7 @@ import { readCheckpoint } from '../../../node/features/backup/restore/checkpoint
 import { declarationOf, declarationsOf } from '../../../node/features/backup/restore/restore-plan.ts';
 import { defaultSettings } from '../../../node/kernel/model/settings.ts';
 import { Checkpoint } from '../../../node/kernel/wire/messages.ts';
-import { Log } from './rollout-log.ts';
+import { Log } from '../../agents/registry/rollout-log.ts';
 
 const step = { epoch: 1, sequence: 1 };
 

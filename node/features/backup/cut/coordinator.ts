@@ -8,12 +8,11 @@ import { backupErrors } from '../codes.ts';
 import { backupLimits } from '../limits.ts';
 import type { Input } from '../operations.ts';
 import type { BackupState } from '../state.ts';
+import { cutTimes } from './cut.ts';
 import { type AttemptInit, type AttemptOutcome, CutAttempt } from './cut-attempt.ts';
-import { cutTimes } from './cut-times.ts';
-import { Pins } from './pins.ts';
 
 /** A request for a backup that has no cut yet. */
-interface Wanted {
+interface PendingBackup {
   done: Done<'backupBegin'>;
   /** From when on a cut counts that lacks agents which may be back soon; undefined unless it may be partial. */
   partialFromMs: number | undefined;
@@ -31,28 +30,26 @@ const renewEveryMs = backupLimits.leaseMs / 6;
 
 const failure = (reason: string): ErrorBody => refusal(backupErrors.backupFailed({ reason })).error;
 
-/** The backups that are taken through this node, and its part in those of all nodes. */
-export class Backups {
-  readonly pins: Pins;
+/** Coordinates the backups that are requested at this node: retries attempts, and renews the pins while a backup is read. */
+export class Coordinator {
   readonly #kernel: Kernel<BackupState>;
   /** By request. */
-  readonly #wanted = new Map<string, Wanted>();
+  readonly #pending = new Map<string, PendingBackup>();
   /** The backups that are being read, by id. */
   readonly #open = new Map<string, { attempt: CutAttempt; renewMs: number; untilMs: number }>();
 
   constructor(kernel: Kernel<BackupState>) {
     this.#kernel = kernel;
-    this.pins = new Pins(kernel);
   }
 
-  /** A request that is known is a repetition. */
+  /** A retry of a pending request is ignored. */
   begin(request: string, { partial, hasLinkKeys, ttlMs }: Input<'backupBegin'>, done: Done<'backupBegin'>): void {
-    if (this.#wanted.has(request)) return;
+    if (this.#pending.has(request)) return;
     const max = backupLimits.takenMax;
-    if (this.#wanted.size + this.#open.size >= max)
+    if (this.#pending.size + this.#open.size >= max)
       return done(refusal(errors.backlogFull({ what: 'backups through this node', max })));
     const { nowMs, settings } = this.#kernel.context;
-    const wanted: Wanted = {
+    const pending: PendingBackup = {
       done,
       hasLinkKeys: hasLinkKeys === true,
       partialFromMs: partial ? nowMs + ttlMs / 2 : undefined,
@@ -63,8 +60,8 @@ export class Backups {
       nextMs: nowMs,
       error: failure('the nodes did not answer in time'),
     };
-    this.#wanted.set(request, wanted);
-    this.#attempt(request, wanted);
+    this.#pending.set(request, pending);
+    this.#attempt(request, pending);
   }
 
   end(backup: string): Outcome<'backupEnd'> {
@@ -75,7 +72,7 @@ export class Backups {
 
   /** A death makes every attempt void, so no message has to wait for the dead node's answer. */
   onDead(node: NodeId): void {
-    for (const { attempt } of this.#wanted.values()) attempt?.fail(`${nameOf(this.#kernel.log.state, node)} has died`);
+    for (const { attempt } of this.#pending.values()) attempt?.fail(`${nameOf(this.#kernel.log.state, node)} has died`);
   }
 
   /** An attempt that has to fail would hold messages back for nothing. */
@@ -90,40 +87,40 @@ export class Backups {
     return away && `${context.profile.name} cannot reach ${away.profile.name}`;
   }
 
-  #attempt(request: string, wanted: Wanted): void {
+  #attempt(request: string, pending: PendingBackup): void {
     const reason = this.#whyNotNow();
     if (reason !== undefined) {
-      wanted.error = failure(reason);
+      pending.error = failure(reason);
       return;
     }
-    wanted.attempts += 1;
+    pending.attempts += 1;
     const { context, log, ask } = this.#kernel;
-    const init = { context, state: log.state, ask: ask as AttemptInit['ask'], hasLinkKeys: wanted.hasLinkKeys };
-    const attempt: CutAttempt = new CutAttempt(`${request}-${wanted.attempts}`, init, (outcome) =>
-      this.#onAttempt(request, wanted, attempt, outcome),
+    const init = { context, state: log.state, ask: ask as AttemptInit['ask'], hasLinkKeys: pending.hasLinkKeys };
+    const attempt: CutAttempt = new CutAttempt(`${request}-${pending.attempts}`, init, (outcome) =>
+      this.#onAttempt(request, pending, attempt, outcome),
     );
-    wanted.attempt = attempt;
+    pending.attempt = attempt;
     attempt.begin();
   }
 
-  #onAttempt(request: string, wanted: Wanted, attempt: CutAttempt, outcome: AttemptOutcome): void {
+  #onAttempt(request: string, pending: PendingBackup, attempt: CutAttempt, outcome: AttemptOutcome): void {
     const { context } = this.#kernel;
     const { nowMs } = context;
-    wanted.attempt = undefined;
-    wanted.nextMs = nowMs + cutTimes(context.settings).pauseMs;
+    pending.attempt = undefined;
+    pending.nextMs = nowMs + cutTimes(context.settings).pauseMs;
     if (!outcome.ok) {
-      wanted.error = outcome.error;
+      pending.error = outcome.error;
       return;
     }
     const { cut, isFinal } = outcome;
     const { missing, index } = cut;
-    const mayLack = wanted.partialFromMs !== undefined && (isFinal || nowMs >= wanted.partialFromMs);
+    const mayLack = pending.partialFromMs !== undefined && (isFinal || nowMs >= pending.partialFromMs);
     if (missing.length > 0 && !mayLack) {
       attempt.end();
-      wanted.error = refusal(
+      pending.error = refusal(
         backupErrors.agentsUnreadable({ agents: missing.slice(0, namedMax), count: missing.length }),
       ).error;
-      if (isFinal) this.#answer(request, { ok: false, error: wanted.error });
+      if (isFinal) this.#answer(request, { ok: false, error: pending.error });
       return;
     }
     this.#open.set(attempt.id, { attempt, renewMs: nowMs + renewEveryMs, untilMs: nowMs + backupLimits.durationMsMax });
@@ -132,19 +129,18 @@ export class Backups {
   }
 
   #answer(request: string, outcome: Outcome<'backupBegin'>): void {
-    const wanted = this.#wanted.get(request);
-    this.#wanted.delete(request);
-    wanted?.attempt?.end();
-    wanted?.done(outcome);
+    const pending = this.#pending.get(request);
+    this.#pending.delete(request);
+    pending?.attempt?.end();
+    pending?.done(outcome);
   }
 
   tick(): void {
     const { nowMs } = this.#kernel.context;
-    this.pins.tick();
-    for (const [request, wanted] of this.#wanted) {
-      if (nowMs >= wanted.deadlineMs) this.#answer(request, { ok: false, error: wanted.error });
-      else if (wanted.attempt !== undefined) wanted.attempt.tick();
-      else if (nowMs >= wanted.nextMs) this.#attempt(request, wanted);
+    for (const [request, pending] of this.#pending) {
+      if (nowMs >= pending.deadlineMs) this.#answer(request, { ok: false, error: pending.error });
+      else if (pending.attempt !== undefined) pending.attempt.tick();
+      else if (nowMs >= pending.nextMs) this.#attempt(request, pending);
     }
     for (const [backup, open] of this.#open) {
       if (nowMs >= open.untilMs) this.end(backup);

@@ -1,20 +1,22 @@
-import { decodeMailbox } from '../../../../agents/model/mailbox.ts';
-import { nodeCodeOf } from '../../../../agents/model/node-code.ts';
-import type { OperationOf } from '../../../../kernel/interface/operation.ts';
-import { logVersion, replicatedBytesMax } from '../../../../kernel/model/settings.ts';
-import { ClusterState } from '../../../../kernel/state/cluster-state.ts';
-import { loadState } from '../../../../kernel/state/state-snapshot.ts';
-import { Checkpoint } from '../../../../kernel/wire/messages.ts';
-import type { Fields } from '../../../../lib/json.ts';
-import { joined, toJson } from '../../../../lib/text.ts';
-import { migrateSnapshot } from '../../../../migrations/snapshots.ts';
-import { modules } from '../../../../modules.ts';
-import { journalOfCopy } from '../../../flows/journal/links.ts';
-import { gatewayOf, putCommand } from '../../../gateway/state.ts';
-import { tieBatches } from '../../../sites/log/ties.ts';
-import { hasKeys } from '../../cut/backup-head.ts';
-import type { RestoreStepType } from '../../operations.ts';
-import { indexAfterBackup } from '../../restore/restore.ts';
+// The entry of dist/restore.mjs, which turns a backup into the requests that restore it. It decodes the replicated state
+// with the kernel and all modules, so the command line loads it on demand.
+import { decodeMailbox } from '../../../agents/model/mailbox.ts';
+import { nodeCodeOf } from '../../../agents/model/node-code.ts';
+import type { OperationOf } from '../../../kernel/interface/operation.ts';
+import { logVersion, replicatedBytesMax } from '../../../kernel/model/settings.ts';
+import { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { loadState } from '../../../kernel/state/state-snapshot.ts';
+import { Checkpoint } from '../../../kernel/wire/messages.ts';
+import type { Fields } from '../../../lib/json.ts';
+import { joined, toJson } from '../../../lib/text.ts';
+import { migrateSnapshot } from '../../../migrations/snapshots.ts';
+import { modules } from '../../../modules.ts';
+import { journalOfCopy } from '../../flows/journal/links.ts';
+import { gatewayOf, putCommand } from '../../gateway/state.ts';
+import { tieBatches } from '../../sites/log/ties.ts';
+import { hasKeys } from '../cut/backup-head.ts';
+import type { RestoreStepType } from '../operations.ts';
+import { indexAfterBackup } from '../restore/restore.ts';
 import {
   accessBatches,
   type BackupIndex,
@@ -26,12 +28,11 @@ import {
   type SavedStep,
   savedStepOf,
   withoutMessages,
-} from '../../restore/restore-plan.ts';
-import { type BackupSchedule, backupOf } from '../../state.ts';
-import type { BackupHeader, BackupRecord } from '../file/records.ts';
-import { checkpointsIn } from './checkpoints.ts';
+} from '../restore/restore-plan.ts';
+import { type BackupSchedule, backupOf } from '../state.ts';
+import type { BackupHeader, BackupRecord } from './file/records.ts';
 
-/** A file has the right checksums, but this program cannot restore what is in it. */
+/** A file has the right checksums, but this release cannot restore what is in it. */
 export class BackupUnusable extends Error {
   override readonly name = 'BackupUnusable';
 
@@ -63,6 +64,36 @@ function decoded<T>(what: string, decode: () => T): T {
     return decode();
   } catch (error) {
     throw new BackupUnusable(`${what} cannot be read (${(error as Error).message})`);
+  }
+}
+
+export interface AgentCheckpoint {
+  name: string;
+  checkpoint: Checkpoint;
+  /** The checkpoint as the cluster takes it. */
+  encoded(): Uint8Array;
+}
+
+/** Joins the parts of each agent's checkpoint. `onRecord` sees every record. */
+export async function* checkpointsIn(
+  records: AsyncIterable<BackupRecord>,
+  onRecord?: (record: BackupRecord) => void,
+): AsyncGenerator<AgentCheckpoint> {
+  let open: { name: string; checkpoint: Checkpoint; length: number } | undefined;
+  for await (const record of records) {
+    onRecord?.(record);
+    if (record.kind === 'agent') {
+      const { name, epoch, sequence, stateBytes } = record.agent;
+      const { results } = Checkpoint.decode(record.results);
+      open = { name, checkpoint: { epoch, sequence, state: new Uint8Array(stateBytes), results }, length: 0 };
+    } else if (record.kind === 'state' && open !== undefined) {
+      open.checkpoint.state.set(record.bytes, open.length);
+      open.length += record.bytes.byteLength;
+    }
+    if (open === undefined || open.length < open.checkpoint.state.byteLength) continue;
+    const { name, checkpoint } = open;
+    open = undefined;
+    yield { name, checkpoint, encoded: () => Checkpoint.encode(checkpoint) };
   }
 }
 
@@ -131,7 +162,10 @@ export class OpenedBackup {
     return gatewayOf(this.#index.state).secrets.map(putCommand);
   }
 
-  /** The steps of a whole restore. The checkpoints of the agents are due before `end`. `access`: the further steps by which old tokens and accounts count. */
+  /**
+   * The steps of a cluster restore. The agents' checkpoints are due before `end`. The steps in `access` make the old
+   * cluster's tokens and accounts valid.
+   */
   wholeCluster(): { agents: string[]; begin: Step; contents: Step[]; end: Step; access: Step[] } {
     const { source, state } = this.#index;
     const { id } = source;

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import { OutgoingHttp } from '../../../../outgoing/outgoing-http.ts';
-import { ByteSource, type Bytes } from '../file/byte-source.ts';
+import { ByteSource, type Bytes } from './frames.ts';
 import type { BackupSecrets, Store, StoredFile } from './store.ts';
 
 export interface S3Place {
@@ -17,7 +17,7 @@ export interface S3Place {
 /** S3 wants at least 5 MiB in each part but the last, and takes 10,000 parts: 156 GiB. */
 const partBytes = 16 * 1024 * 1024;
 const pagesMax = 100;
-const triesMax = 3;
+const attemptsMax = 3;
 const pauseMs = 250;
 const silenceMsMax = 120_000;
 const answerBytesMax = 4 * 1024 * 1024;
@@ -31,7 +31,7 @@ const elementsIn = (xml: string, name: string): string[] =>
 const textIn = (xml: string, name: string): string | undefined =>
   elementsIn(xml, name)[0]?.replaceAll(/&(\w+);/g, (all, entity) => entities[entity] ?? all);
 
-/** Only the code of a refusal is told: its text may repeat the id of the key. */
+/** Only the code of an error is passed on: its text may repeat the id of the key. */
 function refusalOf(status: number, xml: string): Error {
   const code = /<Code>([A-Za-z]{1,64})<\/Code>/.exec(xml)?.[1];
   return new Error(`the S3 store answered ${status}${code === undefined ? '' : ` ${code}`}`);
@@ -128,15 +128,15 @@ export class S3Store implements Store {
     return textOf(await this.#call(call));
   }
 
-  /** Repeats a request that got no answer or one about a passing trouble. Throws unless the answer is a success. */
-  async #call(call: Call, tries = 1): Promise<IncomingMessage> {
+  /** Repeats a request that got no answer or a transient error. Throws unless the answer is a success. */
+  async #call(call: Call, attempts = 1): Promise<IncomingMessage> {
     const answer = await this.#send(call).catch((error: Error) => error);
     const status = answer instanceof Error ? 503 : (answer.statusCode ?? 0);
     if (!(answer instanceof Error) && status < 300) return answer;
     const failure = answer instanceof Error ? answer : refusalOf(status, await textOf(answer));
-    if ((status < 500 && status !== 429) || tries === triesMax) throw failure;
-    await delay(pauseMs * tries);
-    return this.#call(call, tries + 1);
+    if ((status < 500 && status !== 429) || attempts === attemptsMax) throw failure;
+    await delay(pauseMs * attempts);
+    return this.#call(call, attempts + 1);
   }
 
   async #send({ method, name, query = {}, body }: Call): Promise<IncomingMessage> {

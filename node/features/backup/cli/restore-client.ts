@@ -3,8 +3,7 @@ import type { Client } from '../../../cli/client/client.ts';
 import { callRoute } from '../../../cli/client/declared-routes.ts';
 import { CallRefused, CommandRefused } from '../../../cli/output/command-error.ts';
 import type { AnswerOf } from '../../../http/route-types.ts';
-import type { AgentCheckpoint } from '../host/restore/checkpoints.ts';
-import type { Step } from '../host/restore/opened-backup.ts';
+import type { AgentCheckpoint, Step } from '../host/opened-backup.ts';
 import type { Output } from '../operations.ts';
 import type { RestoreTarget } from '../restore/restore.ts';
 import type { BackupSchedule } from '../state.ts';
@@ -14,9 +13,9 @@ const partBytes = 512 * 1024;
 const inFlight = { countFirst: 4, countMax: 32, bytesMax: 32 * 1024 * 1024 };
 /** Nodes send again what has no answer after about this time, ms. So more slow requests would only add to their load. */
 const promptMs = 500;
-/** A request whose outcome is unknown is repeated so often. Each try has the client's own time limit. */
-const triesMax = 4;
-/** A checkpoint that no majority of holders takes within this time is given up, ms. */
+/** A request whose outcome is unknown is repeated so often. Each attempt has the client's own time limit. */
+const attemptsMax = 4;
+/** A checkpoint that no majority of replicas takes within this time is given up, ms. */
 const storedWithinMs = 300_000;
 /** The wait for the agents ends when none has started for this long, ms. */
 const startsWithinMs = 10_000;
@@ -35,7 +34,7 @@ export interface Waiting {
 type Inactive = Waiting & { status: string };
 
 /** The requests of a restore. Each may be repeated, so any node can take over from another. */
-export class Restoring {
+export class RestoreClient {
   readonly #client: Client;
 
   constructor(client: Client) {
@@ -151,11 +150,11 @@ export class Restoring {
 }
 
 async function repeated<T>(request: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries++) {
+  for (let attempts = 1; ; attempts++) {
     try {
       return await request();
     } catch (error) {
-      if (!(error instanceof CallRefused && error.status === 504) || tries === triesMax) throw error;
+      if (!(error instanceof CallRefused && error.status === 504) || attempts === attemptsMax) throw error;
     }
   }
 }

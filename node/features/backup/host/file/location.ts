@@ -1,8 +1,8 @@
 import { isAbsolute } from 'node:path';
-import { folderStore } from './folder-store.ts';
-import { backupsIn } from './names.ts';
+import type { BackupJson } from '../../operations.ts';
 import { type S3Place, S3Store } from './s3-store.ts';
 import type { BackupSecrets, Store } from './store.ts';
+import { backupsIn, folderStore } from './store.ts';
 
 export const isS3 = (location: string): boolean => location.startsWith('s3://');
 
@@ -38,15 +38,6 @@ export function openStore(location: string, secrets: BackupSecrets): Store {
 /** The location of a file in a store. */
 const locationOf = (store: string, name: string): string =>
   isS3(store) ? store.replace(/\/*(\?.*)?$/, `/${name}$1`) : store.replace(/\/*$/, `/${name}`);
-
-/** A backup in a store, as the HTTP API and the command line print it. */
-export interface BackupJson {
-  location: string;
-  cluster: string;
-  due_ms: number;
-  bytes: number;
-  partial: boolean;
-}
 
 /** The scheduled backups of all clusters in a store, newest first. */
 export async function listBackups(store: string, secrets: BackupSecrets): Promise<BackupJson[]> {
