@@ -8,7 +8,7 @@ interface Growth {
 export const delayAfter = (failures: number, { msMin, msMax }: Growth): number =>
   Math.min(msMax, msMin * 2 ** (failures - 1));
 
-export interface BackoffLimits extends Growth {
+interface BackoffLimits extends Growth {
   /** Number of failures at the beginning of a series after which there is no pause. */
   freeMax?: number;
   /** A failure this long after the previous one starts a new series, ms. */

@@ -1,4 +1,4 @@
-export interface RecentListLimits {
+interface RecentListLimits {
   /** Number and size of the items of one list. */
   itemsMax: number;
   listBytesMax: number;

@@ -355,5 +355,5 @@ export const isOf = ({ created }: BranchHere, agent: Pick<AgentRecord, 'created'
   created === agent.created;
 
 /** All branches in the reports of nodes. */
-export const branchesIn = (reports: ReadonlyMap<NodeId, MessageOf<'autonomy'>>): ReportedBranch[] =>
+const branchesIn = (reports: ReadonlyMap<NodeId, MessageOf<'autonomy'>>): ReportedBranch[] =>
   [...reports].flatMap(([node, { branches }]) => branches.map((here) => ({ ...here, node })));

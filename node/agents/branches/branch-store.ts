@@ -285,7 +285,7 @@ export class BranchReports {
 type ForkOperation = Omit<OperationOf<'fork'>, 'type'>;
 
 /** This node, and the nodes that it can reach. */
-export interface Reach {
+interface Reach {
   self: NodeId;
   canReach(this: void, node: NodeId): boolean;
 }

@@ -3,7 +3,7 @@ import { limits, replicatedBytesMax } from '../../kernel/model/settings.ts';
 import type { AgentRecord } from '../../kernel/state/cluster-state.ts';
 import type { BranchRecord, Checkpoint, MessageOf, NodeId, TaskResult } from '../../kernel/wire/message.ts';
 import { Backoff } from '../../lib/backoff.ts';
-import { fromBytes, toBytes } from '../../lib/text.ts';
+import { fromBytes, toBytes, whyIn } from '../../lib/text.ts';
 import { type BranchCopy, baseOf, doneOn, hasOnlyAttempts } from '../hosting/branch-merges.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { type BranchEntry, isOpen, whyNoAncestor } from '../model/branch.ts';
@@ -186,7 +186,7 @@ export class Reconciliation {
     merges.begin(copy, ({ ok, refusal, value }) => {
       if (refusal === 'agentNotReady' || refusal === 'backlogFull') work.isMerging = false;
       else if (ok && refusal === '') end('merged', 'by the merge function of its code');
-      else end('forked', refusal === '' ? reasonIn(value) : `its merge function crashed: ${reasonIn(value)}`);
+      else end('forked', refusal === '' ? whyIn(value).reason : `its merge function crashed: ${whyIn(value).reason}`);
     });
   }
 
@@ -223,18 +223,10 @@ const stepsOf = ({ base, sequence }: Pick<BranchEntry, 'base' | 'sequence'>): nu
 
 function doneBy({ ok, value, sequence, cancelled }: TaskResult, { base, tasks }: BranchEntry): BranchResult {
   const steps = Math.max(0, sequence - base.sequence - 1);
-  if (!ok || cancelled === true) return { outcome: 'forked', reason: reasonIn(value), steps };
+  if (!ok || cancelled === true) return { outcome: 'forked', reason: whyIn(value).reason, steps };
   const outcome = fromBytes(value).includes('fastForwarded') ? 'fastForwarded' : 'merged';
   // The steps before the merge adopted the results of the branch, and a later part needs all of them.
   return { outcome, reason: 'an earlier host merged it', steps: Math.max(0, steps - tasks) };
-}
-
-function reasonIn(value: Uint8Array): string {
-  try {
-    return String((JSON.parse(fromBytes(value)) as { reason?: unknown }).reason);
-  } catch {
-    return 'no reason given';
-  }
 }
 
 type PartName = Pick<BranchEntry, 'id' | 'number'>;
@@ -255,7 +247,7 @@ interface MergeQueueInit {
   onFetched(part: PartName): void;
 }
 
-export const isSamePart = (one: PartName, other: PartName | undefined): boolean =>
+const isSamePart = (one: PartName, other: PartName | undefined): boolean =>
   one.id === other?.id && one.number === other.number;
 
 /**
@@ -263,7 +255,7 @@ export const isSamePart = (one: PartName, other: PartName | undefined): boolean 
  * is requested at a time. A branch that loses its turn keeps what has arrived and accepts late copies, since a slow
  * connection may need longer than any timeout. So there are at most two states here for each open branch.
  */
-export class MergeQueue {
+class MergeQueue {
   readonly #init: MergeQueueInit;
   #downloads: Download[] = [];
   /**

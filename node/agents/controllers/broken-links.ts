@@ -10,7 +10,7 @@ const linksMax = 1_024;
 const missedRepeats = 3;
 
 /** A member that suspects another one, and that other one. */
-export type Suspicion = readonly [accuser: NodeId, subject: NodeId];
+type Suspicion = readonly [accuser: NodeId, subject: NodeId];
 
 /**
  * Partial partitions: pairs of nodes that cannot reach each other, although this leader reaches both. Either one keeps

@@ -15,7 +15,7 @@ import type { Holder } from '../replication/holder.ts';
 type OnResult = (result: Result) => void;
 
 /** The two ways in which a review ends. Each proposes a command, and calls `done` with its result. */
-export interface Endings {
+interface Endings {
   /** `cleared` has to go into the command; it is undefined for a forced deletion. */
   commit(cleared: Clearance | undefined, done: OnResult): void;
   callOff(losses: Losses, done: OnResult): void;

@@ -15,7 +15,7 @@ const explainedMax = 16;
 const namesMax = 8;
 
 /** The leader and the voters, which are not in the replicated state. */
-export interface Roles {
+interface Roles {
   leader: NodeId;
   voters: readonly NodeId[];
 }
@@ -35,7 +35,7 @@ export type Lacking = (agent: AgentRecord) => readonly LackingHolder[];
 export type BarredFor = (agent: AgentRecord) => ReadonlySet<NodeId>;
 
 /** What nodes have reported, and the log does not contain. */
-export interface Heard {
+interface Heard {
   taskBefore: TaskBefore;
   branchesAt: BranchesAt;
   lacking: Lacking;

@@ -10,7 +10,7 @@ import { isStranded } from '../placement/placement.ts';
 import { hasRecoveryQuorum } from '../registry/recovery.ts';
 
 /** The leader's observations of nodes. */
-export interface NodesSeen {
+interface NodesSeen {
   /** Whether the node is a living member that is not suspected. */
   isReachable(node: NodeId): boolean;
   /** Whether the node is dead, or has been silent for longer than a host continues acknowledging. */

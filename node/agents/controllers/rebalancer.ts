@@ -404,13 +404,13 @@ export function moveCostsOf(
 }
 
 /** The same costs for moves between nodes: the host of a remote agent has to stay within reach of its registrant. */
-export const betweenNodes =
+const betweenNodes =
   ({ agents }: ClusterState, costOf: (agent: string) => MoveCost) =>
   (agent: string): MoveCost =>
     agents.get(agent)?.remote === undefined ? costOf(agent) : { costS: 0, stays: fixed('it runs in a container') };
 
 /** The same costs with the places to which each agent must not move, which are looked up once for each agent. */
-export function withBarred(
+function withBarred(
   { agents }: ClusterState,
   costOf: (agent: string) => MoveCost,
   barredFor: (agent: AgentRecord) => ReadonlySet<string>,

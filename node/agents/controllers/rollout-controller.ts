@@ -522,7 +522,7 @@ const isWatched = ({ upgrade }: AgentRecord, { since }: Rollout): boolean =>
   upgrade?.rollout === since && !upgrade.settled;
 
 /** What the leader knows of agents that do not answer. */
-export interface AwayReasons {
+interface AwayReasons {
   /** Whether too many holders of the agent are missing for a recovery. */
   isStuck(agent: AgentRecord): boolean;
   whyGivenUp(agent: AgentRecord): string | undefined;
@@ -533,7 +533,7 @@ export interface AwayReasons {
  * rollout does not stay open for them: agents that cannot be recovered or are in a crash loop are dealt with in
  * whatever version they have. A failing agent first gets one last attempt in the new version, which may repair it.
  */
-export class RolloutAbsences {
+class RolloutAbsences {
   readonly #context: Context;
   readonly #state: ClusterState;
   readonly #reasons: AwayReasons;

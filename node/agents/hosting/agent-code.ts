@@ -34,7 +34,7 @@ export interface TaskContext {
 }
 
 /** Events of the code. After `failed` the state is lost and no event follows. */
-export interface AgentCodeEvents {
+interface AgentCodeEvents {
   started(state: Uint8Array): void;
   /** For a refused task, `value` is `{"reason": …}` and `state` is the state before the task. */
   ran(ok: boolean, value: Uint8Array, state: Uint8Array, outputs?: Uint8Array): void;

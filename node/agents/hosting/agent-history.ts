@@ -13,7 +13,7 @@ import { AgentState } from './agent-state.ts';
 const checksumsMax = 1_024;
 
 /** The task results that are kept beside the state. Holders forget the results of steps before `resultsFrom`. */
-export interface Remembered {
+interface Remembered {
   readonly results: ResultTable;
   readonly resultsFrom: number;
 }
@@ -124,7 +124,7 @@ export class AgentHistory implements Source {
 }
 
 /** A step and the state after it. */
-export interface TrailStep {
+interface TrailStep {
   sequence: number;
   state: StateBytes;
 }

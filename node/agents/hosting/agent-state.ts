@@ -223,7 +223,7 @@ export class StateChunks {
 export const lengthOfChunks = (chunks: readonly StatePart[] = []): number =>
   chunks.reduce((sum, { bytes }) => sum + bytes.byteLength, 0);
 
-export interface ChangeLogLimits {
+interface ChangeLogLimits {
   changesMax: number;
   bytesMax: number;
 }

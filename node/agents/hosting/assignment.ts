@@ -58,7 +58,7 @@ export interface Assignment extends RunnableCode {
   target?: RemoteTarget | undefined;
 }
 
-export interface BranchAssignment {
+interface BranchAssignment {
   id: string;
   base: StepName;
 }

@@ -8,7 +8,7 @@ import type { AgentHistory } from './agent-history.ts';
 import type { InstanceEvents } from './assignment.ts';
 import type { CodeHost, InstanceRunner } from './instance-runner.ts';
 
-export interface HandoverInit {
+interface HandoverInit {
   context: Context;
   agent: string;
   replication: Pick<Replication, 'prepare' | 'pump' | 'ackedBy' | 'copiedBy' | 'isRefusedBy' | 'durableSequence'>;

@@ -421,7 +421,7 @@ export const runnerEvents = (hosting: () => Hosting) => ({
  * Reports a replica on this node that is newer than the step from which an operator let the agent continue while this
  * node was missing. The replica is retained until a later epoch places one on this node, which overwrites it.
  */
-export class Leftovers {
+class Leftovers {
   readonly #context: Context;
   readonly #holder: Holder;
   readonly #reportedIndexes = new Map<string, number>();

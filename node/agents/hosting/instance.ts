@@ -64,7 +64,7 @@ interface Epoch {
 }
 
 /** A runner's report of a task that has ended. */
-export interface Ran {
+interface Ran {
   task: string;
   ok: boolean;
   value: Uint8Array;

@@ -18,7 +18,7 @@ const stableMs = 10_000;
 const provenMs = 1_000;
 
 /** A crash report for the leader. */
-export interface Failures {
+interface Failures {
   /** Failures in a row; 0 when a start was stable. */
   failures: number;
   /** All failures of this placement. */

@@ -126,7 +126,7 @@ export function stateOutcome(
 
 type Confirmed = (from: NodeId, confirmed: MessageOf<'confirmed'>) => void;
 
-export type HistoryRead = Pick<Results['history'], 'begins' | 'steps'>;
+type HistoryRead = Pick<Results['history'], 'begins' | 'steps'>;
 
 /**
  * The latest states of one instance, for people. States never change, so keeping one copies nothing. Steps that leave

@@ -218,7 +218,7 @@ export function readContainerSpec(manifest: unknown): ContainerSpec | string {
 }
 
 /** Whether two specs are equal: the fields of a spec always have the same order. */
-export const isSameContainer = (a: ContainerSpec | undefined, b: ContainerSpec | undefined): boolean =>
+const isSameContainer = (a: ContainerSpec | undefined, b: ContainerSpec | undefined): boolean =>
   JSON.stringify(a) === JSON.stringify(b);
 
 /** A path that the operator of a node opens to the confined code of a type. */

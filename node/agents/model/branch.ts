@@ -115,7 +115,7 @@ export const drawBranch = (random: () => number): string =>
 export const branchPattern = /^b[a-z0-9]{1,62}$/;
 
 /** Identifies an instance: it runs an agent or, with `branch`, a branch of the agent. */
-export interface InstanceId {
+interface InstanceId {
   readonly agent: string;
   readonly branch?: string | undefined;
 }

@@ -6,7 +6,7 @@ import { fromBytes, toBytes } from '../../lib/text.ts';
 /** Counts the messages for an agent that their sender has not sent yet, including those of the current step. */
 export type Unsent = (agent: string) => number;
 
-export interface MessageTime {
+interface MessageTime {
   /** Time to live, ms, counted from the step that sends the message. */
   ttlMs: number;
   /** Deadline by wall clock, ms since 1970. */

@@ -359,7 +359,7 @@ function blocksCapacity(state: ClusterState, agent: AgentRecord): boolean {
 }
 
 /** The reservations in the form of the log command. */
-export const reservationsFor = (
+const reservationsFor = (
   state: ClusterState,
   agents: readonly AgentRecord[],
   nodeOf: (agent: string) => NodeId | undefined,

@@ -335,7 +335,7 @@ const blameMs = 60_000;
  * start on a node, the node gets no agents for a while. Then it gets a single one as a trial: if that agent starts, the
  * breaker closes, else the next pause is twice as long.
  */
-export class StartBreaker {
+class StartBreaker {
   readonly #context: Context;
   readonly #pauses: Backoff;
   /** Agents that failed on a node since one last started there. */

@@ -278,7 +278,7 @@ export interface Spread {
 }
 
 /** The failure domains of a node: its site, and its machine within the site. */
-export interface Place {
+interface Place {
   site: string;
   machine: string;
 }
@@ -290,7 +290,7 @@ export interface Place {
 const knownPlaces = new WeakMap<Member, Place>();
 
 /** A node that names no machine counts as alone on its own. */
-export function placeOf(member: Member): Place {
+function placeOf(member: Member): Place {
   let place = knownPlaces.get(member);
   if (place === undefined) {
     const { site, machine } = member.profile;

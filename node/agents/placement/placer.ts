@@ -33,7 +33,7 @@ interface Shown {
 const shownFields = ['profile', 'drains', 'silent', 'degraded', 'load', 'ageSteps'] as const;
 
 /** What the leader has observed about nodes, beyond what the log says. */
-export interface NodeObservations {
+interface NodeObservations {
   /** Whether this leader does not hear a node at present. */
   isSilent(node: NodeId): boolean;
   /** Whether a node is to get no new agents. */

@@ -491,7 +491,7 @@ export function makePlan(inputs: PlanGrounds, asked: PlanAsked): Plan {
  * Trial applies tentative changes to the shared planner, with an undo log. Building a separate planner would be linear
  * in the number of agents.
  */
-export class Trial {
+class Trial {
   readonly planner: Planner;
   readonly #undo: (() => void)[] = [];
 

@@ -31,7 +31,7 @@ export interface Preemption {
 type Preemptor = Placed & Pick<AgentRecord, 'priority'>;
 
 /** Why `other` may not preempt `agent`; undefined when it may. */
-export function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, epoch: number, other: Preemptor) {
+function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, epoch: number, other: Preemptor) {
   if (agent?.placement?.epoch !== epoch || agent.placement.host !== host || agent.gaveWay !== undefined)
     return 'is not there';
   if (priorityOf(agent) >= priorityOf(other)) return 'has the same priority or a higher one';
@@ -40,7 +40,7 @@ export function whyNotPreempted(agent: AgentRecord | undefined, host: NodeId, ep
 }
 
 /** The view of the nodes and their agents in which preemption searches. */
-export interface Tenants {
+interface Tenants {
   /** All living nodes, in the order of their ids. */
   readonly candidates: readonly Candidate[];
   /** What an agent needed when it was placed. */

@@ -1,8 +1,9 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { type Quorum, recoveryQuorumOf } from '../../kernel/model/quorum.ts';
-import { type Applied, accepted } from '../../kernel/state/applied.ts';
+import { type Applied, accepted, refuse } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
+import type { Command } from '../../kernel/state/command.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import {
@@ -12,6 +13,7 @@ import {
   lostText,
   restoredAtIndexOf,
 } from '../model/agent-loss.ts';
+import type { CrashLoopCommand } from '../model/agent-spec.ts';
 
 /**
  * Applies an operator's decision to let an agent continue without a majority of its holders. Deterministic, like
@@ -71,3 +73,34 @@ export function hasRecoveryQuorum(agent: Sealed, isThere: (node: NodeId) => bool
   const holders = agent.active?.holders ?? [];
   return holders.length === 0 || holders.filter(isThere).length >= sealingOf(agent)(holders.length);
 }
+
+type CrashLoopAppliers = {
+  [K in CrashLoopCommand['kind']]: (
+    state: ClusterState,
+    command: Extract<Command, { kind: K }>,
+    index: number,
+  ) => Applied;
+};
+
+/** Applies the commands about crash loops. Deterministic, like `apply`. */
+export const crashLoopAppliers: CrashLoopAppliers = {
+  agentCrashLooping(state, { agent: id, epoch, failures, earlier, placements, reason, retryInMs, atMs }, index) {
+    const agent = state.agents.get(id);
+    if (agent?.placement?.epoch !== epoch) return refuse('the agent was placed again in the meantime');
+    const { since = index, sinceMs = atMs } = agent.crashLoop ?? {};
+    const nextMs = atMs + retryInMs;
+    const crashLoop = { since, sinceMs, failures, earlier, epoch, placements, reason, nextMs };
+    state.changeAgent(agent, { crashLoop });
+    const text = `${id} keeps failing, ${failures} times so far: ${reason}; next try in ${retryInMs} ms`;
+    return accepted('agentCrashLooping', text, { agent: id, epoch, failures, reason, retryInMs }, [id]);
+  },
+
+  agentHealed(state, { agent: id, epoch }) {
+    const agent = state.agents.get(id);
+    if (agent?.placement?.epoch !== epoch) return refuse('the agent was placed again in the meantime');
+    if (agent.crashLoop === undefined) return refuse('it is in no crash loop');
+    const { failures } = agent.crashLoop;
+    state.changeAgent(agent, { crashLoop: undefined });
+    return accepted('agentHealed', `${id} runs again after ${failures} failures`, { agent: id, epoch, failures }, [id]);
+  },
+};

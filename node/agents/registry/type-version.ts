@@ -159,7 +159,7 @@ export const spareTypes = (state: ClusterState, { wanted, isOfHome }: TypeRoom):
   unusedTypes(state).filter((type) => !wanted.includes(type) && (isOfHome !== true || state.home.types.has(type)));
 
 /** Identifies code across clusters. The limits of a container are left out, since they change without a new version. */
-export function codeHashOf({ source, container }: TypeCode): string {
+function codeHashOf({ source, container }: TypeCode): string {
   const text = `${container?.image ?? ''}\n${source}`;
   return ['high', 'low']
     .map((half) =>
@@ -220,7 +220,7 @@ export function asTarget(type: TypeRecord, target: number): TypeRecord {
 }
 
 /** Drops the lists of versions that the type no longer keeps. */
-export function withKeptOrder(type: TypeRecord): TypeRecord {
+function withKeptOrder(type: TypeRecord): TypeRecord {
   if (type.follows === undefined) return type;
   const kept = new Set(versionsOf(type).map(({ version }) => String(version)));
   return {

@@ -13,7 +13,7 @@ type Offer = MessageOf<'stateOffer'>;
 const tickPartsMax = 512;
 
 /** An agent's state and results as they are on disk. */
-export interface Stored {
+interface Stored {
   stored: StoredState;
   results: StoredResults;
 }
@@ -351,7 +351,7 @@ export class IncomingCopies {
 const isLater = (a: Offer, b: Offer): boolean => a.epoch > b.epoch || (a.epoch === b.epoch && a.sequence > b.sequence);
 
 /** An offer that waits for capacity. */
-export interface WaitingOffer {
+interface WaitingOffer {
   version: StateVersion;
   bytes: number;
   parts: number;
@@ -391,7 +391,7 @@ const lateRetries = 2;
  * stalled copy. Together they must leave enough for its state, so it waits only for the copies that were in progress
  * when it arrived.
  */
-export class CopyQueue {
+class CopyQueue {
   readonly #context: Context;
   readonly #copies: Copies;
   readonly #waiting = new Map<string, QueuedOffer>();

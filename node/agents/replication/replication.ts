@@ -45,7 +45,7 @@ interface InFlight {
 }
 
 /** Identifies a state by the step that led to it. */
-export interface Base {
+interface Base {
   epoch: number;
   sequence: number;
 }
@@ -65,7 +65,7 @@ export interface Source {
 }
 
 /** The changes and results that lead from one sequence to a later one. */
-export interface LaterSteps {
+interface LaterSteps {
   changes: StateChange[];
   results: TaskResult[];
 }

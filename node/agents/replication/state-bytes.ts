@@ -143,7 +143,7 @@ export class StateBytes {
 }
 
 /** Checksum of the state that these parts form in this order. */
-export function checksumOf(parts: readonly Pick<StatePart, 'hash' | 'power'>[]): number {
+function checksumOf(parts: readonly Pick<StatePart, 'hash' | 'power'>[]): number {
   return parts.reduce((sum, { hash, power }) => (Math.imul(sum, power) + hash) >>> 0, 0);
 }
 
@@ -164,7 +164,7 @@ export function partOf(bytes: Uint8Array): StatePart {
 }
 
 /** The factor by which a checksum is multiplied when this many bytes follow. */
-export function powerOf(exponent: number): number {
+function powerOf(exponent: number): number {
   let power = 1;
   for (let square = base, rest = exponent; rest > 0; rest >>>= 1) {
     if (rest & 1) power = Math.imul(power, square);
@@ -239,7 +239,7 @@ export const isNamed = ({ length, hash, digest }: PartName, part: StatePart): bo
   part.hash === hash && part.digest === digest && part.bytes.byteLength === length;
 
 /** An index of parts by their manifest entries. */
-export class NamedParts {
+class NamedParts {
   readonly #byHash = new Map<number, StatePart[]>();
 
   /** Of equal parts the first is kept. */

@@ -97,7 +97,7 @@ export class FetchWindow {
 /** A copy is reported after this many wrong answers. A single one may be late, or from a host that has just stopped. */
 const mismatchesReported = 3;
 
-export interface StateCopyInit {
+interface StateCopyInit {
   context: Context;
   window: FetchWindow;
   version: StateVersion;
@@ -379,7 +379,7 @@ const nodesMax = 256;
  * such a node for one part at a time: a full request of each would keep the fetch window from the recoveries that a dead
  * node has caused.
  */
-export class SilentSources {
+class SilentSources {
   readonly #nodes = new Map<NodeId, { sinceMs: number; probedMs?: number }>();
 
   add(node: NodeId, nowMs: number): void {

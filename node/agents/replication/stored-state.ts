@@ -10,7 +10,7 @@ import { ResultTable } from '../tasks/result-table.ts';
 import { partOf, StateBytes, type StatePart } from './state-bytes.ts';
 
 /** Records to write, and the keys that they leave unreferenced. These are deleted with the same write or later. */
-export interface Replaced {
+interface Replaced {
   writes: Write[];
   stale: Iterable<string>;
 }

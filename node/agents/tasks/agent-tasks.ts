@@ -32,7 +32,7 @@ const cancelsMax = 64;
 const retryMsMin = 100;
 const retryMsMax = 60_000;
 
-export interface AgentTasksInit {
+interface AgentTasksInit {
   context: Context;
   agent: string;
   ages: ResultAges;
@@ -641,7 +641,7 @@ const slackMs = 1_000;
  * result did not run; an older one may have run and been forgotten. Times are on this host's clock and say nothing
  * about earlier hosts.
  */
-export class DeduplicationWindow {
+class DeduplicationWindow {
   /** `sequence` was the newest step at the time `atMs`. */
   readonly #marks: { sequence: number; atMs: number }[];
   readonly #stepsBetweenMarks: number;

@@ -11,7 +11,7 @@ export const dropsReportedMax = 8;
 const spanMs = 60_000;
 
 /** A message that no agent will handle, and for whose answer nobody waits. */
-export interface Dropped {
+interface Dropped {
   /** Id of the message, if it was already in progress. */
   task?: string;
   to: Address;

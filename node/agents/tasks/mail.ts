@@ -55,7 +55,7 @@ export interface MailHost {
 }
 
 /** How `Mail` reaches other agents. */
-export interface MailCarrier {
+interface MailCarrier {
   readonly wakeups: MailWakeups;
   /** The agents that an address stands for now; empty if there are none. */
   resolve(to: Sending['to'], unsent: Unsent, from: string): string[];

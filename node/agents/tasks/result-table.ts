@@ -5,7 +5,7 @@ import { kindOf, type MessageName, readMessageId, type TaskLimits, taskLimits } 
 import type { QueuedTask } from './task-queue.ts';
 
 /** Older results that change when a result is added. */
-export interface Displaced {
+interface Displaced {
   /** Results that are forgotten altogether. */
   removed: TaskResult[];
   /** Results that are still known, but without their value, as they are stored now. */
@@ -268,7 +268,7 @@ interface SenderResults {
 }
 
 /** An incoming message, as its sender's host gives it. */
-export interface MessageAsk {
+interface MessageAsk {
   task: string;
   /**
    * The sender's step below which its earlier messages have settled; missing for a task that is no message.
@@ -277,7 +277,7 @@ export interface MessageAsk {
 }
 
 /** A result that is no longer kept for its sender. */
-export interface Released {
+interface Released {
   result: TaskResult;
   /** The sender said that the message has settled: if it arrives again, it counts as done. */
   isOver: boolean;
@@ -288,7 +288,7 @@ export interface Released {
  * sender's low-water mark, `settledBelow`. The newest result of each sender is always retained and stores that mark, so
  * that reloading the results from disk yields the same table.
  */
-export class MessageResults {
+class MessageResults {
   readonly #ofSenderMax: number;
   readonly #senders = new Map<string, SenderResults>();
   /** Results of all senders, oldest first. */
@@ -433,7 +433,7 @@ export class MessageResults {
 const nobody: SenderResults = { below: 0, results: new Map() };
 
 /** Results that have a value, oldest first, and the total size of these values. */
-export class ResultValues {
+class ResultValues {
   readonly #bytesMax: number;
   readonly #resultsWithValue = new Map<string, TaskResult>();
   #bytes = 0;

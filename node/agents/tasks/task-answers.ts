@@ -23,7 +23,7 @@ interface Waiting {
 }
 
 /** The limit that was reached, and its maximum. */
-export type Full = Pick<MessageOf<'taskAnswer'>, 'full' | 'fullMax'>;
+type Full = Pick<MessageOf<'taskAnswer'>, 'full' | 'fullMax'>;
 
 /**
  * Requests to an agent that have no answer yet, and callbacks that wait until a majority of the holders has a step. The

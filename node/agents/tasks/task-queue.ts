@@ -72,7 +72,7 @@ export interface RunningTask {
 const expiredMs = 1_000;
 
 /** A task of the agent's code that merges a branch into the agent's state. */
-export interface BranchMerge {
+interface BranchMerge {
   /** Whether a task succeeded on the branch. */
   hasDone(task: string): boolean;
   /** The branch, as the code gets it in place of the task's payload. */

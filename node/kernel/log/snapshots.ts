@@ -187,10 +187,10 @@ export class Installation {
 
 /** Work in steps. A step that yields `'disk'` has begun a write, for which the next step waits. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a plain `yield` gives `void`.
-export type Steps = Generator<void | 'disk', void>;
+type Steps = Generator<void | 'disk', void>;
 
 /** Runs work one step at a time, with pauses in which the node handles its other events. */
-export class PacedWork {
+class PacedWork {
   readonly #context: Context;
   readonly #pauseMs: number;
   #steps: Steps | undefined;

@@ -10,7 +10,7 @@ import type { LoadBoard } from './load-board.ts';
 import type { Peers } from './peers.ts';
 
 /** The measurements that tell how well a node can lead. */
-export interface Condition {
+interface Condition {
   /** Processor use, as a share of one core. */
   cpu: number;
   /** Delay of the timers in its event loop, ms. */

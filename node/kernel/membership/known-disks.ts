@@ -17,7 +17,7 @@ const exitCodeRunsAlready = 73;
 const writtenAtOnceMax = 64;
 
 /** What this start of the node found in its own store. */
-export interface FoundDisk {
+interface FoundDisk {
   /** What the store says of the disks of other nodes. */
   disks: ReadonlyMap<NodeId, KnownDisk>;
   /** Number of the last batch that was written; undefined when the store does not count batches. */
@@ -469,7 +469,7 @@ interface Rival {
  * If the earlier one was unreachable for so long that the cluster admitted the later one, the later one wins: others
  * may rely on what it has promised since. The earlier one is told to exit as soon as it is heard again.
  */
-export class Rivals {
+class Rivals {
   readonly #context: Context;
   readonly #peers: Peers;
   /** At most one entry for each connected node. */
@@ -566,11 +566,11 @@ const addressesIn = (self: NodeId, hello: MessageOf<'hello'>): string | undefine
   contactIn(self, hello)?.addresses.join(', ');
 
 /** Whether a later start of this node is the member now, as another node says. */
-export const isReplaced = ({ self, boot }: Context, hello: MessageOf<'hello'>): boolean =>
+const isReplaced = ({ self, boot }: Context, hello: MessageOf<'hello'>): boolean =>
   hello.knownRuns === true && (contactIn(self, hello)?.boot ?? 0) > boot;
 
 /** Explains to people why a process exits that was out of reach while a later one took its place. */
-export function whyReplaced({ self, profile }: Context, hello: MessageOf<'hello'>): string {
+function whyReplaced({ self, profile }: Context, hello: MessageOf<'hello'>): string {
   return (
     `${profile.name} was started again, at ${addressesIn(self, hello)}, while this process, at ${profile.addresses.join(', ')}, ` +
     `was paused or disconnected, as ${hello.profile?.name ?? 'another node'} sees. The later process continues and this one ends, ` +
@@ -579,14 +579,14 @@ export function whyReplaced({ self, profile }: Context, hello: MessageOf<'hello'
 }
 
 /** A sentence for people about the other addresses from which this node is connected; empty when there are none. */
-export function whereElse({ self, profile }: Context, hello: MessageOf<'hello'>): string {
+function whereElse({ self, profile }: Context, hello: MessageOf<'hello'>): string {
   const running = addressesIn(self, hello);
   if (running === undefined) return '';
   return `. ${profile.name} is still connected from ${running}; this process is at ${profile.addresses.join(', ')}`;
 }
 
 /** Explains to people why a process on a copy of a running node's data directory exits. */
-export function whyRival({ self, profile }: Context, hello: MessageOf<'hello'>): string {
+function whyRival({ self, profile }: Context, hello: MessageOf<'hello'>): string {
   const running = addressesIn(self, hello) ?? 'another address';
   return (
     `${profile.name} runs already at ${running}, as ${hello.profile?.name ?? 'another node'} sees. This process, at ` +

@@ -21,7 +21,7 @@ function placeOf(ring: Ring, node: NodeId): number {
   return low;
 }
 
-export const isOnRing = (ring: Ring, node: NodeId): boolean => ring[placeOf(ring, node)] === node;
+const isOnRing = (ring: Ring, node: NodeId): boolean => ring[placeOf(ring, node)] === node;
 
 /** The ring with or without a node. Cheaper than sorting again, which matters where many nodes join together. */
 export function ringWith(ring: Ring, node: NodeId, isOn: boolean): Ring {
@@ -38,7 +38,7 @@ export function ringDistance(ring: Ring, one: NodeId, other: NodeId): number {
 }
 
 /** Number of neighbours on each side of a node that has this number of them. */
-export const neighboursPerSide = (neighbours: number): number => Math.max(1, Math.ceil(neighbours / 2));
+const neighboursPerSide = (neighbours: number): number => Math.max(1, Math.ceil(neighbours / 2));
 
 /**
  * The nearest neighbours of a node. `counts`: a node for which it is false is returned as well, but another one beyond

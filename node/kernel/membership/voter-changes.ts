@@ -59,7 +59,7 @@ export interface VoterRules {
 }
 
 /** One voter to add or to remove, and the reason. Its text stays the same as long as the reason does. */
-export interface VoterChange {
+interface VoterChange {
   node: NodeId;
   votes: boolean;
   reason: string;
@@ -175,7 +175,7 @@ function mayRemove(view: VoterView, node: NodeId): boolean {
 }
 
 /** Whether the other voters that answer are a majority of the other voters. */
-export function hasMajorityWithout({ voters, members }: VoterView, node: NodeId): boolean {
+function hasMajorityWithout({ voters, members }: VoterView, node: NodeId): boolean {
   const remaining = voters.filter((voter) => voter !== node);
   const answering = remaining.filter((voter) => members.get(voter)?.answers).length;
   return answering >= majorityOf(remaining.length);

@@ -18,7 +18,6 @@ import { firstVersion } from '../../agents/model/mailbox.ts';
 import { remoteNeeds } from '../../agents/model/remote-spec.ts';
 import type { TypeCode } from '../../agents/model/rollout.ts';
 import { branchAppliers, closureAppliers } from '../../agents/registry/branch-apply.ts';
-import { crashLoopAppliers } from '../../agents/registry/crash-loop-apply.ts';
 import {
   forgetGroup,
   groupAppliers,
@@ -36,7 +35,7 @@ import {
 import { whyClusterPaused } from '../../agents/registry/pauses.ts';
 import { notePlans, planAppliers, whyOutdated } from '../../agents/registry/plan-apply.ts';
 import { agentsToPreempt, preempt, withoutAll } from '../../agents/registry/preemption.ts';
-import { applyAcceptLoss, whyOvertaken } from '../../agents/registry/recovery.ts';
+import { applyAcceptLoss, crashLoopAppliers, whyOvertaken } from '../../agents/registry/recovery.ts';
 import { noteUpgrade, rolloutAppliers, upgradeAfterPlacement } from '../../agents/registry/rollout-apply.ts';
 import { topicsAppliers } from '../../agents/registry/topics.ts';
 import {

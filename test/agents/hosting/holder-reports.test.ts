@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { HolderReports } from '../../../node/agents/hosting/holder-reports.ts';
+import { HolderReports, mayDropReplica, ReplicaCollector } from '../../../node/agents/hosting/holder-reports.ts';
 import type { Instance } from '../../../node/agents/hosting/instance.ts';
+import type { Holder } from '../../../node/agents/replication/holder.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
+import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 
 const hourMs = 3_600_000;
 
@@ -55,5 +57,79 @@ describe('the reports of a host about holders', () => {
     expect(run(10_000)).toEqual([]);
     const [first, repeated] = run(40_000);
     expect([first, repeated]).toEqual([10, 10]);
+  });
+});
+
+const placed = (epoch: number, holders: string[], host = 'n1') => ({ epoch, host, boot: 1, holders });
+const record = (parts: object): AgentRecord =>
+  ({
+    id: 'a',
+    placement: placed(9, ['n1', 'n2']),
+    active: placed(9, ['n1', 'n2']),
+    ...parts,
+  }) as unknown as AgentRecord;
+const loss = { index: 6, from: 'n1', epoch: 4, sequence: 20, missing: ['n3'], lost: 1 };
+const kept = { epoch: 4, sequence: 20 };
+
+describe('a node deletes the state of an agent', () => {
+  test.each<[string, boolean, object, { epoch: number; sequence: number }]>([
+    ['when a later epoch answers of which it is no holder', true, {}, kept],
+    ['when it was prepared for a move that did not come about', true, {}, { epoch: 9, sequence: 3 }],
+    ['and not while it is a holder', false, { active: placed(9, ['n1', 'n3']) }, kept],
+    ['and not while another epoch is under way', false, { placement: placed(12, ['n1', 'n2']) }, kept],
+    ['and not before it is placed again', false, { placement: undefined }, kept],
+    ['and not while it is prepared for a move', false, { migration: { target: 'n3' } }, kept],
+    ['and not what is of a later epoch than it knows of', false, {}, { epoch: 11, sequence: 1 }],
+    ['and not before an agent that an operator let go on answers again', false, { loss: { ...loss, index: 10 } }, kept],
+    ['when it was no more than what an operator went on from', true, { loss }, kept],
+    ['and not what an operator gave up', false, { loss }, { epoch: 4, sequence: 21 }],
+    ['when it came to it after an operator went on', true, { loss }, { epoch: 7, sequence: 21 }],
+  ])('a node deletes a state %s', (_what, expected, parts, step) => {
+    expect(mayDropReplica(record(parts), step, 'n3')).toBe(expected);
+  });
+});
+
+describe('when a node deletes states', () => {
+  /** A node with a log that ends at `lastIndex`, applied up to `index`. It holds one step of the agent. */
+  function begin(index: number, lastIndex: number) {
+    const log = { index, lastIndex };
+    const context = { self: 'n3', nowMs: 0 } as Context;
+    const gone: string[] = [];
+    const step = { ...kept, sealedEpoch: 4 };
+    const holder = { agents: () => ['a'], stepOf: () => step, letGo: (agent: string) => void gone.push(agent) };
+    const state = { agents: new Map([['a', record({})]]), raftIndex: index };
+    const asState = state as unknown as ConstructorParameters<typeof ReplicaCollector>[1];
+    const former = new ReplicaCollector(context, asState, holder as unknown as Holder, () => log.lastIndex);
+    const look = (now: Partial<typeof log>): string[] => {
+      Object.assign(log, now);
+      state.raftIndex = log.index;
+      context.nowMs += 1_000;
+      former.tick();
+      return gone;
+    };
+    return { look, step };
+  }
+
+  test('a restarted node deletes nothing before it has applied its whole log', () => {
+    const { look } = begin(3, 8);
+    expect(look({})).toEqual([]);
+    expect(look({ index: 7 })).toEqual([]);
+    expect(look({ index: 8 })).toEqual(['a']);
+  });
+
+  test('a node deletes former states although its log keeps growing', () => {
+    const { look } = begin(3, 8);
+    expect(look({ index: 6, lastIndex: 10 })).toEqual([]);
+    expect(look({ index: 11, lastIndex: 15 })).toEqual(['a']);
+  });
+
+  test('a node that accepted another step waits for the log entries up to then', () => {
+    const { look, step } = begin(3, 8);
+    expect(look({})).toEqual([]);
+    step.sequence += 1;
+    expect(look({ index: 9, lastIndex: 12 })).toEqual([]);
+    step.sealedEpoch = 6;
+    expect(look({ index: 13, lastIndex: 14 })).toEqual([]);
+    expect(look({ index: 14, lastIndex: 20 })).toEqual(['a']);
   });
 });

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AgentTable } from '../../../node/agents/registry/agent-table.ts';
+import { AgentTable, NumberedNames } from '../../../node/agents/registry/agent-table.ts';
 import type { AgentRecord } from '../../../node/kernel/state/cluster-state.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4'];
@@ -96,4 +96,35 @@ test('a reader that does not ask for long is told to look at all agents, so its 
   table.takeChanges(reader);
   for (let n = 0; n < 2_000; n++) table.set(`a-${n}`, agent(`a-${n}`)).delete(`a-${n}`);
   expect(table.takeChanges(reader)).toBeUndefined();
+});
+
+test('the free names are those that a search from 1 finds, after any names were taken and released', async () => {
+  const base = fc.constantFrom('a', 'a-1');
+  const change = fc.record({ base, isRelease: fc.boolean(), number: fc.integer({ min: 1, max: 8 }) });
+  await fc.assert(
+    fc.property(fc.array(change, { maxLength: 40 }), (changes) => {
+      const taken = new Set<string>();
+      const names = new NumberedNames((name) => taken.has(name));
+      for (const { base, isRelease, number } of changes) {
+        if (isRelease) {
+          taken.delete(`${base}-${number}`);
+          names.onReleased(`${base}-${number}`);
+          continue;
+        }
+        const all = Array.from({ length: taken.size + number }, (_, at) => `${base}-${at + 1}`);
+        const free = names.free(base, number);
+        expect(free).toEqual(all.filter((name) => !taken.has(name)).slice(0, number));
+        for (const name of free) taken.add(name);
+      }
+    }),
+    { seed: 26 },
+  );
+});
+
+test('a deployment does not look at the names of all earlier ones', () => {
+  const taken = new Set<string>();
+  let lookups = 0;
+  const names = new NumberedNames((name) => ++lookups > 0 && taken.has(name));
+  for (let round = 0; round < 100; round++) for (const name of names.free('a', 10)) taken.add(name);
+  expect(lookups).toBeLessThan(3 * taken.size);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { RecentLists } from '../../node/lib/recent.ts';
+import { RecentLists, RecentSet } from '../../node/lib/recent.ts';
 
 const create = () => new RecentLists<string>({ itemsMax: 3, listBytesMax: 6, allBytesMax: 10 }, (item) => item.length);
 
@@ -35,4 +35,10 @@ test('a deleted list frees its capacity, and its key begins anew', () => {
   lists.add('one', 'cccc');
   lists.add('two', 'dddddd');
   expect([lists.of('one'), lists.isCut('one'), lists.of('two')]).toEqual([['cccc'], false, ['dddddd']]);
+});
+
+test('a full set evicts its oldest item, and a repeated item takes no capacity', () => {
+  const set = new RecentSet(2);
+  for (const item of ['a', 'b', 'b', 'c']) set.add(item);
+  expect(['a', 'b', 'c'].filter((item) => set.has(item))).toEqual(['b', 'c']);
 });
