@@ -1,4 +1,5 @@
 import { agents } from './agents/module.ts';
+import { access } from './features/access/module.ts';
 import { accounts } from './features/accounts/module.ts';
 import { backup } from './features/backup/module.ts';
 import { blobs } from './features/blobs/module.ts';
@@ -34,6 +35,7 @@ const list = [
   flows,
   protocols,
   observability,
+  access,
 ] as const;
 
 export const modules = new Registry(list);

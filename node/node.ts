@@ -33,7 +33,6 @@ import { Detector, type DetectorEvents } from './kernel/membership/detector.ts';
 import { DiskWatchdog } from './kernel/membership/disk-watchdog.ts';
 import { Fitness } from './kernel/membership/fitness.ts';
 import { Founding, type FoundingEvents } from './kernel/membership/founding.ts';
-import { KeyRotation, type KeysInit } from './kernel/membership/key-rotation.ts';
 import { KnownDisks } from './kernel/membership/known-disks.ts';
 import { LoadBoard } from './kernel/membership/load-board.ts';
 import { Membership } from './kernel/membership/membership.ts';
@@ -42,6 +41,7 @@ import { GoneMembers, RemovedNodes } from './kernel/membership/removed-nodes.ts'
 import { filterStranger } from './kernel/membership/strangers.ts';
 import { errors, refusal } from './kernel/model/errors.ts';
 import { exitReasonLengthMax } from './kernel/model/exit-reason.ts';
+import { type KeysInit, type NodeKeys, nodeKeysOf } from './kernel/model/keys.ts';
 import { defaultSettings, type Settings } from './kernel/model/settings.ts';
 import { withValidTrace } from './kernel/model/trace-context.ts';
 import { type AgentServices, RunningModules } from './kernel/module.ts';
@@ -190,7 +190,7 @@ export class Node {
   readonly #exits: ExitReasons;
   readonly #timeouts: TimeoutsController;
   readonly #probes: RegistrantProbes;
-  readonly #keys: KeyRotation;
+  readonly #keys: NodeKeys;
   readonly #credentials: Credentials;
   readonly #features = new RunningModules();
   /** Whether this node heard a leader with a majority after the last event. */
@@ -224,8 +224,8 @@ export class Node {
     this.#loads = loads;
     this.#fitness = new Fitness(context, decisions, loads, peers);
     this.#exits = new ExitReasons(context, decisions, peers);
-    this.#keys = new KeyRotation(context, decisions, init.keys);
-    this.#credentials = new Credentials(context, decisions, init.keys);
+    this.#keys = nodeKeysOf(init.keys);
+    this.#credentials = new Credentials(context, decisions, this.#keys);
 
     // The agents that run on this node, and the replicas that it holds.
     const { state } = decisions;
@@ -253,14 +253,14 @@ export class Node {
     const guard = new DeletionGuard(context, decisions, this.#ask);
     this.#guard = guard;
     this.#codeProposals = new CodeProposals(decisions);
-    const operator = new Operator(context, decisions, manager, this.#fitness);
+    const operator = new Operator(decisions, manager);
     this.#operator = operator;
     this.#queries = new Queries(context, hosting);
     this.#requests = this.#createRequests();
     this.#startModules(init);
 
     this.#membership = new Membership(context, decisions, peers, hosting, gone, this.#ownStatus);
-    const { removed } = this.#keys.inUse.ring;
+    const { removed } = this.#keys.ring;
     this.#removed = new RemovedNodes(context, state, peers, removed, (own) => this.#requests.onOwnRemoval(own));
     this.#resume(restored.log);
   }
@@ -274,7 +274,6 @@ export class Node {
       views: this.#views,
       operator: this.#operator,
       autonomy: this.#autonomy,
-      keys: this.#keys,
       features: this.#features,
       events: this.#taskEvents,
       receiverOf: (name) => this.#addressing.receiverOf(name),
@@ -299,13 +298,13 @@ export class Node {
       builtinTypes,
     };
     this.#features.start({
+      keys: this.#keys,
       context: this.#context,
       log: this.#decisions,
       peers: this.#peers,
       fitness: this.#fitness,
       ask: this.#ask,
       hasRoute: (node) => this.#requests.routes.hopTo(node) !== undefined,
-      verifyingKeys: () => this.#keys.inUse.verifying,
       agents,
     });
   }
@@ -471,7 +470,6 @@ export class Node {
     this.#timeouts.reconcile();
     this.#probes.tick();
     this.#features.tick();
-    this.#operator.tick();
   }
 
   /** One decision can lead to the next: goes on until nothing more follows from this event. */
@@ -481,9 +479,7 @@ export class Node {
       const proposed = this.#decisions.raft.lastIndex;
       this.#membership.admitDeferred();
       if (this.#manager.reconcile()) this.#features.lead();
-      this.#keys.reconcile();
       this.#decisions.flush();
-      this.#operator.tick();
       this.#features.reconcile();
       if (this.#context.out.runCompletions()) continue;
       if (this.#decisions.state.index === before && this.#decisions.raft.lastIndex === proposed) break;
@@ -585,7 +581,6 @@ export class Node {
     load: ({ sample }) => this.#loads.sample(sample, this.#hosting.load()),
     networksAllowed: ({ networks }) => this.#probes.onNetworks(networks),
     registrantProbed: ({ registrant, failure }) => this.#probes.onProbed(registrant, failure),
-    keysKept: ({ ring }) => this.#keys.onKept(ring),
     stop: () => this.#membership.leave(),
     seen: ({ report }) => this.#features.onReport(report),
     ...runnerEvents(() => this.#hosting),
@@ -650,9 +645,8 @@ export class Node {
         : this.#tellAboutFounder(from, body.pledgedTo),
     foundRelease: (from, body) => this.#cluster === '' && this.#founding.onRelease(from, body),
     join: (from, body) =>
-      !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#keys.vouch(from, body)),
+      !this.#disks.refusesJoin(from, body) && this.#membership.onJoin(from, this.#credentials.vouch(from, body)),
     joinDenied: (from, body) => this.#membership.onDenied(from, body),
-    keysHeld: (from, body) => this.#keys.onHeld(from, body),
     leave: (from, body) => this.#membership.onLeave(from, body),
     ended: (from, body) => this.#exits.onEnded(from, body),
     connectionIdle: (from, body) => this.#connections.onIdle(from, body),
@@ -818,7 +812,6 @@ export class Node {
     if (this.#decisions.state.modules.isFrequentEvent(applied.kind)) return;
     this.#manager.touch();
     this.#addressing.onApplied(applied.kind);
-    if (applied.agents.length === 0) this.#keys.touch();
     if (changesMembers(applied.kind)) {
       const { node } = applied.details;
       this.#membership.onMembersChanged(this.#detector, this.#loads, typeof node === 'string' ? node : undefined);
@@ -855,7 +848,6 @@ export class Node {
     reportLocally(this.#context, 'logPassedOver', `a snapshot replaced the log up to index ${index}`, { index });
     this.#manager.touch();
     this.#addressing.forget();
-    this.#keys.touch();
     this.#membership.onMembersChanged(this.#detector, this.#loads);
     this.#removed.shutOut();
     for (const { node, membership } of state.members.values()) if (membership === 'dead') this.#membership.onDead(node);
@@ -874,7 +866,6 @@ export class Node {
     this.#exits.tick();
     this.#features.onLeadershipChanged();
     this.#manager.touch();
-    this.#keys.touch();
     this.#requests.onLeadershipChanged();
     this.#hosting.reports.onLeadershipChanged();
   }

@@ -1,6 +1,5 @@
 import { Command, CommanderError, Option } from 'commander';
-import { registerKeys } from '../features/access/cli/keys.ts';
-import { registerInvite } from '../features/access/cli.ts';
+import { registerAccess, registerRemoveNode } from '../features/access/cli.ts';
 import { registerAccounts } from '../features/accounts/cli.ts';
 import { registerRecoverCommand } from '../features/backup/cli/recover.ts';
 import { registerRestore } from '../features/backup/cli/restore.ts';
@@ -23,16 +22,8 @@ import { type DownOptions, down } from './commands/down.ts';
 import { registerGroupCommands } from './commands/group-commands.ts';
 import { registerHelp } from './commands/help.ts';
 import { registerImage } from './commands/image.ts';
-import { registerInvitations, registerJoin } from './commands/join.ts';
 import { isRemote, logs, remoteLogs } from './commands/logs.ts';
-import {
-  kill,
-  registerDrain,
-  registerLead,
-  registerRejoin,
-  registerRemoveNode,
-  registerTimeouts,
-} from './commands/nodes.ts';
+import { kill, registerDrain, registerLead, registerRejoin, registerTimeouts } from './commands/nodes.ts';
 import { registerOpen } from './commands/open.ts';
 import { registerPlan, registerRebalance } from './commands/placement.ts';
 import { registerSimCommand } from './commands/sim.ts';
@@ -115,10 +106,7 @@ const commands: readonly ((program: Command, session: Session) => void)[] = [
   registerFleetCommands,
   registerToken,
   registerAccounts,
-  registerKeys,
-  registerInvite,
-  registerInvitations,
-  registerJoin,
+  registerAccess,
   registerImage,
   registerSites,
   registerRestore,

@@ -25,6 +25,7 @@ import type { LoadBoard } from './membership/load-board.ts';
 import type { Peers } from './membership/peers.ts';
 import { ConclaveError, type ErrorBody, type ErrorCode, refusal } from './model/errors.ts';
 import type { EventLevel } from './model/event-codes.ts';
+import type { NodeKeys } from './model/keys.ts';
 import type { Attributed, AuditedChange, RequesterLine } from './model/requester.ts';
 import type { Settings } from './model/settings.ts';
 import type { AnyModule, BackupPart, Codec, Gate } from './registry.ts';
@@ -39,7 +40,8 @@ import type { Message, MessageOf, MessageType, NodeId, TraceContext } from './wi
  * What a module declares. It has no handlers, so the kernel's unions can be derived from its type while the handlers
  * use those unions.
  */
-export interface Declared extends Pick<AnyModule, 'name' | 'state' | 'errors' | 'events' | 'operations' | 'records'> {
+export interface Declared
+  extends Pick<AnyModule, 'name' | 'state' | 'isSecret' | 'errors' | 'events' | 'operations' | 'records'> {
   /** The heading of the module's routes in OpenAPI and in docs/api.md. */
   title: string;
   /** The messages between nodes that `Hooks.messages` handles. Each type has one owner. */
@@ -105,11 +107,11 @@ export interface Kernel<State = ClusterState> {
   peers: Peers;
   /** Which members are fit to lead. */
   fitness: Fitness;
+  keys: NodeKeys;
   /** Performs an operation, on whichever node can. */
   ask(operation: Operation, done: Done): void;
   /** Whether an operation can be sent to that node now, directly or through another. */
   hasRoute(node: NodeId): boolean;
-  verifyingKeys(): string[];
   agents: AgentServices;
 }
 

@@ -104,6 +104,8 @@ export interface Gate<Cluster, Agent> {
 export interface SliceOwner<State extends Slice = Slice> {
   name: string;
   state(quotas: Quotas): State;
+  /** The slice would let its reader into the cluster, so backups leave it out. */
+  isSecret?: true;
 }
 
 /** A `Module` without its own types. */

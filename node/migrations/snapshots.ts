@@ -8,13 +8,20 @@ interface Snapshot {
   rest: Uint8Array;
 }
 
+/** Format 1 had the invitations among the kernel's admissions. */
+function withAccessSlice(head: Snapshot['head']): Snapshot['head'] {
+  if (head['admissions'] === undefined) return head;
+  const { invitations, ...admissions } = head['admissions'] as { invitations: { id: string }[] };
+  return { ...head, admissions, access: invitations.map((invitation) => [invitation.id, invitation]) };
+}
+
 /** `steps[n - 1]` turns a snapshot of format `n` into one of format `n + 1`. The last step leads to `snapshotFormat`. */
 const steps: readonly ((snapshot: Snapshot) => Snapshot)[] = [
   // Format 1 is that of the releases 256b772 to eefb72b7. They left out log version 1, and the first had no audit trail.
   ({ head: { trail, backups: scheduled, restore, ...head }, rest }) => ({
     head: {
       logVersion: 1,
-      ...head,
+      ...withAccessSlice(head),
       backup: (scheduled ?? restore) && { scheduled, restore },
       observability: trail ?? { kinds: [], gapThrough: head['index'] },
     },

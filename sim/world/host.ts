@@ -9,7 +9,7 @@ import {
 } from '../../node/kernel/interface/effect.ts';
 import type { Event } from '../../node/kernel/interface/event.ts';
 import type { Operation } from '../../node/kernel/interface/operation.ts';
-import type { KeysInit } from '../../node/kernel/membership/key-rotation.ts';
+import type { KeysInit } from '../../node/kernel/model/keys.ts';
 import type { Message, NodeId, Profile, TraceContext } from '../../node/kernel/wire/message.ts';
 import { modules } from '../../node/modules.ts';
 import type { Instant, NodeInit } from '../../node/node.ts';

@@ -1,7 +1,13 @@
 import type { EffectOf, Report } from '../../node/kernel/interface/effect.ts';
-import type { KeysInit } from '../../node/kernel/membership/key-rotation.ts';
-import type { Proofs } from '../../node/kernel/model/keys.ts';
-import { type KeyRing, mayConnect, newestOf, ringOfFile, withKeyFile } from '../../node/kernel/model/keys.ts';
+import {
+  type KeyRing,
+  type KeysInit,
+  mayConnect,
+  newestOf,
+  type Proofs,
+  ringOfFile,
+  withKeyFile,
+} from '../../node/kernel/model/keys.ts';
 import type { NodeId } from '../../node/kernel/wire/message.ts';
 import type { Observer } from '../engine/checker.ts';
 import type { Network } from '../engine/network.ts';

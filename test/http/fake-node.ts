@@ -5,7 +5,7 @@ import type { BranchEntry } from '../../node/agents/model/branch.ts';
 import { encodeMailbox } from '../../node/agents/model/mailbox.ts';
 import type { RebalanceView } from '../../node/agents/model/migration.ts';
 import type { RolloutView, TypeView } from '../../node/agents/model/rollout.ts';
-import type { InvitationView } from '../../node/core/model/access/invitation.ts';
+import type { InvitationView } from '../../node/features/access/invitations.ts';
 import { createNodeBackups } from '../../node/features/backup/host/node-backups.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/features/webhook/host/sender.ts';
 import { backlogMetrics } from '../../node/features/webhook/host.ts';

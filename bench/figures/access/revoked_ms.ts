@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StatusJson } from '../../../node/cli/commands/status.ts';
-import type { RemovalAnswer } from '../../../node/http/routes/access/removal-routes.ts';
+import type { RemovalAnswer } from '../../../node/features/access/http.ts';
 import { Impostor, keysOf } from '../../../test/cluster/harness/impostor.ts';
 import { Cluster } from '../../cluster.ts';
 import type { Bench, Figure } from '../../figure.ts';

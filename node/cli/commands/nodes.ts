@@ -4,7 +4,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Argument, type Command } from 'commander';
 import { exitCodeUnusableDisk, type Fleet, FleetError, type FleetNode, isRemoved } from '../../../docker/fleet.ts';
 import type { nodeDrainJson } from '../../http/json/views.ts';
-import type { RemovalAnswer } from '../../http/routes/access/removal-routes.ts';
 import type { TimeoutsJson } from '../../http/routes/timeout-routes.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
@@ -15,7 +14,6 @@ import { openFleet } from '../local-cluster/fleet.ts';
 import { type Home, othersText } from '../local-cluster/home.ts';
 import { signToken } from '../local-cluster/token.ts';
 import { whole } from '../options/values.ts';
-import { shortId } from '../output/cluster-table.ts';
 import { CommandRefused, UsageError } from '../output/command-error.ts';
 import { guarded, print, standardConsole } from '../output/output.ts';
 import type { StatusJson } from './status.ts';
@@ -177,32 +175,6 @@ export async function resolveNode(fleet: Fleet, home: Home, wanted: string): Pro
 
 function meant(id: string, wanted: string): boolean {
   return wanted.length >= idPartMin && (id.startsWith(wanted) || id.endsWith(wanted));
-}
-
-const removalHelp = `
-The node need not answer. Its agents are recovered on other nodes, and no member
-accepts its identity again. To move the agents without a pause, drain it first.
-
-Examples:
-  conclave nodes remove node-3
-  conclave nodes remove host-2 --force   # stolen, with the only copy of a state`;
-
-/** Registers `conclave nodes remove` below the command `nodes`. */
-export function registerRemoveNode(nodes: Command, session: Session): void {
-  nodes
-    .command('remove')
-    .argument('<node>', 'name, id or end of an id')
-    .description('remove a node from the cluster for good')
-    .option('--force', 'even if agents cannot be recovered without the node')
-    .addHelpText('after', removalHelp)
-    .action((wanted: string, { force }: { force?: boolean }) =>
-      session.withClient(async (client, { json }) => {
-        const removal = await client.delete<RemovalAnswer>(`/nodes/${partOf(wanted)}${force ? '?force=true' : ''}`);
-        const text = (): string =>
-          `${removal.name} (${shortId(removal.node)}) is removed for good. "conclave agents" shows where its agents go on.`;
-        print(session.console, json, removal, text);
-      }),
-    );
 }
 
 const uses: Record<TimeoutsJson['profile'], string> = {

@@ -2,7 +2,7 @@ import { createPublicKey } from 'node:crypto';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { FleetError, type FleetNode } from '../../../docker/fleet.ts';
-import type { KeyFilesAnswer, KeysAnswer } from '../../http/routes/access/key-routes.ts';
+import type { KeyFilesAnswer, KeysAnswer } from '../../features/access/http.ts';
 import { type Home, keyFiles } from './home.ts';
 import { openRequest, readText } from './http-request.ts';
 import { signToken } from './token.ts';

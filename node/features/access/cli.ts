@@ -2,16 +2,21 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { addressOf } from '../../../docker/container.ts';
 import type { JoinAddress } from '../../../docker/fleet.ts';
 import { announcedOf, isLoopback } from '../../../docker/join-address.ts';
+import { partOf } from '../../cli/client/agent-path.ts';
 import type { Client } from '../../cli/client/client.ts';
+import { callRoute } from '../../cli/client/declared-routes.ts';
 import type { Session } from '../../cli/client/session.ts';
 import type { StatusJson } from '../../cli/commands/status.ts';
-import { clusterNameDefault } from '../../cli/commands/up.ts';
+import { clusterNameDefault, type JoinOptions, join } from '../../cli/commands/up.ts';
 import { homeDirectory, openHome } from '../../cli/local-cluster/home.ts';
-import { joinAddressOf } from '../../cli/options/fleet-options.ts';
+import { joinAddressOf, upTimeoutS, withFleetOptions } from '../../cli/options/fleet-options.ts';
+import { readInvitation } from '../../cli/options/secret-input.ts';
 import { duration, whole } from '../../cli/options/values.ts';
+import { shortId } from '../../cli/output/cluster-table.ts';
 import { CommandRefused } from '../../cli/output/command-error.ts';
-import { print } from '../../cli/output/output.ts';
+import { print, tableOf } from '../../cli/output/output.ts';
 import { printable } from '../../cli/output/terminal-text.ts';
+import type { AnswerOf } from '../../http/route-types.ts';
 import {
   addressText,
   endpointOf,
@@ -19,7 +24,9 @@ import {
   parseInvitation,
   rightsText,
 } from '../../lib/invitation-text.ts';
-import type { InviteAnswer } from './http.ts';
+import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
+import { registerKeys } from './cli/keys.ts';
+import type { InviteAnswer, RemovalAnswer } from './http.ts';
 
 const validMsDefault = 3_600_000;
 const loopback = new Set(['127.0.0.1', '::1', 'localhost']);
@@ -33,7 +40,7 @@ interface InviteOptions {
   joinAddress?: JoinAddress[];
 }
 
-const help = `
+const inviteHelp = `
 Standard output is the line to type on the other host. It has a secret, with
 which a host gets the network key.
 
@@ -47,7 +54,7 @@ function withLabel(text: string, before: Record<string, string> = {}): Record<st
   return { ...before, [key]: value };
 }
 
-export function registerInvite(program: Command, session: Session): void {
+function registerInvite(program: Command, session: Session): void {
   program
     .command('invite')
     .description('print an invitation, with which other hosts can join')
@@ -61,7 +68,7 @@ export function registerInvite(program: Command, session: Session): void {
       'where the new hosts find the cluster (default: the addresses of members)',
       (text, before: JoinAddress[] = []) => [...before, joinAddressOf(text)],
     )
-    .addHelpText('after', help)
+    .addHelpText('after', inviteHelp)
     .action(({ expires = validMsDefault, uses, site, label, vote, joinAddress }: InviteOptions) =>
       session.withClient(async (client, { name, json }) => {
         const addresses = joinAddress?.map((one) => announcedOf(one, 1)) ?? (await findAddresses(client, name));
@@ -114,4 +121,104 @@ async function findAddresses(client: Client, cluster: string): Promise<string[]>
       `--join-address <this host>:7000${option}". To keep this one, run "conclave kill ${first.name}${option}" and then that command, for one ` +
       'node after the other. Nodes that "up" did not start need CONCLAVE_LISTEN and CONCLAVE_ANNOUNCE.',
   );
+}
+
+const removalHelp = `
+The node need not answer. Its agents are recovered on other nodes, and no member
+accepts its identity again. To move the agents without a pause, drain it first.
+
+Examples:
+  conclave nodes remove node-3
+  conclave nodes remove host-2 --force   # stolen, with the only copy of a state`;
+
+/** Registers `conclave nodes remove` below the command `nodes`. */
+export function registerRemoveNode(nodes: Command, session: Session): void {
+  nodes
+    .command('remove')
+    .argument('<node>', 'name, id or end of an id')
+    .description('remove a node from the cluster for good')
+    .option('--force', 'even if agents cannot be recovered without the node')
+    .addHelpText('after', removalHelp)
+    .action((wanted: string, { force }: { force?: boolean }) =>
+      session.withClient(async (client, { json }) => {
+        const removal = await client.delete<RemovalAnswer>(`/nodes/${partOf(wanted)}${force ? '?force=true' : ''}`);
+        const text = (): string =>
+          `${removal.name} (${shortId(removal.node)}) is removed for good. "conclave agents" shows where its agents go on.`;
+        print(session.console, json, removal, text);
+      }),
+    );
+}
+
+export function registerAccess(program: Command, session: Session): void {
+  for (const register of [registerKeys, registerInvite, registerInvitations, registerJoin]) register(program, session);
+}
+
+const joinHelp = `
+Without an invitation, the command starts the node that has joined from here.
+
+Examples:
+  conclave join conclave-join-ChUxYjQ…
+  conclave join --file invitation.txt --processes --node-name guest
+  ssh host-1 npx conclave invite | conclave join -`;
+
+function nodeNameOf(text: string): string {
+  if (nodeNamePattern.test(text)) return text;
+  throw new InvalidArgumentError(`Give ${nodeNameRule}.`);
+}
+
+function registerJoin(program: Command, session: Session): void {
+  const command = program
+    .command('join')
+    .argument('[invitation...]', 'what "conclave invite" printed, or - for standard input')
+    .description('start a node on this host that joins a cluster by invitation')
+    .option('--file <path>', 'read the invitation from a file')
+    .option('--node-name <name>', 'name of the node (default: the name of this host)', nodeNameOf)
+    .option('--port <port>', 'admin port of the node (default: 8000)', whole(1, 65_535))
+    .option(
+      '--join-address <host:port>',
+      "where the members reach this node (default: this host's address on the way to them, and a free port from 7000)",
+      joinAddressOf,
+    );
+  withFleetOptions(command)
+    .addHelpText('after', joinHelp)
+    .action((words: string[], { file, ...options }: JoinOptions & { file?: string }) =>
+      session.run(async ({ name, json, timeout = upTimeoutS }) => {
+        const invitation = await readInvitation(words, file, parseInvitation, 'conclave invite');
+        session.exitCode = await join(
+          { ...options, invitation, name, json, timeoutMs: timeout * 1_000 },
+          session.console,
+        );
+      }),
+    );
+}
+
+const invitationsHelp = `
+The nodes that have used a withdrawn invitation stay.
+
+Example:
+  conclave invitations --withdraw 5f0c2a9e41d7b386`;
+
+function invitationsText({ invitations }: AnswerOf<'GET /api/v1/cluster/invitations'>): string {
+  if (invitations.length === 0) return 'The cluster lists no invitation. "conclave invite" makes one.';
+  const rows = invitations.map(({ id, status, admitted, uses, expires_ms: expiresMs, invited_by: by }) => {
+    const end = `${new Date(expiresMs).toISOString().slice(0, 16)}Z`;
+    return [id, status.replace('_', ' '), `${admitted.length} of ${uses}`, end, printable(by)];
+  });
+  return tableOf(['ID', 'STATUS', 'USED', 'EXPIRES', 'INVITED BY'], rows);
+}
+
+function registerInvitations(program: Command, session: Session): void {
+  program
+    .command('invitations')
+    .description('list the invitations, or withdraw one')
+    .option('--withdraw <id>', 'withdraw the invitation with this id')
+    .addHelpText('after', invitationsHelp)
+    .action(({ withdraw }: { withdraw?: string }) =>
+      session.withClient(async (client, { json }) => {
+        if (withdraw !== undefined)
+          await callRoute(client, 'DELETE /api/v1/cluster/invitations/:invitation', { path: [withdraw] });
+        const answer = await callRoute(client, 'GET /api/v1/cluster/invitations', {});
+        print(session.console, json, answer, () => invitationsText(answer));
+      }),
+    );
 }

@@ -1,62 +1,50 @@
 import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { type Static, Type } from 'typebox';
-import { type InvitationView, invitationLimits } from '../../core/model/access/invitation.ts';
-import { flag, list, mapOf, number, orNull, text } from '../../http/json/fields.ts';
-import { idPattern } from '../../http/json/schemas.ts';
-import { type Api, base, nameOfCaller, perform, type Route, read } from '../../http/routes/route.ts';
+import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import type { JsonOf } from '../../http/route-types.ts';
+import { keyIdOf } from '../../http/routes/access.ts';
+import { findNode } from '../../http/routes/find-node.ts';
+import { type Api, base, perform, type Route } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
+import { between, flag, mapOf, number, optional, text } from '../../kernel/schema.ts';
 import { labelOf } from '../../kernel/state/offer.ts';
 import { endpointOf, formatInvitation, invitationAddressesMax } from '../../lib/invitation-text.ts';
 import { nameText } from '../../lib/name-text.ts';
+import { CallerName, type InvitationView, invitationLimits, invitationsUrl, ShownInvitation } from './invitations.ts';
+import { type KeysView, keysUrl, ShownKeys } from './keys.ts';
+import { access } from './module.ts';
 
-const InvitationAnswer = Type.Object({
-  id: text(),
-  status: Type.Enum(['open', 'used_up', 'expired', 'withdrawn']),
-  expires_ms: number("by the leader's clock"),
-  uses: number('number of nodes that it admits in all'),
-  admitted: list(text(), 'ids of the nodes that have used it'),
-  site: orNull(text(), 'null: the node chooses'),
-  labels: orNull(mapOf(text()), 'null: the node chooses'),
-  may_vote: flag(),
-  invited_by: text('name of the token with which it was made'),
-});
-export type InvitationAnswer = Static<typeof InvitationAnswer>;
+const { removeNode, rotateKey, retireKeys } = access.operations;
 
-const InviteAnswer = Type.Object({
-  invitation: InvitationAnswer,
+// ---- invitations ----
+
+const Invited = Type.Object({
+  invitation: ShownInvitation,
   secret: text(),
   text: text('`conclave-join-…`: all that a host needs, for `conclave join` or CONCLAVE_INVITATION_FILE'),
 });
-export type InviteAnswer = Static<typeof InviteAnswer>;
+export type InviteAnswer = JsonOf<typeof Invited>;
 
-const InvitationBody = Type.Object(
-  {
-    expires_in_ms: Type.Integer({ minimum: 1, maximum: invitationLimits.validMsMax }),
-    uses: Type.Optional(Type.Integer({ minimum: 1, maximum: invitationLimits.usesMax, description: 'default: 1' })),
-    site: Type.Optional(Type.String({ minLength: 1 })),
-    labels: Type.Optional(mapOf(text(), 'the node has these labels and no others')),
-    may_vote: Type.Optional(flag('default: true')),
-    addresses: Type.Optional(
-      Type.Array(text(), {
-        minItems: 1,
-        maxItems: invitationAddressesMax,
-        description: 'multiaddrs at which the hosts find the cluster; default: those that members announce',
-      }),
-    ),
-  },
-  { additionalProperties: false },
-);
+const inviteFields = {
+  expiresInMs: between(1, invitationLimits.validMsMax),
+  uses: optional(between(1, invitationLimits.usesMax, 'default: 1')),
+  site: optional(Type.String({ minLength: 1 })),
+  labels: optional(mapOf(text(), 'the node has these labels and no others')),
+  mayVote: optional(flag('default: true')),
+  addresses: optional(
+    Type.Array(text(), {
+      minItems: 1,
+      maxItems: invitationAddressesMax,
+      description: 'multiaddrs at which the hosts find the cluster; default: those that members announce',
+    }),
+  ),
+  invitedBy: CallerName,
+};
 
-const invitationJson = (view: InvitationView): InvitationAnswer => ({
-  id: view.id,
+const showInvitation = (view: InvitationView): Static<typeof ShownInvitation> => ({
+  ...view,
   status: view.status === 'usedUp' ? 'used_up' : view.status,
-  expires_ms: view.expiresMs,
-  uses: view.uses,
-  admitted: view.admitted,
-  site: view.site ?? null,
-  labels: view.labels === undefined ? null : Object.fromEntries(view.labels.map(labelOf)),
-  may_vote: view.mayVote,
-  invited_by: view.invitedBy,
+  labels: view.labels && Object.fromEntries(view.labels.map(labelOf)),
 });
 
 /** Returns the id of the cluster and the addresses for an invitation. Throws `bodyMalformed` if they are of no use. */
@@ -70,69 +58,165 @@ async function whereToJoin(api: Api, given: string[] | undefined) {
   });
 }
 
-/** The routes by which an operator lets nodes in. */
-export const invitationRoutes: readonly Route[] = [
-  {
+const inviteRoute = defineRoute(access, inviteFields, {
+  method: 'POST',
+  url: invitationsUrl,
+  role: 'admin',
+  summary: 'Makes an invitation, with which hosts can join',
+  description: 'Only this answer has the secret; the cluster keeps its hash.',
+  body: ['expiresInMs', 'uses', 'site', 'labels', 'mayVote', 'addresses'],
+  caller: 'invitedBy',
+  answer: Invited,
+  async handle({ expiresInMs: validMs, uses = 1, mayVote = true, invitedBy, ...asked }, api) {
+    const id = randomBytes(8).toString('hex');
+    const secret = randomBytes(16).toString('base64url');
+    const where = await whereToJoin(api, asked.addresses);
+    const { d: clusterKey = '', x = '' } = generateKeyPairSync('ed25519').privateKey.export({ format: 'jwk' });
+    const invitation = {
+      id,
+      secretHash: createHash('sha256').update(secret).digest('hex'),
+      clusterKey,
+      uses,
+      site: asked.site && nameText(asked.site),
+      labels: asked.labels && Object.entries(asked.labels).map(([key, value]) => `${key}=${value}`),
+      mayVote,
+      invitedBy,
+    };
+    const made = await perform(api, { type: 'invite', invitation, validMs });
+    const { expiresMs, site = '', labels = [] } = made;
+    const fingerprint = Buffer.from(x, 'base64url');
+    const content = { ...where, fingerprint, id, secret, expiresMs, site, labels, mayVote };
+    return { invitation: showInvitation(made), secret, text: formatInvitation(content) };
+  },
+});
+
+// ---- removal ----
+
+export type RemovalAnswer = JsonOf<typeof removeNode.output>;
+
+/** The peer id of an Ed25519 key. */
+const nodeIdPattern = /^12D3KooW[1-9A-HJ-NP-Za-km-z]{44}$/;
+
+/** A whole id needs no member: a node that was forgotten, or has not joined yet, may have the keys as well. */
+async function idOf(api: Api, wanted: string): Promise<string> {
+  if (nodeIdPattern.test(wanted)) return wanted;
+  return findNode(await perform(api, { type: 'nodes', consistency: 'leader' }), wanted).id;
+}
+
+const removalRoute = defineRoute(access, removeNode.fields, {
+  method: 'DELETE',
+  url: `${base}/nodes/:node`,
+  role: 'admin',
+  summary: 'Removes a node for good',
+  description:
+    'The node need not answer. Its agents are recovered elsewhere, and every member refuses its id from then on. A whole ' +
+    'id may also name a node that is not listed. The request can be repeated.',
+  query: ['force'],
+  isQueryClosed: true,
+  caller: 'removedBy',
+  answer: removeNode.output,
+  errors: ['nodeUnknown', 'removalLosesMajority', 'removalLosesState'],
+  handle: async ({ node, removedBy, force = false }, api) =>
+    perform(api, { type: 'removeNode', node: await idOf(api, node), removedBy, force }),
+});
+
+/** The routes by which an operator lets nodes in, and shuts them out. */
+export const admissionRoutes: readonly Route[] = [
+  removalRoute,
+  inviteRoute,
+  routeOf(access, 'invitations', (views) => views.map(showInvitation)),
+  routeOf(access, 'withdrawInvitation', showInvitation),
+];
+
+// ---- keys ----
+
+const keysSection = { ...access, title: 'Tokens and keys' };
+
+export type KeysAnswer = JsonOf<typeof ShownKeys>;
+
+const KeyFiles = Type.Object({
+  origin: text("fingerprint of the cluster's first network key"),
+  networkGeneration: number('0 without a network key'),
+  networkKey: optional(text('for CONCLAVE_NETWORK_KEY_FILE, in base 64')),
+  tokenPublicKeys: text('for CONCLAVE_TOKEN_PUBLIC_KEY_FILE'),
+});
+export type KeyFilesAnswer = JsonOf<typeof KeyFiles>;
+
+const dated = <Key extends { madeMs: number }>(key: Key) => ({ ...key, madeMs: key.madeMs || undefined });
+
+const showKeys = ({ network, signing, join, due, behind }: KeysView): Static<typeof ShownKeys> => ({
+  network: network.map(dated),
+  signing: signing.map(dated),
+  join: join && { ...dated(join), publicKey: join.key },
+  networkKeyDue: due,
+  behind: behind.map(({ node, name, isAlive, lacks }) => ({ id: node, name, alive: isAlive, lacks })),
+});
+
+/**
+ * The caller's signing key, if it came into the nodes' files after a rotation. Such a key counts as the oldest, but it
+ * replaces a lost one, and its retirement would leave only the lost key.
+ */
+async function replacementKeyOf(api: Api, keyId: string | undefined): Promise<string | undefined> {
+  const { signing } = await perform(api, { type: 'keys', consistency: 'leader' });
+  const own = signing.find(({ publicKey }) => keyIdOf(Buffer.from(publicKey, 'base64')) === keyId);
+  return own?.generation === 0 ? own.publicKey : undefined;
+}
+
+export const keyRoutes: readonly Route[] = [
+  routeOf(keysSection, 'keys', showKeys),
+  defineRoute(
+    keysSection,
+    {},
+    {
+      method: 'GET',
+      url: `${keysUrl}/files`,
+      role: 'admin',
+      summary: 'Returns the key files for a new node, with the secret network key',
+      description: 'The node answers with the keys that it has, also without a leader.',
+      answer: KeyFiles,
+      handle(_input, { keys }): Static<typeof KeyFiles> {
+        const { networkKey, tokenPublicKeysPem } = keys.currentKeys();
+        return {
+          origin: keys.origin,
+          networkGeneration: keys.networkGeneration,
+          networkKey: networkKey && Buffer.from(networkKey).toString('base64'),
+          tokenPublicKeys: tokenPublicKeysPem,
+        };
+      },
+    },
+  ),
+  defineRoute(keysSection, rotateKey.fields, {
     method: 'POST',
-    url: `${base}/invitations`,
+    url: `${keysUrl}/rotate`,
     role: 'admin',
-    summary: 'Makes an invitation, with which hosts can join',
-    description: 'Only this answer has the secret; the cluster keeps its hash.',
-    body: InvitationBody,
-    answer: InviteAnswer,
-    async handle(api, request) {
-      const body = request.body as Static<typeof InvitationBody>;
-      const secret = randomBytes(16).toString('base64url');
-      const where = await whereToJoin(api, body.addresses);
-      const { d: clusterKey = '', x = '' } = generateKeyPairSync('ed25519').privateKey.export({ format: 'jwk' });
-      const invitation = {
-        id: randomBytes(8).toString('hex'),
-        secretHash: createHash('sha256').update(secret).digest('hex'),
-        clusterKey,
-        uses: body.uses ?? 1,
-        site: body.site && nameText(body.site),
-        labels: body.labels && Object.entries(body.labels).map(([key, value]) => `${key}=${value}`),
-        mayVote: body.may_vote ?? true,
-        invitedBy: nameOfCaller(request),
-      };
-      const made = await perform(api, { type: 'invite', invitation, validMs: body.expires_in_ms });
-      const { id, expiresMs, site = '', labels = [], mayVote } = made;
-      const content = {
-        ...where,
-        fingerprint: Buffer.from(x, 'base64url'),
-        id,
-        secret,
-        expiresMs,
-        site,
-        labels,
-        mayVote,
-      };
-      return { invitation: invitationJson(made), secret, text: formatInvitation(content) };
+    summary: 'Adds a generation of the network key or the signing key, or replaces the join key',
+    description:
+      'The leader makes the network key a moment after the answer. For a signing key, `public_key` is the public half ' +
+      '(Ed25519, SPKI in base 64); use the private half when `GET keys` lists no living node as `behind`. A join key ' +
+      'is given in the same way, and the one before it ends at once.',
+    body: ['kind', 'publicKey'],
+    answer: ShownKeys,
+    async handle(asked, api) {
+      if ((asked.kind === 'network') === (asked.publicKey === undefined))
+        return showKeys(await perform(api, { type: 'rotateKey', ...asked }));
+      throw errors.bodyMalformed({
+        reason: 'the kinds "signing" and "join" need "public_key", and "network" takes none',
+      });
     },
-  },
-  {
-    method: 'GET',
-    url: `${base}/invitations`,
+  }),
+  defineRoute(keysSection, retireKeys.fields, {
+    method: 'POST',
+    url: `${keysUrl}/retire`,
     role: 'admin',
-    summary: 'Lists the open invitations, and those that ended lately',
-    answer: Type.Object({ invitations: list(InvitationAnswer) }),
-    handle: async (api, _request, reply) => ({
-      invitations: (await read(api, { type: 'invitations', consistency: 'leader' }, reply)).map(invitationJson),
-    }),
-  },
-  {
-    method: 'DELETE',
-    url: `${base}/invitations/:invitation`,
-    role: 'admin',
-    summary: 'Withdraws an invitation',
-    description: 'The nodes that have used it stay.',
-    params: Type.Object({ invitation: Type.String({ pattern: idPattern }) }),
-    answer: Type.Object({ invitation: InvitationAnswer }),
-    errors: ['invitationUnknown'],
-    async handle(api, request) {
-      const { invitation: id } = request.params as { invitation: string };
-      const withdrawn = await perform(api, { type: 'withdrawInvitation', id, withdrawnBy: nameOfCaller(request) });
-      return { invitation: invitationJson(withdrawn) };
+    summary: 'Retires all generations of a key but the newest',
+    description:
+      'Tokens of a retired signing key are refused, and their streams of events end. A node that has only retired ' +
+      'network keys needs new key files. A signing key of generation 0 is not retired with one of its own tokens.',
+    body: ['kind'],
+    answer: ShownKeys,
+    async handle({ kind }, api, { caller }) {
+      const spares = kind === 'signing' ? await replacementKeyOf(api, caller?.keyId) : undefined;
+      return showKeys(await perform(api, { type: 'retireKeys', kind, ...(spares !== undefined && { spares }) }));
     },
-  },
+  }),
 ];

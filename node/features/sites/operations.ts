@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import { invitationLimits } from '../../core/model/access/invitation.ts';
+import { invitationLimits } from '../../features/access/invitations.ts';
 import type { AgentView } from '../../kernel/interface/operation.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { defineOperation } from '../../kernel/operation.ts';

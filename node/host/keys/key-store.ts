@@ -3,9 +3,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Logger } from 'pino';
-import type { KeysInit } from '../../kernel/membership/key-rotation.ts';
 import {
   type KeyRing,
+  type KeysInit,
   newestOf,
   ringOfFile,
   signingKeysMax,

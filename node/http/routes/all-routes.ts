@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import { invitationRoutes } from '../../features/access/http.ts';
+import { admissionRoutes, keyRoutes } from '../../features/access/http.ts';
 import { accountRoutes } from '../../features/accounts/http.ts';
 import { backupRoutes } from '../../features/backup/http.ts';
 import { blobRoutes } from '../../features/blobs/http.ts';
@@ -14,8 +14,6 @@ import { discoveryRoutes } from '../../features/registrants/http/discovery-route
 import { registrantRoutes } from '../../features/registrants/http.ts';
 import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
-import { keyRoutes } from './access/key-routes.ts';
-import { removalRoutes } from './access/removal-routes.ts';
 import { agentRoutes } from './agent-routes.ts';
 import { explainRoutes } from './explain-routes.ts';
 import { forkRoutes } from './fork-routes.ts';
@@ -41,8 +39,7 @@ export const allRoutes: readonly Route[] = [
   metricsRoute,
   ...demandRoutes,
   ...nodeRoutes,
-  ...removalRoutes,
-  ...invitationRoutes,
+  ...admissionRoutes,
   ...planRoutes,
   ...rebalanceRoutes,
   ...timeoutRoutes,

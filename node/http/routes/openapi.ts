@@ -15,9 +15,9 @@ interface Schema {
 /** The groups of routes in the order of docs/api.md, each with the paths of its routes that name no tag. Others follow. */
 const tags: readonly (readonly [name: string, path?: RegExp])[] = [
   ['Health', /^\/(health\/|metrics|openapi)/],
-  ['Cluster and nodes', /\/cluster\/(status|nodes|demand|invitations|rebalance|timeouts|plan)/],
+  ['Cluster and nodes', /\/cluster\/(status|nodes|demand|rebalance|timeouts|plan)/],
   ['Accounts'],
-  ['Tokens and keys', /\/cluster\/keys/],
+  ['Tokens and keys'],
   ['Agents', /\/cluster\/agent(?!.*\/tasks)/],
   ['Tasks', /\/tasks|\/cluster\/topics/],
   ['Flows', /^\/api\/v1\/(flows|runs|approvals)/],

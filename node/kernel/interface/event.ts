@@ -109,4 +109,4 @@ export type EventType = Event['type'];
 export type EventOf<T extends EventType> = Extract<Event, { type: T }>;
 
 /** The events that the kernel passes on to modules. */
-export type ModuleEventType = Extract<EventType, `link${string}` | 'callServed'>;
+export type ModuleEventType = Extract<EventType, `link${string}` | 'callServed' | 'keysKept'>;

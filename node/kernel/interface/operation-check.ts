@@ -1,8 +1,5 @@
 import { deletionLimits } from '../../agents/model/branch.ts';
-import { invitationLimits } from '../../core/model/access/invitation.ts';
-import { type Fields, isListOf, isObject, isWhole } from '../../lib/json.ts';
-import { labelPattern, nodeNamePattern, whatIsWrongWithName } from '../../lib/name-text.ts';
-import { tokenNameLengthMax } from '../model/requester.ts';
+import { type Fields, isWhole } from '../../lib/json.ts';
 import { limits } from '../model/settings.ts';
 import type { MessageOf } from '../wire/message.ts';
 import { type Consistency, consistencies } from './consistency.ts';
@@ -46,37 +43,6 @@ export const checkAgent: Check = (f) => (isId(f.agent) ? undefined : 'agent');
 export const checkNode: Check = (f) => (isId(f.node) ? undefined : 'node');
 /** Checks a query that only the leader can answer. */
 export const checkLeaderQuery: Check = (f) => (f.consistency === 'leader' ? undefined : 'consistency');
-
-const matches = (pattern: RegExp, value: unknown): boolean => typeof value === 'string' && pattern.test(value);
-const isSha256 = (value: unknown): boolean => matches(/^[0-9a-f]{64}$/, value);
-
-export const checkInvite: Check = ({ invitation, validMs }) => {
-  if (!isObject(invitation)) return 'invitation';
-  const { id, secretHash, uses, site = 'any', labels = [], mayVote, invitedBy, clusterKey } = invitation;
-  const { usesMax, validMsMax, labelsMax } = invitationLimits;
-  if (!isCount(uses, usesMax)) return `number of uses: 1 to ${usesMax}`;
-  if (!isCount(validMs, validMsMax)) return 'duration: at most a year';
-  const problem = typeof site === 'string' && site !== '' ? whatIsWrongWithName(site) : 'is empty';
-  if (problem !== undefined) return `site: it ${problem}`;
-  if (!isListOf(labels, labelsMax, (label) => matches(labelPattern, label)))
-    return `label: at most ${labelsMax}, each a name and a value of up to 63 letters, digits and "._/-"`;
-  if (clusterKey !== undefined && !matches(/^[\w-]{43}$/, clusterKey)) return 'key of the invitation';
-  const isComplete = isId(id) && isSha256(secretHash) && typeof mayVote === 'boolean';
-  return isComplete && isText(invitedBy, tokenNameLengthMax) ? undefined : 'invitation';
-};
-
-export const checkInvitationKey: Check = (f) => (isId(f.id) ? checkLeaderQuery(f) : 'invitation');
-
-export const checkWithdrawInvitation: Check = ({ id, withdrawnBy }) =>
-  isId(id) && isText(withdrawnBy, tokenNameLengthMax) ? undefined : 'invitation';
-
-export const checkRemoveNode: Check = (f) =>
-  isText(f.removedBy, tokenNameLengthMax) && isFlag(f.force) ? checkNode(f) : 'removal';
-
-export const checkRedeemInvitation: Check = (f) => {
-  if (!isId(f.id) || !isSha256(f.secretHash)) return 'invitation';
-  return matches(nodeNamePattern, f.name) ? checkNode(f) : 'name: up to 63 letters, digits and "._-"';
-};
 
 /** Whether a task request from another node is valid. */
 export function isTaskAsk(ask: MessageOf<'taskAsk'>): boolean {

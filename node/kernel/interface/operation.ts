@@ -6,8 +6,6 @@ import type { CrashLoop, Partition } from '../../agents/model/agent-spec.ts';
 import type { BranchEntry } from '../../agents/model/branch.ts';
 import type { FailuresView, FenceView, StateSize, StuckView } from '../../agents/model/inspection.ts';
 import type { MigrationEnd, MigrationView } from '../../agents/model/migration.ts';
-import type { InvitationKey, InvitationOperation, InvitationView, Rights } from '../../core/model/access/invitation.ts';
-import type { RemovalOperation, RemovedNode } from '../../core/model/access/removal.ts';
 import type { RegistrantOperation, RegistrantResults } from '../../features/registrants/operations.ts';
 import type { RegistrantState } from '../../features/registrants/registrant.ts';
 import type { HomeLine } from '../../features/sites/model/home.ts';
@@ -18,7 +16,6 @@ import type { DrainView } from '../model/drain.ts';
 import type { ErrorBody } from '../model/errors.ts';
 import type { ExitReason } from '../model/exit-reason.ts';
 import type { HealthView } from '../model/health-score.ts';
-import type { KeyKind, KeysView } from '../model/keys.ts';
 import type { NodeId } from '../wire/message.ts';
 import type { LogCounts } from './counts.ts';
 
@@ -37,17 +34,7 @@ export interface AgentsAsked extends Page {
  * A request of a user to a node, by any interface: the HTTP API turns HTTP requests into operations, the simulator
  * creates them directly. Every node accepts every operation and forwards those that another node must handle.
  */
-export type Operation =
-  | InvitationOperation
-  | RemovalOperation
-  | { type: 'keys'; consistency: 'leader' }
-  /** The leader makes a network key itself, soon after the answer. Of a signing key it gets only the public half. */
-  | ({ type: 'rotateKey' } & ({ kind: 'network' } | { kind: 'signing' | 'join'; publicKey: string }))
-  /** Retires all generations but the newest. `spares`: a signing key from the leader's file that stays as well. */
-  | { type: 'retireKeys'; kind: KeyKind; spares?: string }
-  | RegistrantOperation
-  | MoveOperation
-  | ModuleOperation;
+export type Operation = RegistrantOperation | MoveOperation | ModuleOperation;
 
 export type TaskOperation = OperationOf<'task'>;
 
@@ -291,18 +278,7 @@ export interface FromHost {
   branch?: string;
 }
 
-export interface Results extends ModuleResults, SealedResults, RegistrantResults {
-  invite: InvitationView;
-  invitations: InvitationView[];
-  invitationKey: InvitationKey;
-  withdrawInvitation: InvitationView;
-  removeNode: RemovedNode;
-  /** A node that was a member before keeps the rights that it had. */
-  redeemInvitation: Rights & { invitedBy: string };
-  keys: KeysView;
-  rotateKey: KeysView;
-  retireKeys: KeysView;
-}
+export interface Results extends ModuleResults, SealedResults, RegistrantResults {}
 
 export type Outcome<T extends OperationType = OperationType> =
   /**

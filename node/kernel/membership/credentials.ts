@@ -1,9 +1,9 @@
 import type { Context } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
-import { noProofs, type ProofKind, type Proofs } from '../model/keys.ts';
+import { type NodeKeys, newestOf, noProofs, type ProofKind, type Proofs } from '../model/keys.ts';
 import type { Joiner } from '../state/command.ts';
+import { isKeyHolder } from '../state/join-apply.ts';
 import type { MessageOf, NodeId, Proof } from '../wire/message.ts';
-import type { KeysInit } from './key-rotation.ts';
 
 /** Why a node is not admitted. `isTransient`: the cause normally ends without an operator. */
 export interface Denial {
@@ -46,17 +46,19 @@ const denials = {
 export class Credentials {
   readonly #context: Context;
   readonly #decisions: Pick<Decisions, 'state' | 'raft'>;
+  readonly #keys: NodeKeys;
   readonly #proofs: Proofs;
   /** Without a network key, the node listens only on loopback. */
   readonly #hasNetworkKey: boolean;
   /** The peers that have proven this node's join key before either had a cluster. */
   readonly #founders = new Set<NodeId>();
 
-  constructor(context: Context, decisions: Decisions, keys: KeysInit | undefined) {
+  constructor(context: Context, decisions: Decisions, keys: NodeKeys) {
     this.#context = context;
     this.#decisions = decisions;
-    this.#proofs = keys?.proofs ?? noProofs;
-    this.#hasNetworkKey = (keys?.ring.network.length ?? 0) > 0;
+    this.#keys = keys;
+    this.#proofs = keys.proofs ?? noProofs;
+    this.#hasNetworkKey = keys.ring.network.length > 0;
   }
 
   inJoin(): Pick<MessageOf<'join'>, ProofKind> {
@@ -77,6 +79,29 @@ export class Credentials {
   /** Whether a peer may found a cluster with this node. Founders become voters, and no log exists yet that could refuse them. */
   mayFound(node: NodeId): boolean {
     return this.#ownJoinKey === undefined || this.#founders.has(node);
+  }
+
+  /**
+   * Adds to a join request which network key the joining node has at least. A node that lags behind still accepts
+   * connections with an outdated key, so the leader must not trust a forwarded request without this.
+   */
+  vouch(from: NodeId, join: MessageOf<'join'>): MessageOf<'join'> {
+    const own = newestOf(this.#keys.durable.network);
+    const { keyGeneration: said = 0, ...rest } = join;
+    if (join.node === from && this.#mayUseOlderKey(from)) return rest;
+    const keyGeneration = join.node === from ? own : Math.min(said, own);
+    return keyGeneration > 1 ? { ...rest, keyGeneration } : rest;
+  }
+
+  /**
+   * Whether a peer's connection proves nothing about its keys: a member may open or keep one with an older key until it
+   * has confirmed the newest. The leader may have forgotten that member by now, and retired its key.
+   */
+  #mayUseOlderKey(peer: NodeId): boolean {
+    const { state } = this.#decisions;
+    const { behind, network } = this.#keys.durable;
+    const isUnconfirmed = (state.keys.held[peer] ?? 0) < (network.at(-1)?.revision ?? 0);
+    return behind.includes(peer) || (isUnconfirmed && isKeyHolder(state, peer));
   }
 
   /** Judges a join request on the leader. */

@@ -1,6 +1,5 @@
 import type { Entry } from '../../../consensus/entry.ts';
 import type { Hosting } from '../../agents/hosting/hosting.ts';
-import { hasNetworkKey } from '../../core/state-machine/access/key-apply.ts';
 import type { Changes } from '../../lib/change-feed.ts';
 import { type Context, reportLocally } from '../interface/context.ts';
 import type { Decisions } from '../log/decisions.ts';
@@ -8,6 +7,7 @@ import { defaultSettings, limits, logVersionOf } from '../model/settings.ts';
 import { isTooOld, whyNoMember } from '../state/cluster-limits.ts';
 import type { Member } from '../state/cluster-state.ts';
 import { type Draft, type Joiner, joinsIn } from '../state/command.ts';
+import { hasNetworkKey } from '../state/join-apply.ts';
 import { nameOf } from '../state/member-name.ts';
 import type { MessageOf, NodeId } from '../wire/message.ts';
 import { AdmissionBatches } from './admission-batches.ts';

@@ -1,8 +1,8 @@
-import type { RemovedNode } from '../../core/model/access/removal.ts';
 import type { Context } from '../interface/context.ts';
 import type { Effect } from '../interface/effect.ts';
 import type { Decisions } from '../log/decisions.ts';
 import { limits } from '../model/settings.ts';
+import type { RemovedNode } from '../state/admissions.ts';
 import { membersMaxOf } from '../state/cluster-limits.ts';
 import type { ClusterState, Member } from '../state/cluster-state.ts';
 import { namedNodes } from '../state/gone-members-apply.ts';

@@ -34,9 +34,6 @@ const define = <D>(status: number, meaning: string, text: (details: D) => string
 
 export { define as defineError };
 
-/** `command`: given for the invitation of a site. */
-const inviteAnew = ({ command = 'invite' }: { command?: string }): string => `"conclave ${command}" makes a new one.`;
-
 const effectAtSite = ({ mayHaveHappened }: { mayHaveHappened?: boolean }): string =>
   mayHaveHappened
     ? 'The request was sent before, and may take effect or have taken effect; repeat it later, a task under the same id.'
@@ -242,30 +239,6 @@ const definitions = {
       `Node "${d.node}" was removed from the cluster for good. Nothing was changed. Its host can join as a new node, with an ` +
       'empty data directory and a new invitation.',
   ),
-  /** `silent`: the other voters that do not answer; empty when the node is the only voter. */
-  removalLosesMajority: define<{ node: string; silent: readonly string[] }>(
-    409,
-    'the voters that answer would be no majority without the node',
-    (d) =>
-      d.silent.length === 0
-        ? `Node "${d.node}" is the only voter. Nothing was changed. Add a node that may vote first.`
-        : `Without "${d.node}" the voters that answer would be no majority: ${d.silent.join(', ')} cannot be reached. Nothing ` +
-          'was changed. Start those nodes again, or remove them first.',
-  ),
-  removalLosesState: define<{ node: string; agents: readonly string[]; count: number }>(
-    409,
-    'agents cannot be recovered without the node',
-    (d) =>
-      `Without "${d.node}" the acknowledged state of ${d.agents.join(', ')}` +
-      `${d.count > d.agents.length ? ` and ${d.count - d.agents.length} more` : ''} cannot be recovered. Nothing was changed. ` +
-      `Bring back the nodes that are down or silent, and move the state away with "conclave drain ${d.node}". For a node that is lost or ` +
-      'stolen, "--force" removes it all the same; "conclave recover-agent" then goes on with what is left.',
-  ),
-  nodeNameTaken: define<{ name: string }>(
-    409,
-    'a living member has the name under which a node wants to join',
-    (d) => `A member has the name "${d.name}" already. The invitation was not used. Join under another name.`,
-  ),
   tunnelRefused: define<{ reason: string }>(
     424,
     'the proxy opens no tunnel to home',
@@ -279,34 +252,6 @@ const definitions = {
     (d) =>
       `The relay cannot be used (${d.reason}). No invitation was made. Start it with "conclave site relay", and give its ` +
       'secret and an address at which the nodes of both clusters reach it.',
-  ),
-  invitationUnknown: define<{ id: string; command?: string }>(
-    404,
-    'the cluster has no such invitation, or its secret is another one',
-    (d) =>
-      `The cluster knows no invitation ${d.id}: it is mistyped, or it ended long ago. Nothing was changed. ` +
-      inviteAnew(d),
-  ),
-  invitationExpired: define<{ id: string; agoS: number; command?: string }>(
-    410,
-    'the time of the invitation is over',
-    (d) =>
-      `The invitation ${d.id} expired ${d.agoS} s ago, by the clock of the cluster's leader. Nothing was changed. ` +
-      inviteAnew(d),
-  ),
-  invitationUsedUp: define<{ id: string; uses: number; command?: string }>(
-    410,
-    'the invitation has admitted as many nodes as it may',
-    (d) =>
-      `The invitation ${d.id} is used up: it has admitted ${d.uses} ${d.command ? 'site' : 'node'}${d.uses === 1 ? '' : 's'}. ` +
-      `Nothing was changed. ${inviteAnew(d)}`,
-  ),
-  invitationWithdrawn: define<{ id: string; command?: string }>(
-    410,
-    'an operator withdrew the invitation, or removed a node that had used it',
-    (d) =>
-      `The invitation ${d.id} was withdrawn, by an operator or with the removal of a ${d.command ? 'site' : 'node'} that had ` +
-      `used it. Nothing was changed. ${inviteAnew(d)}`,
   ),
   siteUnknown: define<{ site: string }>(
     404,

@@ -59,9 +59,6 @@ export const eventCodes = {
   votersChanged: cluster('info', 'the cluster has other voters', { outlivesLog: true }),
   memberJoined: cluster('info', 'a node became a member, or came back', { outlivesLog: true }),
   memberLeft: cluster('info', 'a node was asked to stop, and left', { outlivesLog: true }),
-  memberRemoved: cluster('info', 'an operator removed a node for good; its agents are recovered elsewhere', {
-    outlivesLog: true,
-  }),
   memberDead: cluster(
     'warn',
     'a node does not answer; its agents are recovered elsewhere. Start it again, or replace it',
@@ -76,9 +73,6 @@ export const eventCodes = {
     'a node was asked to stop, and ended before its drain was complete; its agents are recovered elsewhere',
   ),
   membersForgotten: cluster('info', 'the log removed nodes that were gone for long', { outlivesLog: true }),
-  invitationCreated: cluster('info', 'an operator made an invitation', { outlivesLog: true }),
-  invitationRedeemed: cluster('info', 'a node used an invitation; the text says who invited it', { outlivesLog: true }),
-  invitationWithdrawn: cluster('info', 'an operator withdrew an invitation', { outlivesLog: true }),
   joinRefused: reported(
     'error',
     'a node is not admitted: it lacks the join key, its disk is an older copy, or the cluster is full. The text says what to do',
@@ -182,14 +176,6 @@ export const eventCodes = {
   logVersionRaised: cluster('info', 'the cluster uses newer rules for its log, and admits no older program any more', {
     outlivesLog: true,
   }),
-  networkKeyOrdered: cluster('info', 'an operator asked for a new network key'),
-  keyRotated: cluster('info', 'the network, signing or join key has a new generation', { outlivesLog: true }),
-  keysConfirmed: cluster('info', 'more members have the newest keys on their disks'),
-  keysRetired: cluster('info', 'the older generations of a key are no longer accepted', { outlivesLog: true }),
-  networkKeyMissing: cluster(
-    'warn',
-    'a node was removed from a cluster without a network key, and can join again with a new identity. Use a network key',
-  ),
   rebalanceResumed: cluster('info', 'rebalancing is allowed again'),
   rebalanceBegun: reported('info', 'agents move to emptier nodes'),
   rebalanceEnded: reported('info', 'the moves of a rebalance are complete'),

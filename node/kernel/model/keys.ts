@@ -5,8 +5,6 @@ export type KeyKind = (typeof keyKinds)[number];
 
 /** A dialling node may have to try each network key. */
 export const networkKeysMax = 16;
-/** An operator's rotation is refused from this many on. The rest is for removals, which cannot wait. */
-export const orderedKeysMax = 12;
 /** A forged token is checked against every signing key. */
 export const signingKeysMax = 4;
 export const retiredKeysMax = 256;
@@ -109,32 +107,11 @@ export function verifyingKeys({ signing, retired }: KeySet, fileKeys: readonly s
   return [...fileKeys.filter((key) => !known.includes(key) && !retired.includes(key)), ...known];
 }
 
-export type KeyCommand =
-  /** Makes the replacement of the network key due. */
-  | { kind: 'networkKeyOrder' }
-  /**
-   * `due`: the index of the reason that the leader saw. `first`: the leader's own key, for a log that has none yet.
-   * Both `key` and `first` are missing in a cluster without a network key.
-   */
-  | { kind: 'networkKeyReplace'; due: number; key?: string; first?: { origin: string; key: Key } }
-  /** `inUse`: the keys that verify tokens on the leader, which may come from its file. */
-  | { kind: 'signingKeyAdd'; key: string; inUse: string[] }
-  /** Replaces the join key. `key`: the public half. */
-  | { kind: 'joinKeySet'; key: string }
-  | { kind: 'keysRetire'; keys: KeyKind; inUse: string[] }
-  /** These nodes have that revision on their disks. */
-  | { kind: 'keysConfirm'; revision: number; nodes: NodeId[] };
-
-/** The keys for an operator, without anything secret. */
-export interface KeysView {
-  network: { generation: number; madeMs: number }[];
-  /** `generation` is 0 for a key that only the leader's file has. */
-  signing: { generation: number; madeMs: number; publicKey: string }[];
-  join?: JoinKey | undefined;
-  /** Why the network key is about to be replaced. */
-  due: string | undefined;
-  /** The nodes that have not confirmed the last change, with the kinds whose newest key they may lack. */
-  behind: { node: NodeId; name: string; isAlive: boolean; lacks: KeyKind[] }[];
+/** Adds the signing keys that only a file has to those of the log, as the oldest. */
+export function withFileKeys({ signing, retired }: KeySet, inUse: readonly string[]): Key[] {
+  const fromFile = inUse.filter((key) => !retired.includes(key) && !signing.some((one) => one.key === key));
+  const generation = signing.length === 0 ? 1 : 0;
+  return [...fromFile.map((key) => ({ generation, key, revision: 0, madeMs: 0 })), ...signing];
 }
 
 /**
@@ -143,7 +120,7 @@ export interface KeysView {
  */
 export type ProofKind = 'joinKey' | 'host';
 
-/** The signatures that the host of the core makes and checks. A signature names a node id, so no other node can use it. */
+/** The signatures that the host makes and checks. A signature names a node id, so no other node can use it. */
 export interface Proofs {
   /** The signatures of this node's id. */
   own(): { [K in ProofKind]?: Proof };
@@ -152,3 +129,27 @@ export interface Proofs {
 }
 
 export const noProofs: Proofs = { own: () => ({}), verify: () => false };
+
+/** What the host knows of keys when the node starts. */
+export interface KeysInit {
+  ring: KeyRing;
+  /** The public keys in the node's file. */
+  fileKeys: readonly string[];
+  /** Makes a network key. The node's own generator is not good enough for secrets. */
+  newKey(): string;
+  /** Omitted for a node that proves nothing, and accepts no proof. */
+  proofs?: Proofs;
+}
+
+/** The keys of a running node. They come from its files, until a module that rotates keys replaces the rings. */
+export interface NodeKeys extends KeysInit {
+  /** The newest ring that the host has on disk; `ring` may be ahead of it. Every connection complies with this one. */
+  durable: KeyRing;
+}
+
+export function nodeKeysOf(init: KeysInit = { ring: ringOfFile(), fileKeys: [], newKey: () => '' }): NodeKeys {
+  return { ...init, durable: init.ring };
+}
+
+/** The public keys that verify tokens on this node. */
+export const verifyingKeysOf = ({ ring, fileKeys }: NodeKeys): string[] => verifyingKeys(ring, fileKeys);

@@ -4,14 +4,6 @@ import type { Hosting } from '../../agents/hosting/hosting.ts';
 import { kindOf as kindOfTask } from '../../agents/model/task.ts';
 import { isPending } from '../../agents/registry/agent-silence.ts';
 import type { Views } from '../../agents/requests/views.ts';
-import {
-  invitationKey,
-  invitationViews,
-  invite,
-  redeemInvitation,
-  withdrawInvitation,
-} from '../../core/requests/access/invitations.ts';
-import { checkRetireKeys, checkRotateKey, keysView, retireKeys, rotateKey } from '../../core/requests/access/keys.ts';
 import { registrantChecks } from '../../features/registrants/operations.ts';
 import { moveChecks } from '../../features/sites/move-operations.ts';
 import { atSite } from '../../features/sites/state/site-names.ts';
@@ -29,11 +21,9 @@ import type {
   Outcome,
   TaskOperation,
 } from '../interface/operation.ts';
-import * as check from '../interface/operation-check.ts';
 import { decodeOperation } from '../interface/operation-codec.ts';
 import type { SpanNumber } from '../interface/span.ts';
 import type { Decisions } from '../log/decisions.ts';
-import type { KeyRotation } from '../membership/key-rotation.ts';
 import type { Peers } from '../membership/peers.ts';
 import { errors, refusal } from '../model/errors.ts';
 import { attributed, type RequesterLine } from '../model/requester.ts';
@@ -59,7 +49,6 @@ export interface Parts {
   operator: Operator;
   hosting: Hosting;
   hostAsks: HostAsks;
-  keys: KeyRotation;
   features: RunningModules;
   /** Answers for an agent that this node does not know. */
   refuseUnknown(agent: string, done: (outcome: Outcome<never>) => void): void;
@@ -205,19 +194,6 @@ export function taskTarget({ agent: id }: TaskOperation, at: Parts): NodeId | un
 
 /** The operations that belong to no module: who carries them out, and how. */
 const table: { readonly [T in Exclude<OperationType, ModuleOperation['type']>]: Kind<T> } = {
-  invite: command(check.checkInvite, invite),
-  invitations: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: invitationViews(at) })),
-  invitationKey: query(check.checkInvitationKey, 'leader', ({ id }, at) => ({
-    ok: true,
-    result: invitationKey(at, id),
-  })),
-  withdrawInvitation: command(check.checkWithdrawInvitation, withdrawInvitation),
-  redeemInvitation: command(check.checkRedeemInvitation, redeemInvitation),
-  removeNode: command(check.checkRemoveNode, ({ operator }, ...info) => operator.removals.remove(...info)),
-  keys: query(check.checkLeaderQuery, 'leader', (_, at) => ({ ok: true, result: keysView(at) })),
-  rotateKey: command(checkRotateKey, rotateKey),
-  retireKeys: command(checkRetireKeys, retireKeys),
-
   register: command(registrantChecks.register, ({ operator }, ...info) => operator.registry.register(...info)),
   deregister: command(registrantChecks.deregister, ({ operator }, ...info) => operator.registry.deregister(...info)),
   reportReach: command(registrantChecks.reportReach, ({ operator }, ...info) => operator.registry.reportReach(...info)),

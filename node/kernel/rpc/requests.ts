@@ -2,7 +2,6 @@ import type { Serial } from '../../../consensus/sessions.ts';
 import { isOtherContent } from '../../agents/model/asked-before.ts';
 import { lacksFirstNode } from '../../agents/placement/explanation.ts';
 import { whyPaused } from '../../agents/registry/pauses.ts';
-import type { RemovedNode } from '../../core/model/access/removal.ts';
 import { outcomeFromSite } from '../../features/sites/site-answers.ts';
 import {
   type CrossingOperation,
@@ -27,6 +26,7 @@ import { type ConclaveError, type ErrorBody, type ErrorCode, errors, refusal } f
 import type { RequesterLine } from '../model/requester.ts';
 import { limits, taskPriorityDefault } from '../model/settings.ts';
 import { traceField, withValidTrace } from '../model/trace-context.ts';
+import type { RemovedNode } from '../state/admissions.ts';
 import type { MessageOf, NodeId, TraceContext } from '../wire/message.ts';
 import { CommandWindows } from './command-windows.ts';
 import { refuseInLog } from './conclusion.ts';

@@ -1,12 +1,38 @@
-import type { Grant, Invitation } from '../../core/model/access/invitation.ts';
-import type { Removal } from '../../core/model/access/removal.ts';
 import type { JoinKey } from '../model/keys.ts';
 import { limits } from '../model/settings.ts';
 import type { NodeId } from '../wire/message.ts';
 
+/** What a node may become. Where the site or the labels are left out, the node's own settings count. */
+export interface NodeRights {
+  site?: string | undefined;
+  /** Each `key=value`. The node has no labels but these. */
+  labels?: string[] | undefined;
+  mayVote: boolean;
+}
+
+/** The rights that an invitation has bound to one node id. They outlive the invitation. */
+export interface NodeGrant extends NodeRights {
+  name: string;
+  /** Id of the invitation. */
+  invitation: string;
+  invitedBy: string;
+  /** When the node was given the keys, by the leader's clock, ms since 1970. */
+  redeemedMs: number;
+}
+
+/** The decision that a node is out for good. */
+export interface Removal {
+  name: string;
+  /** Name of the token with which the node was removed. */
+  removedBy: string;
+  /** The leader's clock, ms since 1970. */
+  removedMs: number;
+}
+
+export type RemovedNode = Removal & { node: NodeId };
+
 export interface StoredAdmissions {
-  invitations: Invitation[];
-  grants: [NodeId, Grant][];
+  grants: [NodeId, NodeGrant][];
   removals: [NodeId, Removal][];
   joinKey?: JoinKey;
   hosts?: [NodeId, NodeId][];
@@ -18,12 +44,13 @@ const grantsMax = 2 * limits.membersMax;
 const removalsMax = limits.membersMax;
 const successorsMax = grantsMax;
 
-/** The part of the replicated state that says who may come in, with which rights, and who is out for good. */
+/**
+ * The part of the replicated state that says which node ids may join, with which rights, and which are removed for good.
+ * An id is *superseded* once its host has joined under a later one, and *ousted* if it is a former id of a removed node.
+ */
 export class Admissions {
-  /** By id, oldest first. */
-  invitations = new Map<string, Invitation>();
   /** A grant stays when its member is forgotten: the node has the keys, and may return. */
-  grants = new Map<NodeId, Grant>();
+  grants = new Map<NodeId, NodeGrant>();
   /** Oldest first. */
   removals = new Map<NodeId, Removal>();
 
@@ -78,7 +105,7 @@ export class Admissions {
   }
 
   /** Binds rights to a node. Beyond the limit, the oldest grant of a node that is no member is dropped. */
-  grant(node: NodeId, grant: Grant, isMember: (node: NodeId) => boolean): void {
+  grant(node: NodeId, grant: NodeGrant, isMember: (node: NodeId) => boolean): void {
     this.grants.set(node, grant);
     if (this.grants.size <= grantsMax) return;
     const oldest = this.grants.keys().find((one) => !isMember(one));
@@ -94,12 +121,11 @@ export class Admissions {
     if (this.removals.size > removalsMax) this.removals.delete(oldest);
   }
 
-  /** Undefined while there is nothing, so that the snapshots of a cluster without these features stay as they were. */
+  /** Undefined while there is nothing. */
   encode(): StoredAdmissions | undefined {
-    const { invitations, grants, removals, ousted, joinKey } = this;
-    if (invitations.size + grants.size + removals.size + this.#hosts.size === 0 && !joinKey) return undefined;
+    const { grants, removals, ousted, joinKey } = this;
+    if (grants.size + removals.size + this.#hosts.size === 0 && !joinKey) return undefined;
     return {
-      invitations: [...invitations.values()],
       grants: [...grants],
       removals: [...removals],
       ...(joinKey && { joinKey }),
@@ -109,7 +135,6 @@ export class Admissions {
   }
 
   load(stored: StoredAdmissions | undefined): void {
-    this.invitations = new Map(stored?.invitations.map((invitation) => [invitation.id, invitation]));
     this.grants = new Map(stored?.grants);
     this.removals = new Map(stored?.removals);
     this.ousted = new Map(stored?.ousted);

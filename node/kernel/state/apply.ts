@@ -46,9 +46,6 @@ import {
   withCode,
   withPresent,
 } from '../../agents/registry/type-version.ts';
-import { invitationAppliers } from '../../core/state-machine/access/invitation-apply.ts';
-import { keyAppliers } from '../../core/state-machine/access/key-apply.ts';
-import { removalAppliers } from '../../core/state-machine/access/removal-apply.ts';
 import { registrantAppliers } from '../../features/registrants/apply.ts';
 import {
   evicting,
@@ -115,10 +112,7 @@ const appliers: Appliers = {
   ...rebalanceAppliers,
   ...registrantAppliers,
   ...goneMembersAppliers,
-  ...invitationAppliers,
-  ...removalAppliers,
   ...exitReasonAppliers,
-  ...keyAppliers,
   agentRecover: applyAcceptLoss,
   timeoutsSet: applyTimeoutsSet,
   memberJoin: applyJoin,

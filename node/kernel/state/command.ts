@@ -8,8 +8,6 @@ import type { MigrationCommand, RebalanceCommand } from '../../agents/model/migr
 import type { PlanCommand } from '../../agents/model/plan.ts';
 import type { RolloutCommand } from '../../agents/model/rollout.ts';
 import type { TopicsCommand } from '../../agents/registry/topics.ts';
-import type { InvitationCommand } from '../../core/model/access/invitation.ts';
-import type { RemovalCommand } from '../../core/model/access/removal.ts';
 import type { RegistrantCommand } from '../../features/registrants/registrant.ts';
 import type { ModuleCommand } from '../../kernel/declared.ts';
 import { noModules, type Registry } from '../../kernel/registry.ts';
@@ -17,7 +15,6 @@ import { fromBytes, fromJson, toBytes, toJson } from '../../lib/text.ts';
 import type { DrainCommand } from '../model/drain.ts';
 import { type ErrorBody, errors } from '../model/errors.ts';
 import type { ExitReasonCommand } from '../model/exit-reason.ts';
-import type { KeyCommand } from '../model/keys.ts';
 import type { Attributed, Change } from '../model/requester.ts';
 import type { TimeoutProfile } from '../model/settings.ts';
 import type { NodeId, Profile } from '../wire/message.ts';
@@ -57,8 +54,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   | { kind: 'memberDead'; node: NodeId; boot: number; accusers: NodeId[] }
   | { kind: 'memberLeft'; node: NodeId; boot: number }
   | MembersForgetCommand
-  | InvitationCommand
-  | RemovalCommand
   /** Notes why the next Raft configuration adds or removes a voter. */
   | { kind: 'voterNote'; node: NodeId; votes: boolean; reason: string }
   | ({
@@ -124,7 +119,6 @@ export type Command = { format?: number; atMs: number; by?: Attributed; cleared?
   /** Proposed only when every member knows that version. */
   | { kind: 'logVersionRaise'; version: number }
   | ModuleCommand
-  | KeyCommand
   | ExitReasonCommand
   /**
    * Written by `conclave recover` into the log of a stopped node: a new cluster goes on from here, made of the

@@ -1,10 +1,57 @@
-import { admitProfile } from '../../core/state-machine/access/invitation-apply.ts';
-import { isKeyHolder } from '../../core/state-machine/access/key-apply.ts';
+import { newestOf } from '../model/keys.ts';
+import type { NodeId, Profile } from '../wire/message.ts';
+import type { NodeGrant } from './admissions.ts';
 import { type Applied, accepted, refuse } from './applied.ts';
 import { whyNoMember } from './cluster-limits.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Command, CommandOf, Joiner } from './command.ts';
 import { drainOfNextStart } from './drain-apply.ts';
+
+/** An invited node that was given a key within this time before it was replaced may still join with it, ms. */
+const invitedWithinMs = 600_000;
+
+/** Whether a node is entitled to the keys: a member, a founder, or a node that has just used an invitation. */
+export function isKeyHolder({ members, voters, admissions, keys }: ClusterState, node: NodeId): boolean {
+  if (admissions.removals.has(node)) return false;
+  const rotatedMs = Math.max(keys.network.at(-1)?.madeMs ?? 0, keys.signing.at(-1)?.madeMs ?? 0);
+  const { redeemedMs = Number.NEGATIVE_INFINITY } = admissions.grants.get(node) ?? {};
+  return members.has(node) || voters.has(node) || redeemedMs + invitedWithinMs > rotatedMs;
+}
+
+/** Whether a node may join with that generation of the network key: a new identity needs the newest, and none be due. */
+export function hasNetworkKey(state: ClusterState, node: NodeId, generation: number): boolean {
+  return isKeyHolder(state, node) || (state.keys.due === undefined && generation >= newestOf(state.keys.network));
+}
+
+export function bindGrant({ admissions, members }: ClusterState, node: NodeId, grant: NodeGrant): void {
+  admissions.grant(node, grant, (other) => members.has(other));
+  // The leader keeps a list of the members that may vote.
+  const member = members.get(node);
+  if (member !== undefined) members.change(member, {});
+}
+
+/**
+ * The profile under which a joining node is listed: its own, with the site and the labels of its grant. A new id with
+ * the name and an address of an invited member gets the limits of that member.
+ */
+export function admitProfile(state: ClusterState, node: NodeId, profile: Profile): Profile {
+  const { grants } = state.admissions;
+  if (!grants.has(node) && !state.members.has(node) && !state.voters.has(node)) {
+    const [, inherited] = grants.entries().find(([former]) => isAtSamePlace(state, former, profile)) ?? [];
+    if (inherited !== undefined) bindGrant(state, node, inherited);
+  }
+  const grant = grants.get(node);
+  if (grant === undefined) return profile;
+  const { site = profile.site, labels } = grant;
+  const offer = labels && { taints: [], dedicated: [], capacity: [], ...profile.offer, labels };
+  return { ...profile, site, ...(offer && { offer }) };
+}
+
+/** Whether a member has the name and an address of this profile, as the identities of one host do. */
+export function isAtSamePlace(state: ClusterState, former: NodeId, { name, addresses }: Profile): boolean {
+  const profile = state.members.get(former)?.profile;
+  return profile?.name === name && profile.addresses.some((address) => addresses.includes(address));
+}
 
 /** The leader has checked the signatures of a node, but an entry before this one may have ended what they proved. */
 function whyProofsEnded(state: ClusterState, { node, host, joinKey }: Joiner): string | undefined {

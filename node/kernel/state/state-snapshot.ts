@@ -160,7 +160,7 @@ function headBeforeRequests(state: ClusterState): BeforeRequests {
 
 type AfterRequests = Omit<Head, keyof BeforeRequests | 'requests'>;
 
-/** Returns what is encoded in place of a part of the head. Must not change its argument, which the state shares. */
+/** For a backup: returns what is encoded in place of a part of the head. Must not change its argument, which the state shares. */
 export type HeadEdit = (head: AfterRequests) => AfterRequests;
 
 function headAfterRequests(state: ClusterState): AfterRequests {
@@ -220,13 +220,13 @@ export class StateEncoder {
   readonly #lengthsText = new ListText();
   readonly #blocks: Uint8Array[] = [];
 
-  constructor(state: ClusterState, edit: HeadEdit = (head) => head) {
+  constructor(state: ClusterState, edit?: HeadEdit) {
     this.#beforeRequests = toJson(headBeforeRequests(state));
-    this.#afterRequests = toJson(edit(headAfterRequests(state)));
+    this.#afterRequests = toJson(edit ? edit(headAfterRequests(state)) : headAfterRequests(state));
     this.#requests = [...state.requests];
     this.#agents = Array.from(state.agents.values());
     const fields = state.modules.slices.values().map((module) => {
-      const stored = state.of(module).encode(this.#sliceBlocks);
+      const stored = edit && module.isSecret ? undefined : state.of(module).encode(this.#sliceBlocks);
       return stored === undefined ? '' : `,"${module.name}":${toJson(stored)}`;
     });
     this.#slicesText = [...fields].join('');

@@ -1,5 +1,5 @@
 import { majorityOf } from '../../../consensus/quorum.ts';
-import type { InvitationDraft } from '../../../node/core/model/access/invitation.ts';
+import type { InvitationDraft } from '../../../node/features/access/invitations.ts';
 import type { Report } from '../../../node/kernel/interface/effect.ts';
 import type { Operation, Outcome } from '../../../node/kernel/interface/operation.ts';
 import type { NodeId } from '../../../node/kernel/wire/message.ts';

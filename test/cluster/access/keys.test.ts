@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { signToken } from '../../../node/cli/local-cluster/token.ts';
-import type { KeysAnswer } from '../../../node/http/routes/access/key-routes.ts';
+import type { KeysAnswer } from '../../../node/features/access/http.ts';
 import { Testbed } from '../harness/testbed.ts';
 
 const cli = join(import.meta.dirname, '../../../dist/cli.mjs');

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { generateKeyPair, generateKeyPairFromSeed } from '@libp2p/crypto/keys';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { accessErrors } from '../../../node/features/access/errors.ts';
 import { joinByInvitation } from '../../../node/host/join/invited-start.ts';
 import { askToJoin, clockText } from '../../../node/host/join/newcomer.ts';
 import { Sponsor } from '../../../node/host/join/sponsor.ts';
@@ -58,7 +59,7 @@ async function openSponsor() {
       ? operation.checksOnly
         ? undefined
         : leader.errors.shift()
-      : errors.invitationUnknown(operation);
+      : accessErrors.invitationUnknown(operation);
     return error === undefined ? { ok: true, result: { invitedBy: 'operator', mayVote: true } } : refusal(error);
   };
   const sponsor = new Sponsor();
@@ -128,7 +129,7 @@ describe('a new invitation for a host that has joined', () => {
   });
 
   test.each([
-    ['is refused', errors.invitationUsedUp({ id: 'i2', uses: 1 })],
+    ['is refused', accessErrors.invitationUsedUp({ id: 'i2', uses: 1 })],
     ['finds no leader', errors.leaderUnknown({})],
   ])('that %s does not keep the node from starting, and is tried again at the next start', async (_name, error) => {
     const { leader, invitation, host, next } = await joinedHost();
@@ -209,7 +210,7 @@ describe('the join exchange', () => {
 
   test('is repeated for the same node id, after a change of the leader and at the next start', async () => {
     const [{ leader, invitation }, host] = await Promise.all([openSponsor(), newHost()]);
-    leader.errors = [errors.notLeader({ leader: '' }), errors.nodeNameTaken({ name: 'guest' })];
+    leader.errors = [errors.notLeader({ leader: '' }), accessErrors.nodeNameTaken({ name: 'guest' })];
     await expect(host.start(invitation)).rejects.toThrow(/has the name "guest".*--node-name/);
     expect(host.lines).toContainEqual(expect.stringContaining('waiting for 127.0.0.1:'));
     await host.start(invitation);

@@ -4,7 +4,7 @@ import type { Client } from '../../../cli/client/client.ts';
 import { type Home, keyFiles, newSigningKey } from '../../../cli/local-cluster/home.ts';
 import { areNewest, keepNetworkKey, publicHalfOf } from '../../../cli/local-cluster/home-keys.ts';
 import { signToken } from '../../../cli/local-cluster/token.ts';
-import type { KeyFilesAnswer, KeysAnswer } from '../../../http/routes/access/key-routes.ts';
+import type { KeyFilesAnswer, KeysAnswer } from '../../../features/access/http.ts';
 import type { KeyKind, signingKeysMax } from '../../../kernel/model/keys.ts';
 
 const pollMs = 50;

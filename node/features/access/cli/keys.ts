@@ -12,7 +12,7 @@ import { claimHome } from '../../../cli/local-cluster/home-claim.ts';
 import { defaultCommand } from '../../../cli/options/default-command.ts';
 import { shortId } from '../../../cli/output/cluster-table.ts';
 import { print, tableOf } from '../../../cli/output/output.ts';
-import type { KeyFilesAnswer, KeysAnswer } from '../../../http/routes/access/key-routes.ts';
+import type { KeyFilesAnswer, KeysAnswer } from '../../../features/access/http.ts';
 import type { KeyKind } from '../../../kernel/model/keys.ts';
 import { KeyChanges } from './key-changes.ts';
 

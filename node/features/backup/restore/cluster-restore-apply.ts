@@ -1,7 +1,6 @@
-import { withFileKeys } from '../../../core/state-machine/access/key-apply.ts';
 import { trailOf } from '../../../features/observability/audit-trail.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
-import { retiredKeysMax, signingKeysMax } from '../../../kernel/model/keys.ts';
+import { retiredKeysMax, signingKeysMax, withFileKeys } from '../../../kernel/model/keys.ts';
 import { defaultSettings, limits } from '../../../kernel/model/settings.ts';
 import type { BackedUpModule } from '../../../kernel/registry.ts';
 import { type Applied, accepted, unreported } from '../../../kernel/state/applied.ts';

@@ -3,6 +3,7 @@ import type { Clearance } from '../../../agents/model/branch.ts';
 import { needsRoom } from '../../../agents/placement/deployment.ts';
 import type { Decisions } from '../../../kernel/log/decisions.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
+import { verifyingKeysOf } from '../../../kernel/model/keys.ts';
 import type { Hooks, Kernel } from '../../../kernel/module.ts';
 import { conclude } from '../../../kernel/rpc/conclusion.ts';
 import type { Result } from '../../../kernel/state/applied.ts';
@@ -86,7 +87,7 @@ export function restoreHandlers(kernel: Kernel<BackupState>): Handlers {
       propose({ kind: 'restoreEnd', id }, status);
     },
     restoreAccess: ({ id, records, keys }, { propose }) =>
-      propose({ kind: 'restoreAccess', id, records, keys, inUse: kernel.verifyingKeys() }, status),
+      propose({ kind: 'restoreAccess', id, records, keys, inUse: verifyingKeysOf(kernel.keys) }, status),
     restoreResume: endPause('restoreResume'),
     restoreAbandon: endPause('restoreAbandon'),
   };

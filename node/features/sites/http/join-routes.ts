@@ -1,6 +1,6 @@
 import { createHash, createHmac, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { type Static, Type } from 'typebox';
-import { invitationLimits } from '../../../core/model/access/invitation.ts';
+import { invitationLimits } from '../../../features/access/invitations.ts';
 import { list, number, text } from '../../../http/json/fields.ts';
 import { type Api, base, nameOfCaller, perform, type Route } from '../../../http/routes/route.ts';
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';

@@ -2,6 +2,7 @@ import { isOtherContent, type NamedRequest } from '../../../agents/model/asked-b
 import { type ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { type Applied, accepted, refuse, unreported } from '../../../kernel/state/applied.ts';
 import type { ClusterState } from '../../../kernel/state/cluster-state.ts';
+import { accessErrors } from '../../access/errors.ts';
 import { sitesErrors } from '../codes.ts';
 import { type IntentView, type Order, orderText, type PendingIntent } from '../model/intent.ts';
 import { siteLimits } from '../model/limits.ts';
@@ -124,10 +125,11 @@ export function redeemable(
   const site = sites.withId(id);
   const command = 'site invite';
   // Without the secret, a caller learns nothing of an invitation.
-  if ((site ?? sites.removedWithId(id))?.secretHash !== secretHash) return errors.invitationUnknown({ id, command });
-  if (site === undefined) return errors.invitationWithdrawn({ id, command });
+  if ((site ?? sites.removedWithId(id))?.secretHash !== secretHash)
+    return accessErrors.invitationUnknown({ id, command });
+  if (site === undefined) return accessErrors.invitationWithdrawn({ id, command });
   if (site.publicKey === publicKey && !site.hasLeft) return site;
-  if (site.publicKey !== undefined) return errors.invitationUsedUp({ id, uses: 1, command });
+  if (site.publicKey !== undefined) return accessErrors.invitationUsedUp({ id, uses: 1, command });
   if (atMs < site.expiresMs) return site;
-  return errors.invitationExpired({ id, agoS: Math.ceil((atMs - site.expiresMs) / 1_000), command });
+  return accessErrors.invitationExpired({ id, agoS: Math.ceil((atMs - site.expiresMs) / 1_000), command });
 }

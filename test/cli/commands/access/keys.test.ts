@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { type Home, keyFiles, openHome } from '../../../../node/cli/local-cluster/home.ts';
 import { publicHalfOf } from '../../../../node/cli/local-cluster/home-keys.ts';
-import type { KeysView } from '../../../../node/kernel/model/keys.ts';
+import type { KeysView } from '../../../../node/features/access/keys.ts';
 import { atNode } from '../../run.ts';
 
 const here = atNode();
@@ -19,7 +19,7 @@ beforeEach(async ({ task }) => {
   view = { network: [], signing: [{ generation: 1, madeMs: 0, publicKey }], due: undefined, behind: [] };
   here.node.answers.keys = () => view;
   here.node.answers.rotateKey = (asked) => {
-    if (asked.kind === 'signing') view.signing.push({ generation: 2, madeMs: 1, publicKey: asked.publicKey });
+    if (asked.kind === 'signing') view.signing.push({ generation: 2, madeMs: 1, publicKey: String(asked.publicKey) });
     return view;
   };
 });

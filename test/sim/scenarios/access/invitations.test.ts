@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { type InvitationDraft, invitationLimits } from '../../../../node/core/model/access/invitation.ts';
+import { type InvitationDraft, invitationLimits } from '../../../../node/features/access/invitations.ts';
+import { access } from '../../../../node/features/access/module.ts';
 import type { NodeView, Operation } from '../../../../node/kernel/interface/operation.ts';
 import { ringOfFile } from '../../../../node/kernel/model/keys.ts';
 import { apply } from '../../../../node/kernel/state/apply.ts';
@@ -118,9 +119,9 @@ describe('invitations in the state', () => {
     const { listedMax, keptMs } = invitationLimits;
     for (let n = 0; n < listedMax; n++) isAccepted(state, create(`i${n}`));
     expect(isAccepted(state, create('more'), 9)).toBe(false);
-    expect([isAccepted(state, create('more'), 10), state.admissions.invitations.size]).toEqual([true, listedMax]);
+    expect([isAccepted(state, create('more'), 10), state.of(access).size]).toEqual([true, listedMax]);
     isAccepted(state, create('last'), keptMs + 11);
-    expect([...state.admissions.invitations.keys()]).toEqual(['more', 'last']);
+    expect([...state.of(access).keys()]).toEqual(['more', 'last']);
   });
 
   test('the rights outlive the member, and pass to the id under which it returns after damage', () => {
@@ -148,6 +149,6 @@ describe('invitations in the state', () => {
     expect(rights).toEqual(['heir eu false', 'namesake site-1 true', 'first eu false']);
     // The heir has the data directory, and perhaps the invitation beside it.
     isAccepted(copy, { kind: 'memberRemove', node: 'heir', removedBy: 'bob' });
-    expect(copy.admissions.invitations.get('i')).toMatchObject({ withdrawnMs: 0 });
+    expect(copy.of(access).get('i')).toMatchObject({ withdrawnMs: 0 });
   });
 });

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { type KeysView, networkKeysMax, orderedKeysMax } from '../../../../node/kernel/model/keys.ts';
+import { type KeysView, orderedKeysMax } from '../../../../node/features/access/keys.ts';
+import { networkKeysMax } from '../../../../node/kernel/model/keys.ts';
 import { signingKey } from '../../../../sim/world/keys.ts';
 import { Cluster } from '../../cluster.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Decisions } from '../../../node/kernel/log/decisions.ts';
-import { KeyRotation } from '../../../node/kernel/membership/key-rotation.ts';
-import { ringOfFile } from '../../../node/kernel/model/keys.ts';
+import { Credentials } from '../../../node/kernel/membership/credentials.ts';
+import { nodeKeysOf, ringOfFile } from '../../../node/kernel/model/keys.ts';
 import { apply } from '../../../node/kernel/state/apply.ts';
 import { ClusterState } from '../../../node/kernel/state/cluster-state.ts';
 
@@ -13,8 +13,14 @@ function vouchedFor(node: string, { held = 0, behind = [] as string[] }): number
   apply(state, { kind: 'memberJoin', node: 'member', boot: 1, start: 'first', profile, atMs: 0 }, 1);
   state.keys = { ...state.keys, held: { member: held } };
   const ring = { ...ringOfFile(), network: [{ generation: 3, key: 'k', revision: 2, madeMs: 0 }], behind };
-  const keys = new KeyRotation({} as Context, { state } as Decisions, { ring, fileKeys: [], newKey: () => '' });
-  return keys.vouch(node, { node, boot: 2, start: 'second', profile, keyGeneration: 3 }).keyGeneration;
+  const keys = nodeKeysOf({ ring, fileKeys: [], newKey: () => '' });
+  return new Credentials({} as Context, { state } as Decisions, keys).vouch(node, {
+    node,
+    boot: 2,
+    start: 'second',
+    profile,
+    keyGeneration: 3,
+  }).keyGeneration;
 }
 
 describe('the generation in a forwarded join request', () => {
