@@ -3,14 +3,33 @@ import type { CountsView, NodeView, StatusView } from './interface/operation.ts'
 import { errors } from './model/errors.ts';
 import { limits, type TimeoutsView, timeoutProfileNames } from './model/settings.ts';
 import { type Handlers, type Kernel, type Module, outcomeOf } from './module.ts';
-import { defineOperation, leaderOnly, pageFields } from './operation.ts';
+import { NodeDrainAnswer, StatusAnswer, TimeoutsAnswer } from './node-answers.ts';
+import { anyConsistency, clusterUrl, defineOperation, fromLeader, leaderOnly, pageFields } from './operation.ts';
 import { conclude } from './rpc/conclusion.ts';
 import { between, Id, optional, text, typed } from './schema.ts';
 
 const Drained = typed<{ node: NodeView }>();
+const drainRoute = {
+  url: `${clusterUrl}/nodes/:node/drain`,
+  answer: NodeDrainAnswer,
+  errors: ['nodeUnknown'],
+} as const;
+const timeoutsRoute = { url: `${clusterUrl}/timeouts`, answer: TimeoutsAnswer } as const;
 
 const operations = {
-  status: defineOperation({ kind: 'query', runsOn: 'self', input: {}, output: typed<StatusView>() }),
+  status: defineOperation({
+    kind: 'query',
+    runsOn: 'self',
+    input: {},
+    output: typed<StatusView>(),
+    route: {
+      method: 'GET',
+      url: `${clusterUrl}/status`,
+      summary: 'Returns what this node sees of the cluster',
+      answer: StatusAnswer,
+      ...anyConsistency,
+    },
+  }),
   /** The status in numbers. A scrape must show a disk that hangs, so it cannot wait for that disk. */
   counts: defineOperation({ kind: 'call', runsOn: 'self', isUrgent: true, input: {}, output: typed<CountsView>() }),
   nodes: defineOperation({ kind: 'query', runsOn: 'self', input: pageFields, output: typed<NodeView[]>() }),
@@ -27,19 +46,61 @@ const operations = {
       deadlineMs: optional(between(1, limits.drainDeadlineMsMax, 'time after which the drain is reported as overdue')),
     },
     output: Drained,
+    route: {
+      ...drainRoute,
+      method: 'POST',
+      summary: 'Moves all agents, states and roles away from a node',
+      description: 'Answers at once.',
+      body: ['deadlineMs'],
+      isBodyOpen: true,
+    },
   }),
-  undrain: defineOperation({ kind: 'command', input: { node: Id }, output: Drained }),
+  undrain: defineOperation({
+    kind: 'command',
+    input: { node: Id },
+    output: Drained,
+    route: {
+      ...drainRoute,
+      method: 'DELETE',
+      summary: 'Undoes a drain; a node that was asked to stop and has not left stays',
+    },
+  }),
   lead: defineOperation({
     kind: 'call',
     isAudited: true,
     input: { node: Id },
     output: Type.Object({ node: text(), from: text('the former leader; the same as `node` if that led already') }),
+    route: {
+      method: 'POST',
+      url: `${clusterUrl}/nodes/:node/lead`,
+      summary: 'Transfers leadership to a voter',
+      description: 'Answers once the voter was told to stand for election. The status shows which node leads then.',
+      errors: ['nodeUnknown', 'cannotLead'],
+    },
   }),
-  timeouts: defineOperation({ kind: 'query', input: leaderOnly, output: typed<TimeoutsView>() }),
+  timeouts: defineOperation({
+    kind: 'query',
+    input: leaderOnly,
+    output: typed<TimeoutsView>(),
+    route: {
+      ...timeoutsRoute,
+      ...fromLeader,
+      method: 'GET',
+      summary: 'Returns the timeout profile',
+    },
+  }),
   setTimeouts: defineOperation({
     kind: 'command',
     input: { profile: Type.Enum(timeoutProfileNames) },
     output: typed<TimeoutsView>(),
+    route: {
+      ...timeoutsRoute,
+      method: 'PUT',
+      summary: 'Changes the timeout profile of all nodes',
+      description: '`commandInvalid`: a member runs a program without timeout profiles.',
+      body: ['profile'],
+      errors: ['commandInvalid'],
+    },
   }),
 };
 

@@ -18,6 +18,8 @@ export interface RouteOptions<Field extends string = string> {
   summary: string;
   /** Special cases, in whole sentences. */
   description?: string;
+  /** The heading in OpenAPI; the module's title when omitted. */
+  tag?: string;
   /** The lowest role that may use the route: `read` for `GET`, and `operate` otherwise, when omitted. */
   role?: Role;
   /** Each of these rights allows the route as well. */
@@ -30,6 +32,8 @@ export interface RouteOptions<Field extends string = string> {
   /** Unknown parameters of the query are refused, where a misspelt one would widen the request. */
   isQueryClosed?: true;
   body?: readonly Field[];
+  /** Unknown fields of the body are ignored instead of refused. */
+  isBodyOpen?: true;
   /** The field that gets the name of the request's token. */
   caller?: Field;
   /** Values for fields that the request leaves out. The `consistency` of a query is `linearizable` by default. */
@@ -46,6 +50,14 @@ const consistency = optional(Type.Enum([...consistencies], { description: 'how f
 
 /** For the input of a query that only the leader's controllers can answer. */
 export const leaderOnly = { consistency: Type.Literal('leader') };
+
+export const clusterUrl = '/api/v1/cluster';
+
+/** For the route of a query that the node answers by its `runsOn`, unless the request names a consistency. */
+export const anyConsistency = { query: ['consistency'], defaults: { consistency: undefined } } as const;
+
+/** For the route of a query that is `leaderOnly`. */
+export const fromLeader = { defaults: { consistency: 'leader' } } as const;
 
 /** For the input of a query that returns a `Page` of a list. */
 export const pageFields = {

@@ -30,6 +30,10 @@ export const omittableMark = 'x-omittable';
 export const omittable = <T extends TSchema>(schema: T) =>
   Type.Optional(Type.Unsafe<Static<T>>({ ...schema, [omittableMark]: true }));
 
+export const asIsMark = 'x-as-is';
+/** A value that has the form of the HTTP API already, so no route converts it. */
+export const asIs = <T extends TSchema>(schema: T) => Type.Unsafe<Static<T>>({ [asIsMark]: schema });
+
 /** A schema without conditions of `where`, with a description. */
 export const described = <T extends TSchema>(schema: T, description: string) =>
   Type.Unsafe<Static<T>>({ ...schema, description });

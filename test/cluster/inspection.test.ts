@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { HistoryJson, MailboxJson, OutputJson } from '../../node/http/json/inspection-json.ts';
+import type { HistoryJson, MailboxJson, OutputJson } from '../../node/http/json/answers.ts';
 import { processCounter } from '../host/process-agents.ts';
 import { Testbed } from './harness/testbed.ts';
 

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import type { agentTasksJson } from '../../node/http/json/views.ts';
+import type { AnswerOf } from '../../node/http/json/route-types.ts';
 import { Testbed } from './harness/testbed.ts';
 
 /** Counts its tasks. One kind of task fills memory in a way that no limit of a thread stops. */
@@ -85,10 +85,12 @@ describe('a task that fills the memory of its process', () => {
         const { body } = await answerTo(testbed, agent, `after-${agent}`, { add: 1 });
         expect(body.result).toBe((done[at] ?? 0) + 2);
         const { body: tasks } = await testbed.call(admin, `/agents/${agent}/tasks`);
-        expect((tasks as ReturnType<typeof agentTasksJson>).set_aside).toEqual([]);
+        expect((tasks as AnswerOf<'GET /api/v1/cluster/agents/:agent/tasks'>).set_aside).toEqual([]);
       }
       const { body } = await testbed.call(admin, '/agents/greedy/tasks');
-      expect((body as ReturnType<typeof agentTasksJson>).set_aside).toMatchObject([{ task: 'poison' }]);
+      expect((body as AnswerOf<'GET /api/v1/cluster/agents/:agent/tasks'>).set_aside).toMatchObject([
+        { task: 'poison' },
+      ]);
     });
   });
 });

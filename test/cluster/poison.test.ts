@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { agentTasksJson } from '../../node/http/json/views.ts';
+import type { AnswerOf } from '../../node/http/json/route-types.ts';
 import { limits } from '../../node/kernel/model/settings.ts';
 import { Testbed } from './harness/testbed.ts';
 
@@ -89,7 +89,7 @@ describe('a task that kills the process of every host', () => {
       const { admin } = testbed.nodes[0] as { admin: string };
       const listed = async () => (await testbed.call(admin, '/agents/fragile/tasks').catch(() => undefined))?.body;
       await testbed.until('the task is listed', async () => {
-        const body = (await listed()) as ReturnType<typeof agentTasksJson> | undefined;
+        const body = (await listed()) as AnswerOf<'GET /api/v1/cluster/agents/:agent/tasks'> | undefined;
         return body?.set_aside?.some(({ task }) => task === 'poison') === true;
       });
     });

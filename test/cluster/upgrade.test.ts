@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { readModule } from '../../node/cli/packaging/bundle.ts';
 import { runCommandLine } from '../../node/cli/program.ts';
-import type { typeJson } from '../../node/http/routes/type-routes.ts';
+import type { AnswerOf } from '../../node/http/json/route-types.ts';
 import { Printed } from '../cli/run.ts';
 import { Testbed } from './harness/testbed.ts';
 
@@ -56,9 +56,9 @@ class Load {
   }
 }
 
-const typeOf = async (testbed: Testbed): Promise<ReturnType<typeof typeJson>> => {
+const typeOf = async (testbed: Testbed): Promise<AnswerOf<'GET /api/v1/cluster/types/:type'>> => {
   const { body } = await testbed.call(testbed.nodes[0]?.admin ?? '', '/types/trading?consistency=leader');
-  return body as ReturnType<typeof typeJson>;
+  return body as AnswerOf<'GET /api/v1/cluster/types/:type'>;
 };
 
 /** Figures of all symbols together: each answered tick counts once. */

@@ -1,8 +1,8 @@
 import Fastify from 'fastify';
 import { Type } from 'typebox';
 import { expect, expectTypeOf, test } from 'vitest';
-import { routesOf } from '../../node/http/operation-routes.ts';
-import type { AnswerOf, Routes } from '../../node/http/route-types.ts';
+import type { AnswerOf, Routes } from '../../node/http/json/route-types.ts';
+import { routesOf } from '../../node/http/routes/operation-routes.ts';
 import type { Api } from '../../node/http/routes/route.ts';
 import { defineOperation } from '../../node/kernel/operation.ts';
 import { flag, Id, list, optional, text, whole } from '../../node/kernel/schema.ts';

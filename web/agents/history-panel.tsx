@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { HistoryJson } from '../../node/http/json/inspection-json.ts';
+import type { HistoryJson } from '../../node/http/json/answers.ts';
 import { agentPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Answered } from '../parts/answered.tsx';
@@ -7,6 +7,7 @@ import { bytesText, numberText, timeText } from '../parts/format.ts';
 import { BranchNote } from './branch-note.tsx';
 import { JsonValue } from './json-value.tsx';
 import { type Step, StepComparison } from './step-comparison.tsx';
+
 import './inspection.css';
 
 /** Two steps by their places in a history, which is newest first. */

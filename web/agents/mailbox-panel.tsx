@@ -1,4 +1,4 @@
-import type { MailboxJson } from '../../node/http/json/inspection-json.ts';
+import type { MailboxJson } from '../../node/http/json/answers.ts';
 import { linkTo } from '../client/address.ts';
 import { agentPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
@@ -6,6 +6,7 @@ import { Answered } from '../parts/answered.tsx';
 import { countText, durationText, numberText, timeText } from '../parts/format.ts';
 import { BranchNote } from './branch-note.tsx';
 import { JsonValue } from './json-value.tsx';
+
 import './inspection.css';
 
 type Message = MailboxJson['messages'][number];

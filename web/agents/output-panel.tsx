@@ -1,10 +1,11 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { OutputJson } from '../../node/http/json/inspection-json.ts';
+import type { OutputJson } from '../../node/http/json/answers.ts';
 import { agentPath } from '../client/request.ts';
 import { useAnswer } from '../client/use-answer.ts';
 import { Answered } from '../parts/answered.tsx';
 import { countText, plainText, timeText } from '../parts/format.ts';
 import { BranchNote } from './branch-note.tsx';
+
 import './inspection.css';
 
 /** Distance from the end, in pixels, within which the reader counts as being at the end. */

@@ -1,5 +1,5 @@
 import { useMemo } from 'preact/hooks';
-import type { HistoryJson } from '../../node/http/json/inspection-json.ts';
+import type { HistoryJson } from '../../node/http/json/answers.ts';
 import { type Difference, differencesBetween } from '../../node/lib/json-differences.ts';
 import { bytesText, countText, numberText } from '../parts/format.ts';
 import { JsonValue } from './json-value.tsx';

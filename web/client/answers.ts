@@ -1,5 +1,6 @@
 // The answers of the HTTP API, as the schemas of the node describe them.
 import type { Static } from 'typebox';
+import type { AgentAnswer, DecisionAnswer, ExplanationAnswer } from '../../node/agents/operations/answers.ts';
 import type { ChartRow, RunChartAnswer } from '../../node/features/flows/http/run-chart.ts';
 import type {
   ApprovalsAnswer,
@@ -10,27 +11,21 @@ import type {
   RunsAnswer,
 } from '../../node/features/flows/http/run-json.ts';
 import type { HomeAnswer, SiteAnswer } from '../../node/features/sites/http/site-json.ts';
-import type {
-  AgentAnswer,
-  DecisionAnswer,
-  EventAnswer,
-  NodeAnswer,
-  StateAnswer,
-  TasksAnswer,
-} from '../../node/http/json/answers.ts';
+import type { EventAnswer } from '../../node/http/json/answers.ts';
 import type { PlanAnswer, PlanBody } from '../../node/http/json/plan-json.ts';
-import type { ExplanationAnswer } from '../../node/http/routes/explain-routes.ts';
-import type { SummaryAnswer } from '../../node/http/routes/summary-routes.ts';
+import type { AnswerOf, JsonOf } from '../../node/http/json/route-types.ts';
+import type { SummaryAnswer } from '../../node/http/routes/agent-routes.ts';
+import type { NodeAnswer } from '../../node/kernel/node-answers.ts';
 
-export type Agent = Static<typeof AgentAnswer>;
-export type AgentState = Static<typeof StateAnswer>;
-export type AgentSummary = Static<typeof SummaryAnswer>;
+export type Agent = JsonOf<typeof AgentAnswer>;
+export type AgentState = AnswerOf<'GET /api/v1/cluster/agents/:agent/state'>;
+export type AgentSummary = JsonOf<typeof SummaryAnswer>;
 export type Approvals = ApprovalsAnswer;
 export type Change = PlanBody;
 export type ClusterEvent = Static<typeof EventAnswer>;
-export type ClusterNode = Static<typeof NodeAnswer>;
-export type Decision = Static<typeof DecisionAnswer>;
-export type Explanation = Static<typeof ExplanationAnswer>;
+export type ClusterNode = JsonOf<typeof NodeAnswer>;
+export type Decision = JsonOf<typeof DecisionAnswer>;
+export type Explanation = JsonOf<typeof ExplanationAnswer>;
 export type Flow = FlowAnswer;
 export type Home = HomeAnswer;
 export type Plan = Static<typeof PlanAnswer>;
@@ -41,4 +36,4 @@ export type RunDetail = RunDetailAnswer;
 export type RunEvent = RunEventAnswer;
 export type Runs = RunsAnswer;
 export type { ChartRow };
-export type Tasks = Static<typeof TasksAnswer>;
+export type Tasks = AnswerOf<'GET /api/v1/cluster/agents/:agent/tasks'>;

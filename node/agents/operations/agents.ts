@@ -4,7 +4,7 @@ import type { AgentView, ExplanationView } from '../../kernel/interface/operatio
 import { type ConclaveError, errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';
-import { defineOperation, leaderOnly, pageFields } from '../../kernel/operation.ts';
+import { anyConsistency, defineOperation, fromLeader, leaderOnly, pageFields } from '../../kernel/operation.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
 import { between, flag, Id, optional, text, textUpTo, typed, where, whole } from '../../kernel/schema.ts';
 import type { Result } from '../../kernel/state/applied.ts';
@@ -20,7 +20,8 @@ import { agentToPlace, whyNoDeployment } from '../placement/deployment.ts';
 import { mayHaveRoom } from '../placement/placement.ts';
 import { mayGetRoom } from '../registry/preemption.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
-import { consent, namedRequest, notManagedRule, specFields, specRule, topics } from './fields.ts';
+import { AgentAnswer, ExplanationAnswer } from './answers.ts';
+import { agentUrl, consent, namedRequest, notManagedRule, specFields, specRule, topics } from './fields.ts';
 import type { Waiters } from './waiters.ts';
 
 /** Maximum number of nodes for which a refusal says why they cannot take an agent: the refusal is kept in the log. */
@@ -60,6 +61,7 @@ const deployRule = (deployment: Deployment): string | undefined =>
     : specRule(deployment, deployment.name);
 
 const Changed = typed<{ agent: AgentView }>();
+export const OneAgent = Type.Object({ agent: AgentAnswer });
 
 export const agentOperations = {
   agents: defineOperation({
@@ -70,8 +72,34 @@ export const agentOperations = {
     output: typed<AgentView[]>(),
   }),
   /** Without a consistency, the entry node answers if it knows the agent. */
-  agent: defineOperation({ kind: 'query', runsOn: 'host', input: { agent: Id }, output: typed<AgentView>() }),
-  explain: defineOperation({ kind: 'query', input: { agent: Id, ...leaderOnly }, output: typed<ExplanationView>() }),
+  agent: defineOperation({
+    kind: 'query',
+    runsOn: 'host',
+    input: { agent: Id },
+    output: typed<AgentView>(),
+    route: {
+      method: 'GET',
+      url: agentUrl,
+      summary: 'Returns one agent',
+      answer: AgentAnswer,
+      errors: ['agentUnknown'],
+      ...anyConsistency,
+    },
+  }),
+  explain: defineOperation({
+    kind: 'query',
+    input: { agent: Id, ...leaderOnly },
+    output: typed<ExplanationView>(),
+    route: {
+      method: 'GET',
+      url: `${agentUrl}/explain`,
+      summary: 'Explains why an agent is on its node, or on none',
+      description: 'The leader answers. `now` is the decision if the agent were placed now, with every node.',
+      answer: ExplanationAnswer,
+      errors: ['agentUnknown'],
+      ...fromLeader,
+    },
+  }),
   deploy: defineOperation({
     kind: 'command',
     input: deployFields,
@@ -82,6 +110,15 @@ export const agentOperations = {
     kind: 'command',
     input: { agent: Id, ...consent },
     output: Type.Object({ agent: text() }),
+    route: {
+      method: 'DELETE',
+      url: agentUrl,
+      summary: 'Deletes an agent and its state',
+      description:
+        'Answers once at least half of the holders refuse a host that has not heard of the deletion. Then the name is free.',
+      query: ['force'],
+      errors: ['agentUnknown', 'workUnfinished', 'agentSealed', 'siteUnreachable', 'siteRefuses'],
+    },
   }),
   /** Without `target` and `container`, a remote agent moves to any other registrant. */
   migrate: defineOperation({
@@ -105,12 +142,33 @@ export const agentOperations = {
       ),
     },
     output: Changed,
+    route: {
+      method: 'DELETE',
+      url: `${agentUrl}/migration`,
+      summary: 'Cancels a move, unless the agent already switches',
+      description:
+        'Also runs a copy that is `sealed` for a move to or from a site that can no longer end, unless `unseal` is `false`.',
+      query: ['unseal'],
+      answer: OneAgent,
+      errors: ['agentUnknown', 'migrationUnknown', 'migrationSwitched', 'agentSealed'],
+    },
   }),
   setTopics: defineOperation({
     kind: 'command',
     input: { agent: Id, topics: topics('the topics from now on; `[]` for none') },
     rule: ({ agent }) => notManagedRule('agent', agent),
     output: Changed,
+    route: {
+      method: 'PUT',
+      url: `${agentUrl}/topics`,
+      summary: "Replaces an agent's topics",
+      description:
+        'Answers once the log has the topics. A host that has not applied the change yet still sends by the old ones.',
+      body: ['topics'],
+      isBodyOpen: true,
+      answer: OneAgent,
+      errors: ['agentUnknown', 'agentAtSite', 'agentSealed'],
+    },
   }),
   /** Accepts the loss of state, if the surviving replica is still at the step that the operator saw. */
   recoverAgent: defineOperation({

@@ -3,6 +3,7 @@ import { isCapability } from '../../../strategies/capability.ts';
 import type { Constraints } from '../../../strategies/need.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { AgentServices } from '../../kernel/module.ts';
+import { clusterUrl } from '../../kernel/operation.ts';
 import {
   between,
   checkedBy,
@@ -24,6 +25,11 @@ import { whatIsWrongWithConstraints } from '../model/constraints.ts';
 import { whyManaged, whyReserved } from '../model/system-types.ts';
 
 // The fields that several operations share, and the rules between them.
+
+export const agentUrl = `${clusterUrl}/agents/:agent` as const;
+
+/** Errors of a request that follows its agent to a remote site. */
+export const siteErrors = ['siteUnreachable', 'siteRefuses', 'siteAnswerInvalid'] as const;
 
 /** The time limit of a request. */
 export const TtlMs = between(1, limits.taskTtlMsMax);

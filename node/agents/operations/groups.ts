@@ -4,14 +4,15 @@ import { strategies } from '../../../strategies/registry.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Call, type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';
-import { defineOperation } from '../../kernel/operation.ts';
+import { anyConsistency, clusterUrl, defineOperation } from '../../kernel/operation.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
-import { between, Id, optional, text, typed, where } from '../../kernel/schema.ts';
+import { asIs, between, flag, Id, list, number, optional, text, typed, where } from '../../kernel/schema.ts';
 import type { Result } from '../../kernel/state/applied.ts';
 import type { AgentRecord, ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { GroupRecord, GroupView } from '../model/agent-spec.ts';
 import { whyClusterPaused } from '../registry/pauses.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
+import { AgentAnswer, ConstraintsBody } from './answers.ts';
 import { consent, specFields, specRule } from './fields.ts';
 
 /** Maximum length of a name to which a number is added to name an agent. */
@@ -34,12 +35,62 @@ const conditions = {
   ),
 };
 
+export const GroupAnswer = Type.Object(
+  {
+    group: text(),
+    type: text(),
+    replicas: number(),
+    strategy: text(),
+    capabilities: list(text()),
+    constraints: asIs(ConstraintsBody),
+    holders: number(),
+    topics: list(text()),
+    partition: AgentAnswer.properties.partition,
+    together: flag(),
+    priority: number(),
+    preempt: flag(),
+    agents: list(text(), 'names; the last ones are deleted first'),
+    active: number('agents that answer'),
+    outdated: number('agents that are not yet where the present requirements are met'),
+    reason: optional(text('why an agent has no node, or why the group is not changed as declared')),
+    leaving: flag('the group is being deleted'),
+  },
+  { title: 'Group' },
+);
+
+const groupRoute = { tag: 'Groups', url: `${clusterUrl}/groups/:group` } as const;
+
 const Changed = typed<{ group: GroupView }>();
 
 /** The commands are answered once they are committed. `GroupController` then creates and deletes agents to match. */
 export const groupOperations = {
-  groups: defineOperation({ kind: 'query', input: {}, output: typed<GroupView[]>() }),
-  group: defineOperation({ kind: 'query', input: { group }, output: typed<GroupView>() }),
+  groups: defineOperation({
+    kind: 'query',
+    input: {},
+    output: typed<GroupView[]>(),
+    route: {
+      tag: 'Groups',
+      method: 'GET',
+      url: `${clusterUrl}/groups`,
+      summary: 'Lists the groups',
+      answer: list(GroupAnswer),
+      listedAs: 'groups',
+      ...anyConsistency,
+    },
+  }),
+  group: defineOperation({
+    kind: 'query',
+    input: { group },
+    output: typed<GroupView>(),
+    route: {
+      ...groupRoute,
+      method: 'GET',
+      summary: 'Returns one group',
+      answer: GroupAnswer,
+      errors: ['groupUnknown'],
+      ...anyConsistency,
+    },
+  }),
   setGroup: defineOperation({
     kind: 'command',
     input: { group, replicas, ...conditions, ...specFields },
@@ -51,6 +102,14 @@ export const groupOperations = {
     kind: 'command',
     input: { group, ...conditions },
     output: Type.Object({ group: text() }),
+    route: {
+      ...groupRoute,
+      method: 'DELETE',
+      summary: 'Deletes a group and its agents',
+      description: 'Answers once the deletion is decided; the agents then end one after the other.',
+      query: ['force', 'ifReplicas'],
+      errors: ['groupUnknown', 'groupChanged', 'workUnfinished'],
+    },
   }),
 };
 

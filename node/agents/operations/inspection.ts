@@ -1,19 +1,133 @@
 import { Type } from 'typebox';
 import type { FromHost } from '../../kernel/interface/operation.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
+import { limits } from '../../kernel/model/settings.ts';
 import type { Call, Handlers, Kernel } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
-import { Id, number, optional, text, typed, whole } from '../../kernel/schema.ts';
+import { Id, list, number, omittable, optional, text, typed, whole } from '../../kernel/schema.ts';
 import { nameOf } from '../../kernel/state/member-name.ts';
 import { fromBytes } from '../../lib/text.ts';
 import { askFork } from '../branches/branch-store.ts';
 import type { Instance } from '../hosting/instance.ts';
 import { stateOutcome } from '../hosting/state-reads.ts';
 import type { BranchEntry, StepName } from '../model/branch.ts';
-import type { Beginning, ChangingStep, Delivery } from '../model/inspection.ts';
+import { type Beginning, beginnings, type ChangingStep, type Delivery, deliveries } from '../model/inspection.ts';
 import { type BranchOutputs, encodeMailbox } from '../model/mailbox.ts';
 import { reportWork } from '../requests/unfinished-work.ts';
-import { atHost, instanceOf } from './fields.ts';
+import { branchFields, stepFields } from './answers.ts';
+import { agentUrl, atHost, instanceOf, provisional, siteErrors } from './fields.ts';
+
+const encoding = Type.Enum(['json', 'base64'], { description: '`base64`: the bytes are not JSON' });
+
+const StateAnswer = Type.Object({
+  agent: text(),
+  ...stepFields,
+  ...provisional,
+  encoding,
+  state: Type.Unknown(),
+});
+
+const ForkAnswer = Type.Object({
+  agent: text(),
+  ...branchFields,
+  letters: list(
+    Type.Object({
+      to: text(),
+      key: text(),
+      priority: number(),
+      task: Type.Unknown(),
+      reply: omittable(Type.Unknown()),
+    }),
+    'messages of its tasks, which were never sent',
+  ),
+  timers: list(
+    Type.Object({ name: text(), atMs: number(), everyMs: optional(number()), task: Type.Unknown() }),
+    'timers of its tasks: at most 64, and 512 KiB of messages and timers',
+  ),
+  timersTakenBack: list(text()),
+  encoding,
+  baseState: Type.Unknown({ description: 'the state from which the branch began' }),
+  state: Type.Unknown(),
+});
+
+const origin = { agent: text(), node: text("name of the agent's host"), ...provisional };
+
+const beginning = {
+  begins: Type.Enum([...beginnings], {
+    description:
+      'why nothing older is shown. `creation`: there is nothing older; `arrival`: the agent was moved or restarted; ' +
+      '`limit`: older entries were dropped',
+  }),
+  note: text('the same as a sentence for people'),
+};
+
+const HistoryAnswer = Type.Object({
+  ...origin,
+  ...beginning,
+  steps: list(
+    Type.Object({
+      epoch: number(),
+      sequence: number(),
+      task: optional(text('null: the state with which the agent began on this host, or one that an upgrade converted')),
+      atMs: number("the host's wall clock"),
+      bytes: number('size of the state'),
+      encoding: Type.Enum(['json', 'base64', 'omitted'], {
+        description: '`base64`: the bytes are not JSON; `omitted`: the state is too large, and `state` is null',
+      }),
+      state: Type.Unknown(),
+    }),
+    'the steps that changed the state, newest first',
+  ),
+});
+
+const OutputAnswer = Type.Object({
+  ...origin,
+  ...beginning,
+  lines: list(Type.Object({ atMs: number("the host's wall clock"), node: text(), text: text() }), 'oldest first'),
+});
+
+const reply = Type.Unknown({ description: 'the data that comes back with the answer' });
+
+const MailboxAnswer = Type.Object({
+  ...origin,
+  messages: list(
+    Type.Object({
+      id: text('id of the task at the receiver'),
+      sequence: number('the step that sent it'),
+      to: optional(text('null: no agent has the address')),
+      key: text(),
+      priority: number(),
+      status: Type.Enum([...deliveries], {
+        description:
+          '`waiting`: behind earlier messages, or before its next try; `sent`: not answered yet; `answered`: the ' +
+          'sender has yet to process the outcome',
+      }),
+      deadlineMs: optional(number('null: the sender chose none')),
+      task: Type.Unknown(),
+      reply: omittable(reply),
+    }),
+    'the messages that the agent has sent and that are not settled, oldest first',
+  ),
+  timers: list(
+    Type.Object({ name: text(), atMs: number(), everyMs: optional(number()), task: Type.Unknown() }),
+    'the next to fire first',
+  ),
+  awaited: list(
+    Type.Object({ id: text(), reply }),
+    'messages that their receivers dead-lettered; the agent gets the answer if an operator retries them',
+  ),
+});
+
+const kib = (bytes: number): string => `${(bytes / 1024).toLocaleString('en')} KiB`;
+
+/** The time limit is long enough for a failover, and short enough for a person who looks at a page. */
+const readRoute = {
+  method: 'GET',
+  errors: ['agentUnknown', 'agentNotReady', ...siteErrors],
+  defaults: { ttlMs: 5_000 },
+} as const;
+/** `:fork` names both the branch and its `number`. */
+const forkRoute = { url: `${agentUrl}/forks/:fork`, defaults: { number: 0 } } as const;
 
 const read = { kind: 'call', runsOn: 'host' } as const;
 const ofFork = { agent: Id, fork: Id, number: whole() };
@@ -25,23 +139,63 @@ export const inspectionOperations = {
     input: atHost,
     /** `state`: the agent's checkpoint, JSON for agents without their own `checkpoint`. */
     output: typed<StepName & { agent: string; state: Uint8Array; provisional?: true; branch?: string }>(),
+    route: {
+      method: 'GET',
+      url: `${agentUrl}/state`,
+      summary: "Returns an agent's state",
+      description:
+        'Of an agent of flows, the answer has the numbers of its runs and open approvals in place of its journal.',
+      answer: StateAnswer,
+      errors: ['agentUnknown', 'agentNotReady', 'stateTooLargeToTell', ...siteErrors],
+      defaults: { ttlMs: 10_000 },
+    },
   }),
   history: defineOperation({
     ...read,
     input: atHost,
     /** `steps`: newest first, without `state` where it is too large. */
     output: typed<FromHost & { begins: Beginning; steps: (ChangingStep & { bytes: number; state?: Uint8Array })[] }>(),
+    route: {
+      ...readRoute,
+      url: `${agentUrl}/history`,
+      summary: "Returns an agent's latest states",
+      description:
+        "Only acknowledged steps that changed the state are shown. The agent's host keeps them in memory, so the history " +
+        `begins anew after a move or a restart. It has at most ${limits.historyStepsMax} steps; the earlier states take at most ` +
+        `${kib(limits.historyBytesMax)} for an agent and ${kib(limits.hostHistoryBytesMax)} for a node. Of a state above ` +
+        `${kib(limits.historyStateBytesMax)} only the size is shown.`,
+      answer: HistoryAnswer,
+    },
   }),
   output: defineOperation({
     ...read,
     input: atHost,
     output: typed<FromHost & { begins: Beginning; lines: { atMs: number; text: string }[] }>(),
+    route: {
+      ...readRoute,
+      url: `${agentUrl}/output`,
+      summary: 'Returns the latest lines that an agent printed',
+      description:
+        `The agent's host keeps at most ${limits.outputLinesMax} lines in memory: ${kib(limits.outputBytesMax)} for an agent and ` +
+        `${kib(limits.hostOutputBytesMax)} for a node. The lines outlast a crash of the agent's code, but not a move or a ` +
+        'restart of the node. They include those of tasks that failed or were never acknowledged.',
+      answer: OutputAnswer,
+    },
   }),
   mailbox: defineOperation({
     ...read,
     input: atHost,
     /** `mailbox`: from `encodeMailbox`, which keeps users' JSON exact. `deliveries`: one for each of its messages. */
     output: typed<FromHost & { mailbox: Uint8Array; deliveries: Delivery[] }>(),
+    route: {
+      ...readRoute,
+      url: `${agentUrl}/mailbox`,
+      summary: "Lists an agent's pending messages and its timers",
+      description:
+        'Only messages and timers of acknowledged steps are shown. They are part of the replicated state, so they move with ' +
+        'the agent. Messages that the agent has received are among its tasks.',
+      answer: MailboxAnswer,
+    },
   }),
   unfinishedWork: defineOperation({
     ...read,
@@ -54,6 +208,11 @@ export const inspectionOperations = {
       messages: number('messages of the agent without an answer, and messages that wait in an inbox'),
       forks: number('forks, and branches that are not reconciled yet'),
     }),
+    route: {
+      ...readRoute,
+      url: `${agentUrl}/unfinished`,
+      summary: "Counts the work that an agent's deletion would lose",
+    },
   }),
   fork: defineOperation({
     ...read,
@@ -68,8 +227,27 @@ export const inspectionOperations = {
         branch: BranchEntry;
       } & BranchOutputs
     >(),
+    route: {
+      ...forkRoute,
+      method: 'GET',
+      summary: 'Returns a fork with its state',
+      description: 'Only a leader knows that there is no such fork: without one, `agentNotReady` or `leaderUnknown`.',
+      answer: ForkAnswer,
+      errors: ['forkUnknown', 'forkOutOfReach', 'agentNotReady'],
+    },
   }),
-  forkDelete: defineOperation({ kind: 'command', input: ofFork, output: Type.Object({ agent: text(), fork: text() }) }),
+  forkDelete: defineOperation({
+    kind: 'command',
+    input: ofFork,
+    output: Type.Object({ agent: text(), fork: text() }),
+    route: {
+      ...forkRoute,
+      method: 'DELETE',
+      role: 'admin',
+      summary: 'Deletes a fork for good',
+      errors: ['forkUnknown'],
+    },
+  }),
 };
 
 const notReady = (agent: string) => refusal(errors.agentNotReady({ agent }));
@@ -114,8 +292,8 @@ function unsealed({ agents }: Kernel, agent: string): Instance | undefined {
 
 function snapshotOfMailbox(instance: Instance) {
   const { mailbox } = instance;
-  const deliveries = instance.deliveries();
-  return () => ({ mailbox: encodeMailbox(mailbox), deliveries });
+  const statuses = instance.deliveries();
+  return () => ({ mailbox: encodeMailbox(mailbox), deliveries: statuses });
 }
 
 function originOf({ state, context }: Kernel, agent: string, instance: Instance | undefined): FromHost {

@@ -3,9 +3,9 @@ import { isId, isText } from '../../kernel/interface/operation-check.ts';
 import { ConclaveError, errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { type Handlers, type Kernel, outcomeOf } from '../../kernel/module.ts';
-import { defineOperation, leaderOnly } from '../../kernel/operation.ts';
+import { clusterUrl, defineOperation, fromLeader, leaderOnly } from '../../kernel/operation.ts';
 import { conclude } from '../../kernel/rpc/conclusion.ts';
-import { checkedBy, Id, number, optional, typed, whole } from '../../kernel/schema.ts';
+import { checkedBy, described, Id, number, omittable, optional, text, typed, whole } from '../../kernel/schema.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { Draft } from '../../kernel/state/command.ts';
 import { isListOf, isObject } from '../../lib/json.ts';
@@ -35,6 +35,27 @@ export const moves = Type.Array(Type.Object({ agent: Id, to: Id }), {
   description: 'the moves of the plan',
 });
 
+const evenness = { least: number(), mean: number(), most: number() };
+
+const RebalanceAnswer = Type.Object(
+  {
+    phase: Type.Enum(['idle', 'due', 'waiting', 'moving', 'suspended']),
+    text: text('why'),
+    fullness: Type.Object(evenness, { description: 'how full the nodes are, in percent' }),
+    containers: omittable(
+      Type.Object(evenness, { description: 'the same for registered containers, if there are any' }),
+    ),
+    moves: optional(described(Type.Object({ done: number(), failed: number(), all: number() }), 'of the current plan')),
+  },
+  { title: 'Rebalance' },
+);
+
+export const rebalanceRoute = {
+  tag: 'Cluster and nodes',
+  url: `${clusterUrl}/rebalance`,
+  answer: RebalanceAnswer,
+} as const;
+
 export const planOperations = {
   /** A dry run. Only the leader knows the loads and the sizes of states. */
   plan: defineOperation({
@@ -48,11 +69,29 @@ export const planOperations = {
     input: { ...namedRequest, version: whole(), drain: optional(Id), moves },
     output: Type.Object({ index: number(), moves: number() }),
   }),
-  rebalance: defineOperation({ kind: 'query', input: leaderOnly, output: typed<RebalanceView>() }),
+  rebalance: defineOperation({
+    kind: 'query',
+    input: leaderOnly,
+    output: typed<RebalanceView>(),
+    route: {
+      ...rebalanceRoute,
+      ...fromLeader,
+      method: 'GET',
+      summary: 'Returns how evenly the agents are distributed',
+    },
+  }),
   orderRebalance: defineOperation({
     kind: 'command',
     input: { wish: Type.Enum([...rebalanceWishes]) },
     output: typed<RebalanceView>(),
+    route: {
+      ...rebalanceRoute,
+      method: 'POST',
+      summary: 'Starts rebalancing now',
+      description: 'Begins as soon as the cluster is calm. `commandInvalid`: rebalancing is suspended.',
+      errors: ['commandInvalid'],
+      defaults: { wish: 'now' },
+    },
   }),
 };
 

@@ -1,17 +1,71 @@
 import { Type } from 'typebox';
 import type { AgentTasksView } from '../../kernel/interface/operation.ts';
-import { taskPattern } from '../../kernel/interface/operation-check.ts';
+import { idPattern, taskPattern } from '../../kernel/interface/operation-check.ts';
 import { errors, refusal } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Handlers, Kernel } from '../../kernel/module.ts';
 import { defineOperation } from '../../kernel/operation.ts';
 import { type EntryNodeAnswers, withEntryNodes } from '../../kernel/rpc/entry-nodes.ts';
-import { between, bytes, flag, Id, optional, text, typed, where, whole } from '../../kernel/schema.ts';
+import {
+  between,
+  bytes,
+  flag,
+  Id,
+  list,
+  matching,
+  number,
+  omittable,
+  optional,
+  patternWords,
+  text,
+  typed,
+  where,
+  whole,
+} from '../../kernel/schema.ts';
 import type { NodeId } from '../../kernel/wire/message.ts';
 import type { Cancelled } from '../tasks/task-queue.ts';
-import { atHost, instanceOf, provisional, TtlMs } from './fields.ts';
+import { agentUrl, atHost, instanceOf, provisional, siteErrors, TtlMs } from './fields.ts';
 
-export const TaskId = Type.String({ pattern: taskPattern.source });
+export const TaskId = matching(
+  taskPattern,
+  `${patternWords.get(idPattern.source)}, or the id of a task that an agent sent, which begins with "~"`,
+);
+
+export const TaskAnswer = Type.Object(
+  {
+    agent: text(),
+    task: text(),
+    ...provisional,
+    encoding: omittable(Type.Literal('base64', { description: 'the result is not JSON' })),
+    result: Type.Unknown(),
+  },
+  { title: 'Result' },
+);
+
+const TasksAnswer = Type.Object({
+  agent: text(),
+  running: optional(Type.Object({ task: text(), forMs: number() })),
+  waiting: number('number of waiting tasks'),
+  first: list(
+    Type.Object({
+      task: text(),
+      priority: number(),
+      key: text(),
+      door: optional(text('entry node where the task waits behind others with its key; `null` at the host')),
+      doorName: optional(text()),
+    }),
+    'the next 100',
+  ),
+  silentNodes: number('nodes that did not report their waiting tasks within half a second'),
+  setAside: list(
+    Type.Object({ task: text(), tries: number(), reason: text(), bytes: number() }),
+    'dead-lettered tasks',
+  ),
+  meanTaskMs: number(),
+});
+
+/** A host in reach answers these at once. */
+const shortRoute = { tag: 'Tasks', defaults: { ttlMs: 10_000 } } as const;
 
 export const taskOperations = {
   task: defineOperation({
@@ -49,6 +103,14 @@ export const taskOperations = {
     runsOn: 'host',
     input: atHost,
     output: typed<{ agent: string } & AgentTasksView>(),
+    route: {
+      ...shortRoute,
+      method: 'GET',
+      url: `${agentUrl}/tasks`,
+      summary: "Lists an agent's running, waiting and dead-lettered tasks",
+      answer: TasksAnswer,
+      errors: ['agentUnknown', 'agentNotReady', ...siteErrors],
+    },
   }),
   taskCancel: defineOperation({
     kind: 'call',
@@ -64,6 +126,18 @@ export const taskOperations = {
       }),
       ...provisional,
     }),
+    route: {
+      ...shortRoute,
+      method: 'DELETE',
+      url: `${agentUrl}/tasks/:task`,
+      role: 'task',
+      summary: 'Cancels a task without an effect',
+      description:
+        'The cancellation is durable: clients that wait for the task, or send it again, get `taskCancelled`. `taskOver`: the ' +
+        'task was done before it could be stopped. While a node that may have the task does not answer, that node is asked ' +
+        'again until the time of the request is up.',
+      errors: ['agentUnknown', 'taskUnknown', 'taskOver', ...siteErrors],
+    },
   }),
   /**
    * From a host to an entry node. With an empty `task`: the tasks that wait there behind others of their key. Otherwise:

@@ -2,8 +2,8 @@ import { Type } from 'typebox';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import type { Handlers, Kernel } from '../../kernel/module.ts';
-import { defineOperation } from '../../kernel/operation.ts';
-import { between, flag, Id, optional, text, typed } from '../../kernel/schema.ts';
+import { anyConsistency, clusterUrl, defineOperation } from '../../kernel/operation.ts';
+import { between, described, flag, Id, list, mapOf, number, optional, text, typed } from '../../kernel/schema.ts';
 import type { ClusterState } from '../../kernel/state/cluster-state.ts';
 import type { CodeSpec } from '../model/agent-spec.ts';
 import { hasCode, isSameCode, runtimeOf } from '../model/agent-type.ts';
@@ -13,6 +13,62 @@ import { versionOf, versionWith } from '../registry/type-version.ts';
 import { withKeptSource } from '../requests/code-proposals.ts';
 import { typeView } from '../requests/type-views.ts';
 import { codeFields, codeRule, namedRequest, notManagedRule } from './fields.ts';
+
+const progress = ['pending', 'upgrading', 'settling', 'upgraded', 'going_back', 'back', 'stays', 'left'] as const;
+
+export const TypeAnswer = Type.Object(
+  {
+    type: text(),
+    runtime: text(),
+    version: number('of new agents'),
+    previousVersion: optional(number()),
+    versions: list(Type.Object({ version: number(), agents: number() })),
+    rollout: optional(
+      Type.Object({
+        since: number('log index'),
+        sinceMs: number(),
+        from: number(),
+        to: number(),
+        phase: Type.Enum(['forward', 'back']),
+        maxFailures: number(),
+        settleMs: number(),
+        reason: optional(text('why it is rolled back')),
+        failedAgent: optional(text()),
+        counts: mapOf(number(), 'agents by their progress'),
+        agents: list(
+          Type.Object({
+            agent: text(),
+            version: number(),
+            progress: Type.Enum([...progress]),
+            reason: optional(text()),
+          }),
+          'the first 1,000 that are not there yet',
+        ),
+      }),
+    ),
+    rolloutEnd: optional(
+      described(
+        Type.Object({
+          since: number(),
+          from: number(),
+          to: number(),
+          outcome: Type.Enum(['complete', 'rolledBack']),
+          reason: text(),
+          failedAgent: optional(text()),
+          stays: list(Type.Object({ agent: text(), reason: text() }), 'the first 64 agents that could not go back'),
+          left: list(
+            Type.Object({ agent: text(), reason: text() }),
+            'the first 64 agents that did not answer and keep their version',
+          ),
+        }),
+        'how the last rollout ended',
+      ),
+    ),
+  },
+  { title: 'Type' },
+);
+
+const typeRoute = { tag: 'Types', path: ['agentType'], answer: TypeAnswer } as const;
 
 const Changed = typed<{ type: TypeView }>();
 
@@ -30,8 +86,35 @@ export const rolloutFields = {
 };
 
 export const typeOperations = {
-  agentTypes: defineOperation({ kind: 'query', runsOn: 'self', input: {}, output: typed<TypeView[]>() }),
-  agentType: defineOperation({ kind: 'query', runsOn: 'self', input: { agentType: Id }, output: typed<TypeView>() }),
+  agentTypes: defineOperation({
+    kind: 'query',
+    runsOn: 'self',
+    input: {},
+    output: typed<TypeView[]>(),
+    route: {
+      tag: 'Types',
+      method: 'GET',
+      url: `${clusterUrl}/types`,
+      summary: 'Lists the agent types',
+      answer: list(TypeAnswer),
+      listedAs: 'types',
+      ...anyConsistency,
+    },
+  }),
+  agentType: defineOperation({
+    kind: 'query',
+    runsOn: 'self',
+    input: { agentType: Id },
+    output: typed<TypeView>(),
+    route: {
+      ...typeRoute,
+      method: 'GET',
+      url: `${clusterUrl}/types/:type`,
+      summary: 'Returns one type with its versions and its rollout',
+      errors: ['typeUnknown'],
+      ...anyConsistency,
+    },
+  }),
   /** Begins a rollout, to new code or to the `previous` version. */
   upgrade: defineOperation({
     kind: 'command',
@@ -43,7 +126,18 @@ export const typeOperations = {
     },
     output: Changed,
   }),
-  cancelUpgrade: defineOperation({ kind: 'command', input: { agentType: Id }, output: Changed }),
+  cancelUpgrade: defineOperation({
+    kind: 'command',
+    input: { agentType: Id },
+    output: Changed,
+    route: {
+      ...typeRoute,
+      method: 'DELETE',
+      url: `${clusterUrl}/types/:type/upgrade`,
+      summary: 'Rolls a rollout back',
+      errors: ['typeUnknown', 'rolloutUnknown'],
+    },
+  }),
   compareCode: defineOperation({
     kind: 'query',
     input: { agentType: Id, ...codeFields },

@@ -1,4 +1,4 @@
-import type { Routes } from '../../http/route-types.ts';
+import type { Routes } from '../../http/json/route-types.ts';
 import { partOf } from './agent-path.ts';
 import type { Client } from './client.ts';
 

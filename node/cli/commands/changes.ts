@@ -1,9 +1,9 @@
-import type { ConstraintsBody } from '../../http/json/constraints-json.ts';
-import type { groupJson } from '../../http/routes/group-routes.ts';
+import type { ConstraintsBody } from '../../agents/operations/answers.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import { UsageError } from '../output/command-error.ts';
 import type { Declaration, DeclaredGroup } from './declaration.ts';
 
-export type GroupJson = ReturnType<typeof groupJson>;
+export type GroupJson = AnswerOf<'GET /api/v1/cluster/groups/:group'>;
 
 /** One difference between the declaration and the cluster. */
 export interface Change {

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { isPair, isScalar, parseDocument, visit } from 'yaml';
-import type { ConstraintsBody } from '../../http/json/constraints-json.ts';
+import type { ConstraintsBody } from '../../agents/operations/answers.ts';
 import { fileText, isGarbled, withLineFeeds } from '../../lib/file-text.ts';
 import { UsageError } from '../output/command-error.ts';
 import { typePattern } from '../packaging/bundle.ts';

@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from 'node:util';
 import { type Fleet, FleetError, type FleetNode } from '../../../docker/fleet.ts';
-import type { OutputJson } from '../../http/json/inspection-json.ts';
+import type { OutputJson } from '../../http/json/answers.ts';
 import { readAddresses } from '../client/access.ts';
 import { pathOf } from '../client/agent-path.ts';
 import type { Globals, Session } from '../client/session.ts';

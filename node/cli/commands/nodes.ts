@@ -3,8 +3,8 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Argument, type Command } from 'commander';
 import { exitCodeUnusableDisk, type Fleet, FleetError, type FleetNode, isRemoved } from '../../../docker/fleet.ts';
-import type { nodeDrainJson } from '../../http/json/views.ts';
-import type { TimeoutsJson } from '../../http/routes/timeout-routes.ts';
+import type { TimeoutsJson } from '../../http/json/answers.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import { checkProtocolOf, protocolVersion } from '../client/greeting.ts';
@@ -19,7 +19,7 @@ import { guarded, print, standardConsole } from '../output/output.ts';
 import type { StatusJson } from './status.ts';
 import { type ClusterOptions, fleetOptions } from './up.ts';
 
-type DrainJson = ReturnType<typeof nodeDrainJson>;
+type DrainJson = AnswerOf<'DELETE /api/v1/cluster/nodes/:node/drain'>;
 
 interface DrainOptions {
   deadline?: number;

@@ -2,7 +2,7 @@ import { readFile, stat } from 'node:fs/promises';
 import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import type { RebalanceJson } from '../../http/routes/rebalance-routes.ts';
+import type { RebalanceJson } from '../../http/json/answers.ts';
 import { fileText } from '../../lib/file-text.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';

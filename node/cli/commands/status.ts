@@ -1,7 +1,8 @@
 import type { windDown } from '../../agents/model/node-code.ts';
 import { siteAgentLines } from '../../features/sites/cli/site-agent-text.ts';
 import { homeLineText } from '../../features/sites/cli/site-text.ts';
-import type { FullAgent, nodeJson, statusJson } from '../../http/json/views.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
+import type { FullAgent, nodeJson } from '../../http/json/views.ts';
 import { plainApiLines, roleOf, shortId } from '../output/cluster-table.ts';
 import { confinementOf } from '../output/confinement-text.ts';
 import { decisionLines, stuckText } from '../output/decision-lines.ts';
@@ -9,7 +10,7 @@ import { bytesText, colors, tableOf } from '../output/output.ts';
 import { mixedText, versionText } from '../output/program-text.ts';
 import { branchesTable } from './agents/forks.ts';
 
-export type StatusJson = ReturnType<typeof statusJson>;
+export type StatusJson = AnswerOf<'GET /api/v1/cluster/status'>;
 export type NodeJson = ReturnType<typeof nodeJson>;
 export type AgentJson = Omit<FullAgent, 'decision'>;
 

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { deployFlows } from '../../features/flows/cli/deploy-flows.ts';
 import { type FlowFolder, flowFolderOf } from '../../features/flows/cli/flow-folder.ts';
 import { atOption, upgradeAt } from '../../features/sites/cli/intents.ts';
-import type { typeJson } from '../../http/routes/type-routes.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import { partOf } from '../client/agent-path.ts';
 import type { Client } from '../client/client.ts';
 import type { Session } from '../client/session.ts';
@@ -13,7 +13,7 @@ import { colors, print, tableOf } from '../output/output.ts';
 import { codeBody, type Module, noteAgentFile, readModule, typeOf } from '../packaging/bundle.ts';
 import { uploadLargeCode } from '../packaging/large-code.ts';
 
-export type TypeJson = ReturnType<typeof typeJson>;
+export type TypeJson = AnswerOf<'GET /api/v1/cluster/types/:type'>;
 
 interface UpgradeOptions {
   wait?: boolean;

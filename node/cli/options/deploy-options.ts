@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { Isolation, Partition } from '../../agents/model/agent-spec.ts';
-import type { ConstraintsBody } from '../../http/json/constraints-json.ts';
+import type { ConstraintsBody } from '../../agents/operations/answers.ts';
 import type { Client } from '../client/client.ts';
 import { UsageError } from '../output/command-error.ts';
 import { type Module, readModule } from '../packaging/bundle.ts';

@@ -1,10 +1,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { statusJson } from '../../http/json/views.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import type { Client } from '../client/client.ts';
 import { CallRefused, ClusterUnreachable } from '../output/command-error.ts';
 import { namesText } from '../output/program-text.ts';
 
-export type Status = ReturnType<typeof statusJson>;
+export type Status = AnswerOf<'GET /api/v1/cluster/status'>;
 export type Member = Status['nodes'][number];
 type Agent = Status['agents'][number];
 

@@ -16,7 +16,7 @@ import { shortId } from '../../cli/output/cluster-table.ts';
 import { CommandRefused } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
 import { printable } from '../../cli/output/terminal-text.ts';
-import type { AnswerOf } from '../../http/route-types.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import {
   addressText,
   endpointOf,

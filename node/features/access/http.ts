@@ -1,9 +1,9 @@
 import { createHash, generateKeyPairSync, randomBytes } from 'node:crypto';
 import { type Static, Type } from 'typebox';
-import { defineRoute, routeOf } from '../../http/operation-routes.ts';
-import type { JsonOf } from '../../http/route-types.ts';
+import type { JsonOf } from '../../http/json/route-types.ts';
 import { keyIdOf } from '../../http/routes/access.ts';
 import { findNode } from '../../http/routes/find-node.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { between, flag, mapOf, number, optional, text } from '../../kernel/schema.ts';

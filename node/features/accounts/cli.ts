@@ -7,7 +7,7 @@ import { defaultCommand } from '../../cli/options/default-command.ts';
 import { readPassword } from '../../cli/options/secret-input.ts';
 import { roleOption } from '../../cli/options/values.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import type { AnswerOf } from '../../http/route-types.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 
 type AccountsAnswer = AnswerOf<'GET /api/v1/cluster/accounts'>;
 

@@ -1,5 +1,5 @@
 import { Type } from 'typebox';
-import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { type Api, perform, type Route } from '../../http/routes/route.ts';
 import { roles } from '../../kernel/model/requester.ts';
 import { optional } from '../../kernel/schema.ts';

@@ -1,7 +1,7 @@
 import type { ServerResponse } from 'node:http';
 import { type Static, type TObject, Type } from 'typebox';
-import { defineRoute, routeOf } from '../../http/operation-routes.ts';
-import type { JsonOf } from '../../http/route-types.ts';
+import type { JsonOf } from '../../http/json/route-types.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route, rawHeaders, thrown } from '../../http/routes/route.ts';
 import type { OperationOf } from '../../kernel/interface/operation.ts';
 import { type ErrorBody, errors } from '../../kernel/model/errors.ts';

@@ -8,7 +8,7 @@ import { readSecret } from '../../cli/options/secret-input.ts';
 import { whole } from '../../cli/options/values.ts';
 import { UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import type { AnswerOf } from '../../http/route-types.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import { perMinuteMax, secretNamePattern, usageDaysMax } from './settings.ts';
 
 type SecretsAnswer = AnswerOf<'GET /api/v1/secrets'>;

@@ -1,5 +1,5 @@
 import { type Static, Type } from 'typebox';
-import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { perform, type Route, refuseAbove } from '../../http/routes/route.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { flag, optional } from '../../kernel/schema.ts';

@@ -1,9 +1,9 @@
 import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
-import { TopicsBody } from '../../http/json/schemas.ts';
-import { defineRoute } from '../../http/operation-routes.ts';
-import type { JsonOf } from '../../http/route-types.ts';
+import { agentOperations } from '../../agents/operations/agents.ts';
+import type { JsonOf } from '../../http/json/route-types.ts';
 import type { Caller } from '../../http/routes/access.ts';
+import { defineRoute } from '../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route } from '../../http/routes/route.ts';
 import type { CallRequest } from '../../kernel/interface/effect.ts';
 import { errors } from '../../kernel/model/errors.ts';
@@ -345,29 +345,26 @@ const messageRoutes: readonly Route[] = [
       handle: (input, api, request) => settle(api, request, { ...input, payload: null }),
     },
   ),
-  // The next two bodies may have unknown fields, which `defineRoute` would refuse.
-  {
-    ...defineRoute(
-      hub,
-      { container: ContainerName, ...TopicsBody.properties },
-      {
-        method: 'PUT',
-        url: `${inboxUrl}/topics`,
-        role: 'task',
-        summary: 'Replaces the topics that a container subscribes to',
-        answer: Type.Object({ topics: list(text()) }),
-        errors: containerErrors,
-        body: ['topics'],
-        async handle({ container, topics }, api, request) {
-          const agent = await ownInbox(api, request, container);
-          // The first read creates the inbox.
-          await readInbox(api, agent);
-          return { topics: (await perform(api, { type: 'setTopics', agent, topics })).agent.topics };
-        },
+  defineRoute(
+    hub,
+    { container: ContainerName, topics: agentOperations.setTopics.fields.topics },
+    {
+      method: 'PUT',
+      url: `${inboxUrl}/topics`,
+      role: 'task',
+      summary: 'Replaces the topics that a container subscribes to',
+      answer: Type.Object({ topics: list(text()) }),
+      errors: containerErrors,
+      body: ['topics'],
+      isBodyOpen: true,
+      async handle({ container, topics }, api, request) {
+        const agent = await ownInbox(api, request, container);
+        // The first read creates the inbox.
+        await readInbox(api, agent);
+        return { topics: (await perform(api, { type: 'setTopics', agent, topics })).agent.topics };
       },
-    ),
-    body: TopicsBody,
-  },
+    },
+  ),
   {
     body: KeyBody,
     ...defineRoute(

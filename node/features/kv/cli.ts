@@ -8,7 +8,7 @@ import type { Session } from '../../cli/client/session.ts';
 import { whole } from '../../cli/options/values.ts';
 import { UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import type { AnswerOf } from '../../http/route-types.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import type { Results } from '../../kernel/interface/operation.ts';
 
 const indexMax = 999_999_999_999_999;

@@ -1,4 +1,4 @@
-import { defineRoute, routeOf } from '../../http/operation-routes.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { perform, type Route, read, refuseAbove } from '../../http/routes/route.ts';
 import { noBytes } from '../../lib/text.ts';
 import { afterBreak, kv, kvLimits, kvUrl } from './module.ts';

@@ -1,9 +1,9 @@
 import { Type } from 'typebox';
 import { EventAnswer } from '../../http/json/answers.ts';
 import { reportJson } from '../../http/json/report-json.ts';
+import type { JsonOf } from '../../http/json/route-types.ts';
 import { limitPattern } from '../../http/json/schemas.ts';
-import { defineRoute } from '../../http/operation-routes.ts';
-import type { JsonOf } from '../../http/route-types.ts';
+import { defineRoute } from '../../http/routes/operation-routes.ts';
 import { base, endOfToken, perform, type Route, rawHeaders, read } from '../../http/routes/route.ts';
 import type { TokenIds } from '../../http/streams/event-tickets.ts';
 import { streamHeaders } from '../../http/streams/sse.ts';

@@ -9,7 +9,7 @@ import { nameDefault, signToken, type TokenClaims, validMsDefault } from '../../
 import { duration, roleMeanings, roleOption } from '../../cli/options/values.ts';
 import { CallRefused, ClusterUnreachable, UsageError } from '../../cli/output/command-error.ts';
 import { print, tableOf } from '../../cli/output/output.ts';
-import type { AnswerOf } from '../../http/route-types.ts';
+import type { AnswerOf } from '../../http/json/route-types.ts';
 import type { Right, Role } from '../../kernel/model/requester.ts';
 
 type TokensAnswer = AnswerOf<'GET /api/v1/cluster/tokens'>;

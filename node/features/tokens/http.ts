@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
-import { defineRoute, routeOf } from '../../http/operation-routes.ts';
-import type { JsonOf } from '../../http/route-types.ts';
+import type { JsonOf } from '../../http/json/route-types.ts';
 import type { Caller } from '../../http/routes/access.ts';
+import { defineRoute, routeOf } from '../../http/routes/operation-routes.ts';
 import { base, perform, type Route } from '../../http/routes/route.ts';
 import { rights } from '../../kernel/model/requester.ts';
 import { claims, shared, tokenFields, tokens, tokensUrl } from './module.ts';

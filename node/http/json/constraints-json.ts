@@ -1,40 +1,11 @@
-import { type Static, Type } from 'typebox';
 import type { Amounts } from '../../../strategies/candidate.ts';
 import type { Constraints } from '../../../strategies/need.ts';
+import type { ConstraintsBody } from '../../agents/operations/answers.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { nameText, whatIsWrongWithName } from '../../lib/name-text.ts';
 
 /** Users write processor time in cores, but the log stores whole numbers, so in thousandths of a core. */
 const perCore = 1_000;
-
-const Affinity = Type.Object(
-  {
-    kind: Type.Enum(['type', 'agent', 'node', 'site', 'label']),
-    to: Type.String({ minLength: 1, maxLength: 128 }),
-    weight: Type.Integer({ minimum: -100, maximum: 100, default: 50 }),
-    required: Type.Boolean({ default: false }),
-  },
-  { additionalProperties: false },
-);
-
-/** The placement constraints of agents in the API's format. The core checks the amounts and the number of entries. */
-export const ConstraintsBody = Type.Object(
-  {
-    resources: Type.Optional(Type.Record(Type.String(), Type.Number({ exclusiveMinimum: 0 }))),
-    ports: Type.Optional(Type.Array(Type.Integer())),
-    tolerations: Type.Optional(Type.Array(Type.String())),
-    affinities: Type.Optional(Type.Array(Affinity)),
-    spread: Type.Optional(
-      Type.Object({ skew_max: Type.Optional(Type.Integer({ minimum: 1 })) }, { additionalProperties: false }),
-    ),
-    per_node_max: Type.Optional(Type.Integer({ minimum: 1 })),
-  },
-  {
-    additionalProperties: false,
-    description: 'further requirements: resources, ports, tolerations, affinities, spread',
-  },
-);
-export type ConstraintsBody = Static<typeof ConstraintsBody>;
 
 /**
  * Normalises a name that a constraint refers to in the same way as nodes normalise theirs. Throws `bodyMalformed` if no

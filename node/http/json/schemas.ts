@@ -1,26 +1,45 @@
 import { type Static, Type } from 'typebox';
 import { isolations, partitions } from '../../agents/model/agent-spec.ts';
 import { interpreterPattern } from '../../agents/model/agent-type.ts';
+import { ConstraintsBody } from '../../agents/operations/answers.ts';
+import { topics } from '../../agents/operations/fields.ts';
 import { consistencies } from '../../kernel/interface/operation.ts';
-import { taskPattern } from '../../kernel/interface/operation-check.ts';
 import { publicKeyPattern } from '../../kernel/model/keys.ts';
 import { agentPriorityDefault, limits, taskPriorityDefault } from '../../kernel/model/settings.ts';
-import { patternWords } from '../../kernel/schema.ts';
-import { ConstraintsBody } from './constraints-json.ts';
-import { StrategyBody } from './strategy-text.ts';
+import { Id, patternWords } from '../../kernel/schema.ts';
+
+/** Strategy of agents that name none. */
+export const strategyDefault = 'least_loaded';
+
+const name = { minLength: 1, maxLength: 128 };
+
+/**
+ * The name of a strategy, or several strategies with weights: as text, `least_loaded=0.7,affinity_based=0.3`, or as an
+ * object.
+ */
+export const StrategyBody = Type.Union(
+  [Type.String(name), Type.Record(Type.String(name), Type.Number({ exclusiveMinimum: 0 }), { minProperties: 1 })],
+  {
+    description:
+      'placement strategy, or several with weights, as `least_loaded=0.7,affinity_based=0.3` or `{"least_loaded": 0.7, …}`',
+  },
+);
+
+export const strategyText = (strategy: string | Readonly<Record<string, number>>): string =>
+  typeof strategy === 'string'
+    ? strategy
+    : Object.entries(strategy)
+        .map(([each, weight]) => `${each}=${weight}`)
+        .join(',');
 
 /** Names of agents, types, tasks and nodes. */
 export const idPattern = '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$';
-const idsPattern = `^${idPattern.slice(1, -1)}(,${idPattern.slice(1, -1)}){0,99}$`;
 export const numberPattern = '^[0-9]{1,15}$';
 export const limitPattern = '^([1-9][0-9]{0,2}|1000)$';
 
-const idWords = '1 to 128 letters, digits and "._:-", beginning with a letter or digit';
 for (const [pattern, words] of [
   [publicKeyPattern.source, 'an Ed25519 public key: the line between the two markers of its PEM'],
-  [taskPattern.source, `${idWords}, or the id of a task that an agent sent, which begins with "~"`],
   [interpreterPattern.source, '1 to 63 letters, digits and "._+-", beginning with a letter or digit'],
-  [idsPattern, '1 to 100 names of agents, separated by commas'],
   [numberPattern, 'a whole number of at most 15 digits'],
   [limitPattern, 'a whole number from 1 to 1000'],
 ] as const)
@@ -28,22 +47,11 @@ for (const [pattern, words] of [
 
 export { patternWords };
 
-export const Id = Type.String({ pattern: idPattern });
 const idOf = (description: string) => Type.String({ pattern: idPattern, description });
 const capabilities = (description: string) =>
   Type.Array(Type.String({ minLength: 1, maxLength: 128 }), { maxItems: 64, description });
-const topics = (description: string) => Type.Array(Id, { maxItems: limits.topicsOfAgentMax, description });
 export const ttlMsDefault = 30_000;
 export const holdersDefault = 3;
-
-export const AgentParams = Type.Object({ agent: Id });
-export type AgentParams = Static<typeof AgentParams>;
-
-export const TopicsBody = Type.Object({ topics: topics('the topics from now on; `[]` for none') });
-export type TopicsBody = Static<typeof TopicsBody>;
-
-export const ForkParams = Type.Object({ agent: Id, fork: Id });
-export type ForkParams = Static<typeof ForkParams>;
 
 export const NodeParams = Type.Object({ node: Id });
 export type NodeParams = Static<typeof NodeParams>;
@@ -145,9 +153,6 @@ export const DeployBody = Type.Object(
 );
 export type DeployBody = Static<typeof DeployBody>;
 
-export const GroupParams = Type.Object({ group: Id });
-export type GroupParams = Static<typeof GroupParams>;
-
 /** The declaration of a group. With `replicas` alone, all its other settings stay. */
 export const GroupBody = Type.Object(
   {
@@ -176,9 +181,6 @@ export type GroupBody = Static<typeof GroupBody>;
 
 export const CodeBody = Type.Object(code);
 export type CodeBody = Static<typeof CodeBody>;
-
-export const TypeParams = Type.Object({ type: Id });
-export type TypeParams = Static<typeof TypeParams>;
 
 /** Either new code, in the same fields as in a deployment, or `previous` for the version before. */
 export const UpgradeBody = Type.Object({
@@ -224,13 +226,6 @@ export const TaskBody = Type.Object({
 });
 export type TaskBody = Static<typeof TaskBody>;
 
-/** The pattern also allows the ids of tasks that agents sent. */
-export const TaskParams = Type.Object({ agent: Id, task: Type.String({ pattern: taskPattern.source }) });
-export type TaskParams = Static<typeof TaskParams>;
-
-export const TopicParams = Type.Object({ topic: Id });
-export type TopicParams = Static<typeof TopicParams>;
-
 export const RetryBody = Type.Object({ ttl_ms: TtlMs });
 export type RetryBody = Static<typeof RetryBody>;
 
@@ -250,33 +245,6 @@ export const MigrateBody = Type.Object({
   wait: Type.Optional(Type.Boolean({ description: '`false`: answers at once, and not when the agent has moved' })),
 });
 export type MigrateBody = Static<typeof MigrateBody>;
-
-/** The client repeats the checkpoint that it was shown, so that it cannot accept the loss of another one. */
-export const RecoverBody = Type.Object({
-  accept_loss: Type.Literal(true, { description: 'confirms that later steps are lost' }),
-  epoch: Type.Integer({ minimum: 1, maximum: Number.MAX_SAFE_INTEGER, description: 'epoch of the survivor' }),
-  sequence: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER, description: 'step of the survivor' }),
-  from: Type.Optional(
-    Type.String({ minLength: 1, maxLength: 128, description: 'node of the survivor; the best one when omitted' }),
-  ),
-});
-export type RecoverBody = Static<typeof RecoverBody>;
-
-export const DrainBody = Type.Object({
-  deadline_ms: Type.Optional(
-    Type.Integer({
-      minimum: 1,
-      maximum: limits.drainDeadlineMsMax,
-      description: 'time after which the drain is reported as overdue',
-    }),
-  ),
-});
-export type DrainBody = Static<typeof DrainBody>;
-
-export const RebalanceBody = Type.Object({
-  suspended: Type.Boolean({ description: '`true`: no agent is moved to rebalance, until `false`' }),
-});
-export type RebalanceBody = Static<typeof RebalanceBody>;
 
 export const numberText = (description: string) => Type.String({ pattern: numberPattern, description });
 const Consistency = Type.Enum([...consistencies], { description: 'how fresh the answer must be' });
@@ -299,37 +267,5 @@ export const GroupWriteQuery = Type.Object({
 });
 export type GroupWriteQuery = Static<typeof GroupWriteQuery>;
 
-export const CancelMigrationQuery = Type.Object({
-  unseal: Type.Optional(
-    Type.Enum(['true', 'false'], {
-      description: '`false`: only cancels a move. A copy that is `sealed` stays so, and the answer is `agentSealed`',
-    }),
-  ),
-});
-export type CancelMigrationQuery = Static<typeof CancelMigrationQuery>;
-
 export const ReadQuery = Type.Object({ consistency: Type.Optional(Consistency) });
 export type ReadQuery = Static<typeof ReadQuery>;
-
-export const ListQuery = Type.Object({
-  limit: Type.Optional(
-    Type.String({
-      pattern: limitPattern,
-      description: 'items in the answer, 1 to 1000; all when omitted',
-    }),
-  ),
-  after: Type.Optional(Type.String({ description: 'only items after this one: the `next` of the previous answer' })),
-  consistency: Type.Optional(Consistency),
-});
-export type ListQuery = Static<typeof ListQuery>;
-
-export const SummariesQuery = Type.Object({
-  ...ListQuery.properties,
-  ids: Type.Optional(
-    Type.String({
-      pattern: idsPattern,
-      description: 'only these agents, at most 100, separated by commas, in place of a page; unknown ones are left out',
-    }),
-  ),
-});
-export type SummariesQuery = Static<typeof SummariesQuery>;

@@ -1,350 +1,114 @@
 import type { Static } from 'typebox';
 import { countsText } from '../../../strategies/rejections.ts';
 import type { Decision } from '../../../strategies/strategy.ts';
-import type { AgentLoss } from '../../agents/model/agent-loss.ts';
-import type { CrashLoop } from '../../agents/model/agent-spec.ts';
 import type { BranchEntry } from '../../agents/model/branch.ts';
-import type { FailuresView, FenceView, StuckView } from '../../agents/model/inspection.ts';
-import type { BranchOutputs } from '../../agents/model/mailbox.ts';
+import type { Beginning } from '../../agents/model/inspection.ts';
+import { type BranchOutputs, decodeMailbox } from '../../agents/model/mailbox.ts';
 import type { MigrationView } from '../../agents/model/migration.ts';
+import {
+  AgentAnswer,
+  BranchAnswer,
+  type DecisionAnswer,
+  type ExplanationAnswer,
+} from '../../agents/operations/answers.ts';
 import type {
   AgentView,
-  AutonomyView,
-  LeaderView,
+  ExplanationView,
+  FromHost,
   NodeView,
-  ProgramView,
   Results,
   StatusView,
 } from '../../kernel/interface/operation.ts';
-import type { DrainView } from '../../kernel/model/drain.ts';
-import type { ExitReason } from '../../kernel/model/exit-reason.ts';
-import type { HealthView } from '../../kernel/model/health-score.ts';
-import { agentPriorityDefault } from '../../kernel/model/settings.ts';
-import type {
-  AgentAnswer,
-  BranchAnswer,
-  DecisionAnswer,
-  DrainAnswer,
-  LeaderAnswer,
-  LossAnswer,
-  MigrationAnswer,
-  NodeAnswer,
-  NodeDrainAnswer,
-  StatusAnswer,
-  TasksAnswer,
-  WaitsAnswer,
-} from './answers.ts';
+import { agentPriorityDefault, limits } from '../../kernel/model/settings.ts';
+import { NodeAnswer, StatusAnswer } from '../../kernel/node-answers.ts';
 import { amountsJson, constraintsJson } from './constraints-json.ts';
-import { homeLineJson } from './home-line-json.ts';
-import { siteFieldsJson } from './site-move-json.ts';
+import { jsonOf } from './convert.ts';
 
-/**
- * The functions in this file convert the core's views to JSON with keys in snake_case. They name every field, because a
- * general renaming would also change the keys of users' data. Unknown values are `null` and never left out.
- */
-export function leaderJson({ id, name, admin, term }: LeaderView): Static<typeof LeaderAnswer> {
-  return { id, name, admin, term };
-}
+// The fields of answers that differ from those of the node's views. `convert.ts` drops all that a schema lacks.
 
-function drainJson({
-  stopping,
-  deadlineMs,
-  overdue,
-  done,
-  agents,
-  states,
-  waitsFor,
-  kept,
-}: DrainView): Static<typeof DrainAnswer> {
-  return { stopping, deadline_ms: deadlineMs ?? null, overdue, done, agents, states, waits_for: waitsFor, kept };
-}
-
-/** Converts the progress of a node's drain to JSON. */
-export function nodeDrainJson({ id, name, status, drain }: NodeView): Static<typeof NodeDrainAnswer> {
-  return { id, name, status, drain: drain === undefined ? null : drainJson(drain) };
-}
-
-const healthJson = ({ score, degradedSinceMs, reason }: HealthView) => ({
-  score,
-  degraded_since_ms: degradedSinceMs ?? null,
-  reason,
+export const showNode = ({ program, exit, ...node }: NodeView): Static<typeof NodeAnswer> => ({
+  ...node,
+  plainApi: node.plainApi === true,
+  program: program && { ...program, formats: program },
+  removed: node.removed === true,
+  resources: amountsJson(node.capacity),
+  reserved: amountsJson(node.reserved),
+  exit: exit && { ...exit, atMs: exit.endedMs },
 });
 
-const exitJson = ({ code, reason, endedMs }: ExitReason) => ({ code, reason, at_ms: endedMs });
-
-const programJson = ({ version, build, wire, disk, log }: ProgramView) => ({
-  version,
-  build: build ?? null,
-  formats: { wire, disk, log },
+const showDecision = ({ containers, ...decision }: Decision): Static<typeof DecisionAnswer> => ({
+  ...decision,
+  omitted: decision.omitted ?? { ranked: 0, rejected: 0 },
+  rejections: decision.rejections ?? {},
+  rejectionsText: countsText(decision.rejections),
+  ordered: decision.ordered === true,
+  ...(containers && { containers: showDecision(containers) }),
 });
 
-export function nodeJson(node: NodeView): Static<typeof NodeAnswer> {
-  const { load } = node;
-  return {
-    id: node.id,
-    name: node.name,
-    admin: node.admin,
-    plain_api: node.plainApi === true,
-    confinement: node.confinement ?? null,
-    program: node.program === undefined ? null : programJson(node.program),
-    addresses: node.addresses,
-    site: node.site,
-    machine: node.machine,
-    capabilities: node.capabilities,
-    membership: node.membership,
-    removed: node.removed === true,
-    reachable: node.reachable,
-    status: node.status,
-    voter: node.voter,
-    voter_reason: node.voterReason ?? null,
-    leader: node.leader,
-    agents: node.agents,
-    agents_max: node.agentsMax,
-    labels: node.labels,
-    taints: node.taints,
-    dedicated: node.dedicated,
-    resources: amountsJson(node.capacity),
-    reserved: amountsJson(node.reserved),
-    drain: node.drain === undefined ? null : drainJson(node.drain),
-    load:
-      load === undefined
-        ? null
-        : {
-            cpu: load.cpu,
-            memory_bytes: load.memoryBytes,
-            loop_delay_ms: load.loopDelayMs,
-            tasks_per_s: load.tasksPerS,
-            queue_depth: load.queueDepth,
-          },
-    health: node.health === undefined ? null : healthJson(node.health),
-    exit: node.exit === undefined ? null : exitJson(node.exit),
-  };
-}
+const showMigration = ({ containerName, ...migration }: MigrationView) => ({
+  ...migration,
+  ...(containerName !== undefined && { containerName }),
+});
 
-/**
- * Converts a placement decision to JSON, with the result for each node. If a long list omits rejected nodes,
- * `rejections` counts those by reason.
- */
-export function decisionJson({
-  strategy,
-  node,
-  ranked,
-  rejected,
-  omitted,
-  rejections,
-  ordered,
-  containers,
-}: Decision): Static<typeof DecisionAnswer> {
-  return {
-    strategy,
-    node: node ?? null,
-    ranked: ranked.map(({ node, name, score, why }) => ({ node, name, score, why })),
-    rejected: rejected.map(({ node, name, reason, hint }) => ({ node, name, reason, hint: hint ?? null })),
-    omitted: omitted ?? { ranked: 0, rejected: 0 },
-    rejections: rejections ?? {},
-    rejections_text: countsText(rejections),
-    ordered: ordered === true,
-    ...(containers && { containers: decisionJson(containers) }),
-  };
-}
+export const showBranch = (branch: BranchEntry): Static<typeof BranchAnswer> => ({
+  ...branch,
+  fork: `${branch.id}.${branch.number}`,
+  branch: branch.id,
+  mainSteps: branch.end?.steps,
+  outcome: branch.end?.outcome,
+  reason: branch.end?.reason,
+});
 
-export function migrationJson({
-  targetName,
-  sinceMs,
-  bytesCopied,
-  bytes,
-  waitsForTask,
-  ...migration
-}: MigrationView): Static<typeof MigrationAnswer> {
-  const { phase, target, reason, since } = migration;
-  return {
-    phase,
-    target,
-    target_name: targetName ?? null,
-    ...(migration.containerName !== undefined && { container_name: migration.containerName }),
-    reason,
-    since,
-    since_ms: sinceMs,
-    bytes_copied: bytesCopied ?? null,
-    bytes: bytes ?? null,
-    waits_for_task: waitsForTask ?? null,
-  };
-}
+/** A cut line and a site whose nodes are all dead look the same from home, so the site's last report says nothing. */
+export const shownStatus = ({ status, site }: Pick<AgentView, 'status' | 'site'>) =>
+  site?.cutSinceMs === undefined ? status : ('unknown' as const);
 
-/**
- * Converts a branch of an agent to JSON, with its tasks and its outcome. `fork` is its name if it is kept as a fork.
- */
-export function branchJson({
-  id,
-  number,
-  base,
-  sequence,
-  host,
-  keepers,
-  sinceMs,
-  untilMs,
-  tasks,
-  end,
-}: BranchEntry): Static<typeof BranchAnswer> {
-  return {
-    fork: `${id}.${number}`,
-    branch: id,
-    number,
-    base: { epoch: base.epoch, sequence: base.sequence },
-    sequence,
-    host,
-    keepers,
-    since_ms: sinceMs,
-    until_ms: untilMs,
-    tasks,
-    main_steps: end?.steps ?? null,
-    outcome: end?.outcome ?? null,
-    reason: end?.reason ?? null,
-  };
-}
+export const showAgent = ({ siteMove, sealed, ...agent }: AgentView): Static<typeof AgentAnswer> => ({
+  ...agent,
+  status: shownStatus(agent),
+  remote: agent.remote !== undefined,
+  container: agent.remote?.container,
+  containerName: agent.remote?.containerName,
+  constraints: constraintsJson(agent.constraints ?? {}),
+  decision: agent.decision && showDecision(agent.decision),
+  migration: agent.migration && showMigration(agent.migration),
+  partition: agent.partition ?? 'fenced',
+  branches: (agent.branches ?? []).map(showBranch),
+  version: agent.version ?? 1,
+  stateBytes: agent.size?.bytes,
+  stateBytesMax: agent.size?.bytesMax,
+  priority: agent.priority ?? agentPriorityDefault,
+  preempt: agent.preempts === true,
+  ...(siteMove && { siteMove }),
+  ...(sealed && { sealed: { orphaned: sealed.isOrphaned } }),
+});
 
-function autonomyJson({ sinceMs, actingManager, nodes, agents }: AutonomyView) {
-  return {
-    since_ms: sinceMs,
-    acting_manager: actingManager,
-    nodes,
-    agents: agents.map(({ agent, branch, host, keepers, tasks, reason }) => ({
-      agent,
-      branch: branch ?? null,
-      host: host ?? null,
-      keepers,
-      tasks,
-      reason,
-    })),
-  };
-}
+export const showExplanation = (view: ExplanationView): Static<typeof ExplanationAnswer> => ({
+  ...view,
+  status: view.isSiteCut ? 'unknown' : view.status,
+  decision: view.decision && showDecision(view.decision),
+  migration: view.migration && showMigration(view.migration),
+  now: showDecision(view.now),
+});
 
-function crashLoopJson({ failures, reason, since, sinceMs, nextMs }: CrashLoop) {
-  return { failures, reason, since, since_ms: sinceMs, next_ms: nextMs };
-}
+export const showStatus = ({ home, paused, ...status }: StatusView): Static<typeof StatusAnswer> => ({
+  ...status,
+  nodes: status.nodes.map(showNode),
+  agents: status.agents.map(showAgent),
+  ...(home && { home }),
+  ...(paused !== undefined && { paused }),
+});
 
-function stuckJson({ sinceMs, missing, survivors, last }: StuckView) {
-  return {
-    since_ms: sinceMs,
-    missing: missing.map(({ node, name }) => ({ node, name })),
-    survivors: survivors.map(({ node, name, epoch, sequence, ageMs }) => ({
-      node,
-      name,
-      epoch,
-      sequence,
-      age_ms: ageMs,
-    })),
-    last:
-      last === undefined
-        ? null
-        : { epoch: last.epoch, sequence: last.sequence, age_ms: last.ageMs, idle_ms: last.idleMs },
-  };
-}
-
-/** Converts to JSON what was lost when an operator recovered an agent without its missing replicas. */
-export function lossJson({
-  from,
-  epoch,
-  sequence,
-  missing,
-  lost,
-  knownAgeMs,
-  atMs,
-}: Omit<AgentLoss, 'index'>): Static<typeof LossAnswer> {
-  return { from, epoch, sequence, missing, lost: lost ?? null, known_age_ms: knownAgeMs ?? null, at_ms: atMs ?? null };
-}
-
-/** Converts to JSON the wait of a recovered agent: the host of an earlier epoch may not know of the recovery yet. */
-export function waitsJson(waits: FenceView | undefined): Static<typeof WaitsAnswer> | null {
-  if (waits === undefined) return null;
-  const { host, hostName, leftMs, text } = waits;
-  return { host, host_name: hostName, left_ms: leftMs, text };
-}
-
-function failuresJson({ holders, reachable, caughtUp, disks, unreachable, text, ageMs }: FailuresView) {
-  return { holders, reachable, caught_up: caughtUp, disks, unreachable, text, age_ms: ageMs };
-}
+const [writeNode, writeAgent, writeBranch] = [jsonOf(NodeAnswer), jsonOf(AgentAnswer), jsonOf(BranchAnswer)];
+export const nodeJson = (node: NodeView) => writeNode(showNode(node));
+export const agentJson = (agent: AgentView) => writeAgent(showAgent(agent));
+export const branchJson = (branch: BranchEntry) => writeBranch(showBranch(branch));
 
 /** An agent as one answer gives it, with the decision about its place. */
 export type FullAgent = ReturnType<typeof agentJson>;
 
-/** A cut line and a site whose nodes are all dead look the same from home, so the site's last report says nothing. */
-export const agentStatusJson = ({
-  status,
-  site,
-}: Pick<AgentView, 'status' | 'site'>): Static<typeof AgentAnswer>['status'] =>
-  site?.cutSinceMs === undefined ? status : 'unknown';
+// Answers with users' JSON are written as text, so that its numbers keep all digits.
 
-export function agentJson(agent: AgentView): Static<typeof AgentAnswer> {
-  const { id, type, strategy, host, hostName, epoch, holders, holdersWanted, topics, capabilities, decision } = agent;
-  return {
-    id,
-    type,
-    strategy,
-    status: agentStatusJson(agent),
-    host: host ?? null,
-    host_name: hostName ?? null,
-    remote: agent.remote !== undefined,
-    container: agent.remote?.container ?? null,
-    container_name: agent.remote?.containerName ?? null,
-    epoch,
-    holders,
-    holders_wanted: holdersWanted,
-    topics,
-    capabilities,
-    constraints: constraintsJson(agent.constraints ?? {}),
-    decision: decision === undefined ? null : decisionJson(decision),
-    reason: agent.reason,
-    migration: agent.migration === undefined ? null : migrationJson(agent.migration),
-    migration_end: agent.migrationEnd ?? null,
-    partition: agent.partition ?? 'fenced',
-    ...(agent.runtime && { runtime: agent.runtime }),
-    branches: (agent.branches ?? []).map(branchJson),
-    version: agent.version ?? 1,
-    crash_loop: agent.crashLoop === undefined ? null : crashLoopJson(agent.crashLoop),
-    failures: agent.failures === undefined ? null : failuresJson(agent.failures),
-    state_bytes: agent.size?.bytes ?? null,
-    state_bytes_max: agent.size?.bytesMax ?? null,
-    stuck: agent.stuck === undefined ? null : stuckJson(agent.stuck),
-    loss: agent.loss === undefined ? null : lossJson(agent.loss),
-    waits: waitsJson(agent.waits),
-    priority: agent.priority ?? agentPriorityDefault,
-    preempt: agent.preempts === true,
-    ...siteFieldsJson(agent),
-  };
-}
-
-export function statusJson({
-  cluster,
-  mode,
-  self,
-  leader,
-  nodes,
-  agents,
-  autonomy,
-  home,
-  paused,
-  index,
-  logVersion,
-}: StatusView): Static<typeof StatusAnswer> {
-  return {
-    cluster,
-    mode,
-    self,
-    leader: leader === undefined ? null : leaderJson(leader),
-    nodes: nodes.map(nodeJson),
-    agents: agents.map(agentJson),
-    autonomy: autonomy === undefined ? null : autonomyJson(autonomy),
-    ...(home !== undefined && { home: homeLineJson(home) }),
-    ...(paused !== undefined && { paused }),
-    index,
-    log_version: logVersion ?? null,
-  };
-}
-
-/**
- * Returns the response to a task as JSON text. The agent's result is copied as text, so its numbers keep all digits.
- */
 export function taskText({ agent, task, value, provisional, branch }: Results['task']): string {
   const result = jsonOrBase64(value);
   const head = {
@@ -359,36 +123,12 @@ export function taskText({ agent, task, value, provisional, branch }: Results['t
 /** Returns JSON from an agent as it is, and other bytes as a JSON string in base64. */
 export const jsonText = (value: Uint8Array): string => jsonOrBase64(value).text;
 
-export function agentTasksJson({
-  agent,
-  running,
-  waiting,
-  first,
-  setAside,
-  meanTaskMs,
-  silent = 0,
-}: Results['tasks']): Static<typeof TasksAnswer> {
-  return {
-    agent,
-    running: running === undefined ? null : { task: running.task, for_ms: running.forMs },
-    waiting,
-    first: first.map(({ door = null, doorName = null, ...task }) => ({ ...task, door, door_name: doorName })),
-    silent_nodes: silent,
-    set_aside: setAside,
-    mean_task_ms: meanTaskMs,
-  };
-}
-
-/**
- * Returns the response to a request for an agent's state as JSON text. `encoding` says whether `state` is JSON or
- * base64.
- */
 export function stateText({ agent, epoch, sequence, state, provisional, branch }: Results['state']): string {
   const { encoding, text } = jsonOrBase64(state);
   return withRaw({ agent, epoch, sequence, ...(provisional && { provisional, branch }), encoding }, 'state', text);
 }
 
-/** Returns a fork as JSON text: its branch, and the agent's state at the beginning and at the end of it. */
+/** A fork: its branch, and the agent's state at the beginning and at the end of it. */
 export function forkText({ agent, branch, base, state, ...wanted }: Results['fork']): string {
   const from = jsonOrBase64(base);
   const to = jsonOrBase64(state);
@@ -415,13 +155,70 @@ export function branchOutputsJson({ letters, timers, takenBack }: BranchOutputs)
   };
 }
 
+const originJson = ({ agent, hostName, branch }: FromHost) => ({
+  agent,
+  node: hostName,
+  ...(branch !== undefined && { provisional: true, branch }),
+});
+
+const historyNotes: Record<Beginning, (node: string) => string> = {
+  creation: () => 'The history begins with the creation of the agent.',
+  arrival: (node) => `The history begins where the agent was moved to ${node} or restarted there.`,
+  limit: (node) =>
+    `Older steps were dropped: ${node} keeps at most ${limits.historyStepsMax}, and fewer when memory is short.`,
+};
+
+const outputNotes: Record<Beginning, (node: string) => string> = {
+  creation: () => 'The output begins with the creation of the agent.',
+  arrival: (node) =>
+    `Lines from before a move of the agent or a restart of ${node}, if there are any, are only in the logs of the nodes.`,
+  limit: (node) =>
+    `Older lines are only in the logs of the nodes: ${node} keeps at most ${limits.outputLinesMax} in memory.`,
+};
+
+export function historyText(history: Results['history']): string {
+  const { begins, hostName } = history;
+  const steps = history.steps.map(({ epoch, sequence, task, atMs, bytes, state }) => {
+    const { encoding, text } = state === undefined ? { encoding: 'omitted', text: 'null' } : jsonOrBase64(state);
+    return withRaw({ epoch, sequence, task: task || null, at_ms: atMs, bytes, encoding }, 'state', text);
+  });
+  const head = { ...originJson(history), begins, note: historyNotes[begins](hostName) };
+  return withRaw(head, 'steps', `[${steps.join(',')}]`);
+}
+
+export function showOutput(output: Results['output']) {
+  const { begins, hostName: node } = output;
+  const lines = output.lines.map(({ atMs, text }) => ({ atMs, node, text }));
+  return { ...originJson(output), begins, note: outputNotes[begins](node), lines };
+}
+
+export function showMailbox(result: Results['mailbox']) {
+  const { letters, timers, awaited = [] } = decodeMailbox(result.mailbox).mailbox;
+  return {
+    ...originJson(result),
+    messages: letters.map(({ id, sequence, to, key, priority, time, task, reply }, at) => ({
+      id,
+      sequence,
+      to: to || undefined,
+      key,
+      priority,
+      status: result.deliveries[at] ?? ('waiting' as const),
+      deadlineMs: time?.isChosen === true ? time.untilMs : undefined,
+      task,
+      ...(reply !== undefined && { reply }),
+    })),
+    timers: timers.toSorted((one, other) => one.atMs - other.atMs),
+    awaited,
+  };
+}
+
 export function withRaw(head: Record<string, unknown>, key: string, raw: string): string {
   return `${toSafeJson(head).slice(0, -1)},${JSON.stringify(key)}:${raw}}`;
 }
 
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-export function jsonOrBase64(bytes: Uint8Array): { encoding: 'json' | 'base64'; text: string } {
+function jsonOrBase64(bytes: Uint8Array): { encoding: 'json' | 'base64'; text: string } {
   try {
     const text = strictDecoder.decode(bytes);
     JSON.parse(text);

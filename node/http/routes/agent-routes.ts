@@ -1,231 +1,266 @@
-import { Type } from 'typebox';
+import type { FastifyReply } from 'fastify';
+import { type Static, type TObject, Type } from 'typebox';
+import { agents } from '../../agents/module.ts';
+import { OneAgent } from '../../agents/operations/agents.ts';
+import { AgentAnswer, BranchAnswer, RecoveryAnswer } from '../../agents/operations/answers.ts';
+import { agentUrl } from '../../agents/operations/fields.ts';
 import { readState } from '../../features/flows/http.ts';
-import type { OperationOf } from '../../kernel/interface/operation.ts';
-import { errors } from '../../kernel/model/errors.ts';
-import { AgentAnswer, RecoveryAnswer, StateAnswer } from '../json/answers.ts';
-import { list, orNull, text } from '../json/fields.ts';
+import type { Consistency } from '../../kernel/interface/consistency.ts';
+import type { AgentView } from '../../kernel/interface/operation.ts';
+import { idPattern } from '../../kernel/interface/operation-check.ts';
+import { ConclaveError, errors } from '../../kernel/model/errors.ts';
+import { clusterUrl } from '../../kernel/operation.ts';
+import { between, described, flag, Id, list, matching, omittable, optional, text } from '../../kernel/schema.ts';
+import { jsonOf } from '../json/convert.ts';
+import { DeployBody, MigrateBody } from '../json/schemas.ts';
 import {
-  AgentParams,
-  CancelMigrationQuery,
-  DeployBody,
-  ForceQuery,
-  ListQuery,
-  MigrateBody,
-  ReadQuery,
-  RecoverBody,
-  TopicsBody,
-} from '../json/schemas.ts';
-import { agentJson, lossJson, stateText, waitsJson } from '../json/views.ts';
+  forkText,
+  historyText,
+  showAgent,
+  showBranch,
+  showExplanation,
+  showMailbox,
+  shownStatus,
+  showOutput,
+  stateText,
+} from '../json/views.ts';
+import { gzipped, takesGzip } from './compression.ts';
 import { refuseLongNames, toDeploy } from './deployment.ts';
 import { findNode } from './find-node.ts';
-import { cutToPage, next, pageIn } from './page.ts';
-import {
-  type Api,
-  agentOf,
-  base,
-  consentIn,
-  consistencyIn,
-  namedBy,
-  perform,
-  type Route,
-  read,
-  siteErrors,
-} from './route.ts';
+import { defineRoute, routeOf } from './operation-routes.ts';
+import { listFields, next, readPage } from './page.ts';
+import { type Api, namedBy, perform, type Route, read } from './route.ts';
 
-const stateTtlMs = 10_000;
+const showChanged = ({ agent }: { agent: AgentView }) => ({ agent: showAgent(agent) });
 
-const OneAgent = Type.Object({ agent: AgentAnswer });
+const idOfNode = async (api: Api, name: string) => findNode(await perform(api, { type: 'nodes' }), name).id;
 
-/** Carries out an operation that changes an agent, and answers with the agent as it is then. */
-async function changed(api: Api, operation: OperationOf<'migrate' | 'siteMove' | 'cancelMigration' | 'setTopics'>) {
-  const { agent } = await perform(api, operation);
-  return { agent: agentJson(agent) };
-}
+const readAgents = (api: Api, asked: Static<TObject<typeof listFields>>, reply: FastifyReply) =>
+  readPage(
+    asked,
+    (page) => read(api, { type: 'agents', ...page, consistency: asked.consistency }, reply),
+    ({ id }) => id,
+  );
 
-/** Reads where an agent is to move. */
-async function destinationIn(api: Api, { target, container }: MigrateBody) {
-  if ((target === undefined) === (container === undefined)) {
+/** The operation for a move within this cluster, or between home and a site. */
+async function moveOf(api: Api, agent: string, { target, container, site, home, wait }: MigrateBody) {
+  const places = [target, container, site, home].filter((place) => place !== undefined).length;
+  if ((site ?? home) !== undefined) {
+    if (places === 1) return { type: 'siteMove' as const, agent, site, wait };
+    throw errors.bodyMalformed({ reason: '"target", "container", "site" and "home" exclude each other' });
+  }
+  if (places !== 1) {
     const problem = target === undefined ? '"target" is missing' : '"target" and "container" exclude each other';
     throw errors.bodyMalformed({ reason: `${problem}: name a node or, for a remote agent, a container` });
   }
-  if (target !== undefined) return { target: findNode(await perform(api, { type: 'nodes' }), target).id };
-  return typeof container === 'string' ? { container } : {};
+  const to = target === undefined ? container !== true && { container } : { target: await idOfNode(api, target) };
+  return { type: 'migrate' as const, agent, ...to, wait };
 }
 
-/** Reads a move between home and a site; undefined for a move within this cluster. */
-function siteMoveIn(agent: string, { target, container, site, home, wait }: MigrateBody) {
-  if ((site ?? home) === undefined) return undefined;
-  if ([target, container, site, home].filter((place) => place !== undefined).length > 1)
-    throw errors.bodyMalformed({ reason: '"target", "container", "site" and "home" exclude each other' });
-  return { type: 'siteMove' as const, agent, site, ...(wait !== undefined && { wait }) };
+/** The client repeats the step that it was shown, so that it cannot accept the loss of another one. */
+const recoverFields = {
+  agent: Id,
+  acceptLoss: Type.Literal(true, { description: 'confirms that later steps are lost' }),
+  epoch: between(1, Number.MAX_SAFE_INTEGER, 'epoch of the survivor'),
+  sequence: between(0, Number.MAX_SAFE_INTEGER, 'step of the survivor'),
+  from: optional(
+    Type.String({ minLength: 1, maxLength: 128, description: 'node of the survivor; the best one when omitted' }),
+  ),
+};
+
+const id = idPattern.source.slice(1, -1);
+const ids = described(
+  matching(new RegExp(`^${id}(,${id}){0,99}$`), '1 to 100 names of agents, separated by commas'),
+  'only these agents, at most 100, separated by commas, in place of a page; unknown ones are left out',
+);
+
+export const SummaryAnswer = Type.Object({
+  id: text(),
+  type: text(),
+  status: AgentAnswer.properties.status,
+  host: optional(text()),
+  containerName: omittable(text('only for a remote agent that is in a container')),
+  reason: optional(text('why the agent does not answer; `null` while it is active')),
+  stuck: flag('a majority of its holders is missing'),
+  moving: flag(),
+});
+
+const Summaries = Type.Object({ agents: list(SummaryAnswer), next });
+const writeSummaries = jsonOf(Summaries);
+
+const showSummary = (agent: AgentView): Static<typeof SummaryAnswer> => ({
+  id: agent.id,
+  type: agent.type,
+  status: shownStatus(agent),
+  host: agent.host,
+  ...(agent.remote?.containerName !== undefined && { containerName: agent.remote.containerName }),
+  reason: agent.status === 'active' ? undefined : (agent.crashLoop?.reason ?? agent.reason),
+  stuck: agent.stuck !== undefined,
+  moving: agent.migration !== undefined,
+});
+
+async function agentIfKnown(api: Api, agent: string, consistency: Consistency | undefined): Promise<AgentView[]> {
+  try {
+    return [await perform(api, { type: 'agent', agent, consistency })];
+  } catch (error) {
+    if (error instanceof ConclaveError && error.code === 'agentUnknown') return [];
+    throw error;
+  }
 }
 
-/** The routes for agents. */
+/** The name of a fork has the id of its branch, and the number under which the branch ended. */
+function withForkName<Output>(
+  { agent, fork: name }: { agent: string; fork: string },
+  _api: Api,
+  next: (input: { agent: string; fork: string; number: number }) => Promise<Output>,
+): Promise<Output> {
+  const [fork = '', digits = ''] = name.split('.');
+  if (!/^\d{1,16}$/.test(digits)) throw errors.forkUnknown({ agent, fork: name });
+  return next({ agent, fork, number: Number(digits) });
+}
+
 export const agentRoutes: readonly Route[] = [
-  {
+  defineRoute(agents, listFields, {
     method: 'GET',
-    url: `${base}/agents`,
+    url: `${clusterUrl}/agents`,
     summary: 'Lists the agents',
+    query: ['limit', 'after', 'consistency'],
     answer: Type.Object({ agents: list(AgentAnswer), next }),
-    querystring: ListQuery,
-    async handle(api, request, reply) {
-      const agents = await read(api, { type: 'agents', ...pageIn(request) }, reply);
-      const page = cutToPage(request, agents, ({ id }) => id);
-      return { agents: page.items.map(agentJson), next: page.next };
+    async handle(asked, api, _request, reply) {
+      const page = await readAgents(api, asked, reply);
+      return { agents: page.items.map(showAgent), next: page.next };
     },
-  },
-  {
+  }),
+  defineRoute(
+    agents,
+    { body: DeployBody },
+    {
+      method: 'POST',
+      url: `${clusterUrl}/agents/deploy`,
+      summary: 'Creates agents',
+      description:
+        'Unknown fields are ignored. `bodyMalformed` also means fields of another runtime, and `commandInvalid` that the ' +
+        'type has another runtime.',
+      status: 201,
+      answer: Type.Object({ agents: list(AgentAnswer), agent: optional(described(AgentAnswer, 'the first of them')) }),
+      errors: [
+        'typeUnknown',
+        'agentExists',
+        'agentsTooMany',
+        'clusterPaused',
+        'commandInvalid',
+        'bodyTooLarge',
+        'strategyUnknown',
+        'agentUnplaceable',
+        'registrantUnknown',
+        'idReused',
+      ],
+      takesKey: true,
+      wholeBody: 'body',
+      async handle({ body }, api, request, reply) {
+        refuseLongNames(body);
+        const views = (await perform(api, toDeploy(api, body, namedBy(request)))).agents.map(showAgent);
+        const [first, second] = views;
+        const made = first === undefined || second !== undefined ? '' : `/${first.id}`;
+        reply.header('location', `${clusterUrl}/agents${made}`);
+        return { agents: views, agent: first };
+      },
+    },
+  ),
+  routeOf(agents, 'agent', showAgent),
+  routeOf(agents, 'delete'),
+  routeOf(agents, 'state', stateText, ({ agent, ttlMs }, api) => readState(api, agent, ttlMs)),
+  defineRoute(
+    agents,
+    { agent: Id, body: MigrateBody },
+    {
+      method: 'POST',
+      url: `${agentUrl}/migrate`,
+      summary: 'Moves an agent to another node, container or site',
+      description:
+        'The agent keeps running while the target is prepared. Answers when the agent is at its new place, or after 10 s ' +
+        'with the move still under way. An agent that moves to a remote site, or home, is stopped while its state travels.',
+      answer: OneAgent,
+      errors: [
+        'agentUnknown',
+        'nodeUnknown',
+        'nodeNotEligible',
+        'registrantUnknown',
+        'registrantAmbiguous',
+        'containerNotEligible',
+        'agentBusyMoving',
+        'migrationFailed',
+        'remoteSiteUnknown',
+        'siteUnreachable',
+        'agentAtSite',
+        'agentImmovable',
+        'agentSealed',
+      ],
+      wholeBody: 'body',
+      handle: async ({ agent, body }, api) =>
+        showChanged(await perform<'migrate' | 'siteMove'>(api, await moveOf(api, agent, body))),
+    },
+  ),
+  routeOf(agents, 'cancelMigration', showChanged),
+  routeOf(agents, 'setTopics', showChanged),
+  defineRoute(agents, recoverFields, {
     method: 'POST',
-    url: `${base}/agents/deploy`,
-    summary: 'Creates agents',
-    description:
-      'Unknown fields are ignored. `bodyMalformed` also means fields of another runtime, and `commandInvalid` that the ' +
-      'type has another runtime.',
-    status: 201,
-    answer: Type.Object({ agents: list(AgentAnswer), agent: orNull(AgentAnswer, 'the first of them') }),
-    errors: [
-      'typeUnknown',
-      'agentExists',
-      'agentsTooMany',
-      'clusterPaused',
-      'commandInvalid',
-      'bodyTooLarge',
-      'strategyUnknown',
-      'agentUnplaceable',
-      'registrantUnknown',
-      'idReused',
-    ],
-    takesKey: true,
-    body: DeployBody,
-    async handle(api, request, reply) {
-      const body = request.body as DeployBody;
-      refuseLongNames(body);
-      const { agents } = await perform(api, toDeploy(api, body, namedBy(request)));
-      const views = agents.map(agentJson);
-      const [first, second] = views;
-      const made = first === undefined || second !== undefined ? '' : `/${first.id}`;
-      reply.header('location', `${base}/agents${made}`);
-      return { agents: views, agent: views[0] ?? null };
-    },
-  },
-  {
-    method: 'GET',
-    url: `${base}/agents/:agent`,
-    summary: 'Returns one agent',
-    answer: AgentAnswer,
-    errors: ['agentUnknown'],
-    params: AgentParams,
-    querystring: ReadQuery,
-    handle: async (api, request, reply) =>
-      agentJson(await read(api, { type: 'agent', agent: agentOf(request), ...consistencyIn(request) }, reply)),
-  },
-  {
-    method: 'DELETE',
-    url: `${base}/agents/:agent`,
-    summary: 'Deletes an agent and its state',
-    description:
-      'Answers once at least half of the holders refuse a host that has not heard of the deletion. Then the name is free.',
-    answer: Type.Object({ agent: text() }),
-    errors: ['agentUnknown', 'workUnfinished', 'agentSealed', 'siteUnreachable', 'siteRefuses'],
-    params: AgentParams,
-    querystring: ForceQuery,
-    handle: async (api, request) => {
-      const { agent } = await perform(api, { type: 'delete', agent: agentOf(request), ...consentIn(request) });
-      return { agent };
-    },
-  },
-  {
-    method: 'GET',
-    url: `${base}/agents/:agent/state`,
-    summary: "Returns an agent's state",
-    description:
-      'Of an agent of flows, the answer has the numbers of its runs and open approvals in place of its journal.',
-    answer: StateAnswer,
-    errors: ['agentUnknown', 'agentNotReady', 'stateTooLargeToTell', ...siteErrors],
-    params: AgentParams,
-    handle: async (api, request) => stateText(await readState(api, agentOf(request), stateTtlMs)),
-  },
-  {
-    method: 'POST',
-    url: `${base}/agents/:agent/migrate`,
-    summary: 'Moves an agent to another node, container or site',
-    description:
-      'The agent keeps running while the target is prepared. Answers when the agent is at its new place, or after 10 s ' +
-      'with the move still under way. An agent that moves to a remote site, or home, is stopped while its state travels.',
-    answer: OneAgent,
-    errors: [
-      'agentUnknown',
-      'nodeUnknown',
-      'nodeNotEligible',
-      'registrantUnknown',
-      'registrantAmbiguous',
-      'containerNotEligible',
-      'agentBusyMoving',
-      'migrationFailed',
-      'remoteSiteUnknown',
-      'siteUnreachable',
-      'agentAtSite',
-      'agentImmovable',
-      'agentSealed',
-    ],
-    params: AgentParams,
-    body: MigrateBody,
-    async handle(api, request) {
-      const siteMove = siteMoveIn(agentOf(request), request.body as MigrateBody);
-      if (siteMove !== undefined) return changed(api, siteMove);
-      const { wait, ...to } = request.body as MigrateBody;
-      const operation = { type: 'migrate' as const, agent: agentOf(request), ...(await destinationIn(api, to)) };
-      return changed(api, wait === undefined ? operation : { ...operation, wait });
-    },
-  },
-  {
-    method: 'DELETE',
-    url: `${base}/agents/:agent/migration`,
-    summary: 'Cancels a move, unless the agent already switches',
-    description:
-      'Also runs a copy that is `sealed` for a move to or from a site that can no longer end, unless `unseal` is `false`.',
-    answer: OneAgent,
-    errors: ['agentUnknown', 'migrationUnknown', 'migrationSwitched', 'agentSealed'],
-    params: AgentParams,
-    querystring: CancelMigrationQuery,
-    handle: (api, request) => {
-      const operation = { type: 'cancelMigration' as const, agent: agentOf(request) };
-      const { unseal } = request.query as CancelMigrationQuery;
-      return changed(api, unseal === 'false' ? { ...operation, unseal: false } : operation);
-    },
-  },
-  {
-    method: 'PUT',
-    url: `${base}/agents/:agent/topics`,
-    summary: "Replaces an agent's topics",
-    description:
-      'Answers once the log has the topics. A host that has not applied the change yet still sends by the old ones.',
-    answer: OneAgent,
-    errors: ['agentUnknown', 'agentAtSite', 'agentSealed'],
-    params: AgentParams,
-    body: TopicsBody,
-    handle: (api, request) => {
-      const { topics } = request.body as TopicsBody;
-      return changed(api, { type: 'setTopics', agent: agentOf(request), topics });
-    },
-  },
-  {
-    method: 'POST',
-    url: `${base}/agents/:agent/recover`,
+    url: `${agentUrl}/recover`,
     role: 'admin',
     summary: 'Recovers a stuck agent from one surviving replica and accepts the loss of later steps',
     description:
       'The agent continues from the named survivor, and every later step is lost. `stuck` of the agent lists the survivors.',
     answer: RecoveryAnswer,
     errors: ['agentUnknown', 'agentNotStuck', 'checkpointChanged', 'agentAtSite'],
-    params: AgentParams,
-    body: RecoverBody,
-    async handle(api, request) {
-      const { from, epoch, sequence } = request.body as RecoverBody;
-      const named = from === undefined ? {} : { from: findNode(await perform(api, { type: 'nodes' }), from).id };
-      const operation = { type: 'recoverAgent' as const, agent: agentOf(request), ...named, epoch, sequence };
-      const { agent, text: what, waits, ...loss } = await perform(api, operation);
-      return { agent, text: what, ...lossJson(loss), waits: waitsJson(waits) };
+    body: ['acceptLoss', 'epoch', 'sequence', 'from'],
+    isBodyOpen: true,
+    handle: async ({ agent, epoch, sequence, from }, api) =>
+      perform(api, { type: 'recoverAgent', agent, from: from && (await idOfNode(api, from)), epoch, sequence }),
+  }),
+  defineRoute(
+    agents,
+    { ...listFields, ids: optional(ids) },
+    {
+      method: 'GET',
+      url: `${clusterUrl}/agent-summaries`,
+      summary: 'Lists the agents with their type, status and host only',
+      description:
+        'To keep a copy of the list, read it once, follow the events from its `Conclave-Log-Index`, and ask with `ids` for ' +
+        'the agents that the events name.',
+      query: ['limit', 'after', 'consistency', 'ids'],
+      answer: Summaries,
+      async handle(asked, api, request, reply) {
+        if (asked.ids !== undefined) {
+          const found = await Promise.all(asked.ids.split(',').map((one) => agentIfKnown(api, one, asked.consistency)));
+          return { agents: found.flat().map(showSummary) };
+        }
+        const page = await readAgents(api, asked, reply);
+        const json = JSON.stringify(writeSummaries({ agents: page.items.map(showSummary), next: page.next }));
+        if (!takesGzip(request)) return json;
+        // The rows are much alike, so the list shrinks to a fraction.
+        const compressed = await gzipped(json);
+        reply.header('content-encoding', 'gzip');
+        return compressed;
+      },
     },
-  },
+  ),
+  routeOf(agents, 'explain', showExplanation),
+  routeOf(agents, 'history', historyText),
+  routeOf(agents, 'output', showOutput),
+  routeOf(agents, 'mailbox', showMailbox),
+  routeOf(agents, 'unfinishedWork'),
+  defineRoute(agents, agents.operations.agent.fields, {
+    method: 'GET',
+    url: `${agentUrl}/forks`,
+    summary: 'Lists the forks of an agent: branches that were kept beside its history',
+    query: ['consistency'],
+    answer: Type.Object({ agent: text(), forks: list(BranchAnswer) }),
+    errors: ['agentUnknown'],
+    async handle(asked, api, _request, reply) {
+      const { branches = [] } = await read(api, { type: 'agent', ...asked }, reply);
+      return { agent: asked.agent, forks: branches.filter(({ end }) => end?.outcome === 'forked').map(showBranch) };
+    },
+  }),
+  routeOf(agents, 'fork', forkText, withForkName),
+  routeOf(agents, 'forkDelete', ({ agent }, { fork }) => ({ agent, fork }), withForkName),
 ];

@@ -15,39 +15,21 @@ import { registrantRoutes } from '../../features/registrants/http.ts';
 import { sitesRoutes } from '../../features/sites/http.ts';
 import { tokenRoutes } from '../../features/tokens/http.ts';
 import { agentRoutes } from './agent-routes.ts';
-import { explainRoutes } from './explain-routes.ts';
-import { forkRoutes } from './fork-routes.ts';
-import { groupRoutes } from './group-routes.ts';
+import { nodeRoutes, tuningRoutes } from './cluster-routes.ts';
 import { healthRoutes } from './health-routes.ts';
-import { inspectionRoutes } from './inspection-routes.ts';
-import { nodeRoutes } from './node-routes.ts';
 import { openapi } from './openapi.ts';
-import { demandRoutes } from './orchestration/demand-routes.ts';
-import { settledRoutes } from './orchestration/settled-routes.ts';
-import { planRoutes } from './plan-routes.ts';
-import { rebalanceRoutes } from './rebalance-routes.ts';
 import type { Route } from './route.ts';
-import { summaryRoutes } from './summary-routes.ts';
 import { taskRoutes } from './task-routes.ts';
-import { timeoutRoutes } from './timeout-routes.ts';
-import { typeRoutes } from './type-routes.ts';
+import { groupRoutes, typeRoutes } from './type-routes.ts';
 
 /** The HTTP part of the kernel and of each feature, in the order of the OpenAPI document. */
 export const allRoutes: readonly Route[] = [
   ...healthRoutes,
-  ...settledRoutes,
   metricsRoute,
-  ...demandRoutes,
   ...nodeRoutes,
   ...admissionRoutes,
-  ...planRoutes,
-  ...rebalanceRoutes,
-  ...timeoutRoutes,
+  ...tuningRoutes,
   ...agentRoutes,
-  ...summaryRoutes,
-  ...explainRoutes,
-  ...inspectionRoutes,
-  ...forkRoutes,
   ...taskRoutes,
   ...flowRoutes,
   ...typeRoutes,

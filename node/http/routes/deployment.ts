@@ -1,14 +1,24 @@
-import { hasCode, runtimeOf } from '../../agents/model/agent-type.ts';
+import type { FastifyRequest } from 'fastify';
+import type { AgentSpec, CodeSpec, GroupCondition } from '../../agents/model/agent-spec.ts';
+import { hasCode, readContainerSpec, runtimeOf, type TypeRuntime } from '../../agents/model/agent-type.ts';
 import type { RemoteOptions } from '../../agents/model/remote-spec.ts';
 import { numberedLengthMax } from '../../agents/operations/groups.ts';
 import type { Operation } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
 import { constraintsIn, nameIn } from '../json/constraints-json.ts';
-import type { DeployBody } from '../json/schemas.ts';
-import { strategyDefault, strategyText } from '../json/strategy-text.ts';
-import { type Api, type namedBy, refuseAbove } from './route.ts';
-import { runtimeIn } from './type-code.ts';
+import {
+  type CodeBody,
+  type DeployBody,
+  type GroupBody,
+  type GroupWriteQuery,
+  holdersDefault,
+  strategyDefault,
+  strategyText,
+} from '../json/schemas.ts';
+import { type Api, consentIn, type namedBy, refuseAbove } from './route.ts';
+
+// From the bodies that declare agents to the inputs of operations.
 
 /** Throws `bodyMalformed` if the agents' names would be too long with their numbers. */
 export function refuseLongNames({ name, agent_type: type, count }: DeployBody): void {
@@ -56,4 +66,69 @@ export function toDeploy(
     ...(body.priority === undefined ? {} : { priority: body.priority }),
     ...(body.preempt === undefined ? {} : { preempts: body.preempt }),
   };
+}
+
+/**
+ * Reads the runtime of a type's agents. Throws `bodyMalformed` if the fields for it are missing, contradictory or
+ * invalid.
+ */
+function runtimeIn({
+  runtime,
+  interpreter,
+  source,
+  container,
+}: Pick<DeployBody, 'runtime' | 'interpreter' | 'source' | 'container'>): TypeRuntime {
+  const needs = { process: 'both "interpreter" and "source"', container: '"container" without "source"' };
+  const isProcess = interpreter !== undefined && source !== undefined && container === undefined;
+  const isContainer = container !== undefined && source === undefined && interpreter === undefined;
+  if (runtime === 'process' && isProcess) return { interpreter };
+  if (runtime === 'container' && isContainer) {
+    const spec = readContainerSpec(container);
+    if (typeof spec !== 'string') return { container: spec };
+    throw errors.bodyMalformed({ reason: `in "container": ${spec}` });
+  }
+  if (runtime === 'remote') {
+    if ((source ?? interpreter ?? container) === undefined) return { remote: true };
+    throw errors.bodyMalformed({ reason: 'the runtime "remote" takes no code: the containers have it' });
+  }
+  const isNamed = runtime === 'process' || runtime === 'container';
+  if (!isNamed && interpreter === undefined && container === undefined) return {};
+  const rule = isNamed ? `the runtime "${runtime}" needs ${needs[runtime]}` : 'no runtime is named for it';
+  throw errors.bodyMalformed({
+    reason: `${rule}; only the runtime "process" takes an "interpreter", only "container" takes a "container"`,
+  });
+}
+
+/** Reads the code in a request body and the runtime for it. */
+export function codeIn(body: CodeBody) {
+  if (body.source !== undefined) refuseAbove(limits.sourceBytesMax, Buffer.byteLength(body.source), '"source"');
+  return { ...(body.source !== undefined && { source: body.source }), ...runtimeOf(runtimeIn(body)) };
+}
+
+/** Reads the declaration of a group's agents; undefined when the body only scales the group. */
+export function declarationIn(body: GroupBody): (AgentSpec & CodeSpec) | undefined {
+  const { type, constraints, topics, partition, together } = body;
+  if (type === undefined) {
+    if (Object.keys(body).length === 1) return undefined;
+    throw errors.bodyMalformed({ reason: 'a group has a "type"; only "replicas" may stand alone' });
+  }
+  return {
+    agentType: type,
+    ...codeIn(body),
+    strategy: strategyText(body.strategy ?? strategyDefault),
+    capabilities: [...new Set(body.capabilities?.map(nameIn))],
+    holders: body.holders ?? holdersDefault,
+    ...(constraints !== undefined && { constraints: constraintsIn(constraints) }),
+    ...(topics !== undefined && { topics }),
+    ...(partition !== undefined && { partition }),
+    ...(together !== undefined && { together }),
+    ...(body.priority !== undefined && { priority: body.priority }),
+    ...(body.preempt !== undefined && { preempts: body.preempt }),
+  };
+}
+
+/** Reads the preconditions of a write: the replicas that the client believes the group to have, and `force`. */
+export function conditionIn(request: FastifyRequest): GroupCondition & { force?: true } {
+  const { 'if-replicas': known } = request.query as GroupWriteQuery;
+  return { ...(known !== undefined && { ifReplicas: Number(known) }), ...consentIn(request) };
 }

@@ -1,7 +1,5 @@
-import type { FastifyRequest } from 'fastify';
 import type { NodeView } from '../../kernel/interface/operation.ts';
 import { errors } from '../../kernel/model/errors.ts';
-import type { NodeParams } from '../json/schemas.ts';
 import { type Api, perform } from './route.ts';
 
 /** The shortest suffix of a node's id that can stand for the id, in characters. */
@@ -26,11 +24,15 @@ export function findNode(nodes: readonly NodeView[], wanted: string): NodeView {
   throw errors.bodyMalformed({ reason: `"${wanted}" means more than one node; give one of the ids ${ids}` });
 }
 
-/** Returns the id of the node in the path, which must not have left. */
-export async function memberIn(api: Api, request: FastifyRequest): Promise<string> {
-  const { node: wanted } = request.params as NodeParams;
-  const { id, membership, removed } = findNode(await perform(api, { type: 'nodes' }), wanted);
-  if (removed === true) throw errors.nodeRemoved({ node: wanted });
-  if (membership === 'left') throw errors.nodeUnknown({ node: wanted, left: true });
-  return id;
+/** For the route of an operation on a `node`, which users may name as in `findNode`, and which must not have left. */
+export async function withMember<Input extends { node: string }, Output>(
+  input: Input,
+  api: Api,
+  next: (input: Input) => Promise<Output>,
+): Promise<Output> {
+  const { node } = input;
+  const { id, membership, removed } = findNode(await perform(api, { type: 'nodes' }), node);
+  if (removed === true) throw errors.nodeRemoved({ node });
+  if (membership === 'left') throw errors.nodeUnknown({ node, left: true });
+  return next({ ...input, node: id });
 }

@@ -1,30 +1,30 @@
-import type { FastifyRequest } from 'fastify';
+import { Type } from 'typebox';
 import type { Page } from '../../kernel/interface/operation.ts';
-import { orNull, text } from '../json/fields.ts';
-import type { ListQuery } from '../json/schemas.ts';
-import { consistencyIn } from './route.ts';
+import { nodes } from '../../kernel/nodes.ts';
+import { pageFields } from '../../kernel/operation.ts';
+import { optional, text } from '../../kernel/schema.ts';
+import { limitPattern } from '../json/schemas.ts';
+
+/** The query of a list. */
+export const listFields = {
+  limit: optional(
+    Type.String({ pattern: limitPattern, description: 'items in the answer, 1 to 1000; all when omitted' }),
+  ),
+  after: pageFields.after,
+  consistency: nodes.operations.nodes.fields.consistency,
+};
 
 /** The field of an answer that leads to the next page. */
-export const next = orNull(text(), 'more items follow: ask again with this as `after`');
+export const next = optional(text('more items follow: ask again with this as `after`'));
 
-/** What the query of a list asks for. One item more than the page holds shows that more items follow. */
-export function pageIn(request: FastifyRequest): Page & ReturnType<typeof consistencyIn> {
-  const { limit, after } = request.query as ListQuery;
-  return {
-    ...consistencyIn(request),
-    ...(limit !== undefined && { limit: Number(limit) + 1 }),
-    ...(after !== undefined && { after }),
-  };
-}
-
-/** Cuts off the one item more that `pageIn` has asked for. */
-export function cutToPage<T>(
-  request: FastifyRequest,
-  found: readonly T[],
+/** Reads one item more than the page holds, which shows that more items follow. */
+export async function readPage<T>(
+  { limit, after }: { limit?: string | undefined; after?: string | undefined },
+  read: (page: Page) => Promise<T[]>,
   keyOf: (item: T) => string,
-): { items: T[]; next: string | null } {
-  const { limit } = pageIn(request);
-  const items = found.slice(0, limit === undefined ? undefined : limit - 1);
-  const last = items.at(-1);
-  return { items, next: last === undefined || found.length === items.length ? null : keyOf(last) };
+): Promise<{ items: T[]; next: string | undefined }> {
+  if (limit === undefined) return { items: await read({ after }), next: undefined };
+  const found = await read({ after, limit: Number(limit) + 1 });
+  const items = found.slice(0, Number(limit));
+  return { items, next: found.length > items.length ? keyOf(items.at(-1) as T) : undefined };
 }

@@ -16,12 +16,12 @@ import { ConclaveError, type ErrorBody, type ErrorCode, errors } from '../../ker
 import { type RequesterLine, tokenNameLengthMax } from '../../kernel/model/requester.ts';
 import type { Operations } from '../../kernel/rpc/operation-table.ts';
 import type { TraceContext } from '../../kernel/wire/message.ts';
-import { type AgentParams, type ForceQuery, idPattern, type ReadQuery } from '../json/schemas.ts';
+import { type ForceQuery, idPattern, type ReadQuery } from '../json/schemas.ts';
 import type { EventTickets, TokenIds } from '../streams/event-tickets.ts';
 import type { ReportSource } from '../streams/report-log.ts';
 import type { TaskStreams } from '../streams/task-stream.ts';
 import type { AccessRules, Caller } from './access.ts';
-import type { Settling } from './orchestration/settling.ts';
+import type { Settling } from './settling.ts';
 import type { SharedReads } from './shared-reads.ts';
 
 /** The keys of a node, which change while it runs. */
@@ -140,9 +140,6 @@ export interface Route extends AccessRules {
   handle(api: Api, request: FastifyRequest, reply: FastifyReply): unknown;
 }
 
-/** Errors of a request that is passed on to the remote site of an agent. */
-export const siteErrors: readonly ErrorCode[] = ['siteUnreachable', 'siteRefuses', 'siteAnswerInvalid'];
-
 export const base = '/api/v1/cluster';
 
 /** Performs an operation on this node. Throws the node's error if it is refused. */
@@ -192,8 +189,6 @@ export function endOfToken(api: Api, { tokenIds }: FastifyRequest): Error | unde
 
 /** The name of the request's token, as the log records it. */
 export const nameOfCaller = ({ caller }: FastifyRequest): string => (caller?.name ?? '').slice(0, tokenNameLengthMax);
-
-export const agentOf = (request: FastifyRequest): string => (request.params as AgentParams).agent;
 
 const keyPattern = new RegExp(idPattern);
 /** A string as in RFC 9651, section 3.3.3. Parameters are ignored. Keys contain no characters that would be escaped. */

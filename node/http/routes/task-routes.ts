@@ -2,39 +2,32 @@ import { randomUUID } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
 import type { Envelope } from '../../agents/model/system-types.ts';
+import { agents } from '../../agents/module.ts';
+import { agentUrl, siteErrors } from '../../agents/operations/fields.ts';
+import { TaskAnswer, TaskId } from '../../agents/operations/tasks.ts';
 import type { AgentView, TaskOperation } from '../../kernel/interface/operation.ts';
-import { type ErrorCode, errors } from '../../kernel/model/errors.ts';
+import type { ErrorCode } from '../../kernel/model/errors.ts';
 import { limits } from '../../kernel/model/settings.ts';
+import { clusterUrl } from '../../kernel/operation.ts';
+import { flag, Id, list, number, omittable, text } from '../../kernel/schema.ts';
 import { modules } from '../../modules.ts';
-import { provisional, TaskAnswer, TasksAnswer } from '../json/answers.ts';
 import { canonicalNumbers } from '../json/canonical-numbers.ts';
 import { contentHash } from '../json/content-hash.ts';
-import { flag, list, number, text } from '../json/fields.ts';
 import { problemOf } from '../json/problem.ts';
-import { AgentParams, RetryBody, TaskBody, TaskParams, TopicParams } from '../json/schemas.ts';
-import { agentTasksJson, taskText, toSafeJson } from '../json/views.ts';
+import { RetryBody, TaskBody } from '../json/schemas.ts';
+import { taskText, toSafeJson } from '../json/views.ts';
 import type { Caller } from './access.ts';
-import {
-  type Api,
-  agentOf,
-  base,
-  endOfToken,
-  idempotencyKey,
-  perform,
-  type Route,
-  rawHeaders,
-  refuseAbove,
-  siteErrors,
-} from './route.ts';
+import { defineRoute, routeOf } from './operation-routes.ts';
+import { type Api, endOfToken, idempotencyKey, perform, type Route, rawHeaders, refuseAbove } from './route.ts';
 
-const url = `${base}/agents/:agent/tasks`;
-/** Time limit for requests about tasks. A reachable host responds to them at once. */
-const shortTtlMs = 10_000;
+const tasks = { title: 'Tasks' };
+const url = `${agentUrl}/tasks`;
 
-const taskOf = (request: FastifyRequest): string => (request.params as TaskParams).task;
-
-function toTask(request: FastifyRequest, agent: string): TaskOperation {
-  const { id, payload, ttl_ms: ttlMs, priority, key } = request.body as TaskBody;
+function toTask(
+  request: FastifyRequest,
+  agent: string,
+  { id, payload, ttl_ms: ttlMs, priority, key }: TaskBody,
+): TaskOperation {
   const named = id ?? idempotencyKey(request);
   const json = JSON.stringify(payload);
   const bytes = new TextEncoder().encode(json);
@@ -61,10 +54,15 @@ async function answerOf(api: Api, operation: TaskOperation): Promise<string> {
 }
 
 /** The task for a subscriber of a topic. A relay gets it in an envelope. */
-function toSubscriber(request: FastifyRequest, operation: TaskOperation, agent: string): TaskOperation {
+function toSubscriber(
+  request: FastifyRequest,
+  topic: string,
+  body: TaskBody,
+  operation: TaskOperation,
+  agent: string,
+): TaskOperation {
   if (modules.systemTypeOf(agent)?.relay === undefined) return { ...operation, agent };
-  const { payload: task, priority, ttl_ms: ttlMs } = request.body as TaskBody;
-  const { topic } = request.params as TopicParams;
+  const { payload: task, priority, ttl_ms: ttlMs } = body;
   const from = { token: (request.caller as Caller).name };
   const envelope: Envelope = { from, task, priority, expiresMs: Date.now() + ttlMs, topic };
   return { ...operation, agent, payload: new TextEncoder().encode(JSON.stringify(envelope)) };
@@ -95,20 +93,11 @@ const PublishAnswer = Type.Object({
       ok: flag(),
       agent: text(),
       task: text(),
-      result: Type.Optional(Type.Unknown()),
-      error: Type.Optional(Type.Unknown({ description: 'as in an answer with an error' })),
+      result: omittable(Type.Unknown()),
+      error: omittable(Type.Unknown({ description: 'as in an answer with an error' })),
     }),
     'each with its `result` or `error`',
   ),
-});
-
-const CancelAnswer = Type.Object({
-  agent: text(),
-  task: text(),
-  was: Type.Enum(['waiting', 'running', 'setAside', 'cancelled'], {
-    description: '`running`: its code gave it up; `cancelled`: before this request',
-  }),
-  ...provisional,
 });
 
 /** Errors of a task that was sent to an agent. */
@@ -130,107 +119,90 @@ const taskErrors: readonly ErrorCode[] = [
 
 /** The routes for the tasks of agents. */
 export const taskRoutes: readonly Route[] = [
-  {
-    method: 'POST',
-    url,
-    role: 'task',
-    summary: 'Gives an agent a task and returns its result',
-    description:
-      "Answers once the resulting state is on a majority of the agent's holders. From then on the task is not lost, and the " +
-      'same id with the same `payload` returns the same result. After `deadlineExceeded` and `outcomeUnknown`, send the task ' +
-      'again with the same id. `backlogFull` also means that the agent has too many unanswered messages to other agents.\n\n' +
-      'With `Accept: text/event-stream`, the answer is a stream: `progress` for each value that the task reports, with its ' +
-      'number as `id`, from 1 again if the task is started again; `dropped` with the `count` of values that did not arrive or ' +
-      'had no room (1 MiB waits for a slow reader); then `result` with the answer, or `error` with `status` and `error`. ' +
-      'Closing the connection does not cancel the task.',
-    answer: TaskAnswer,
-    streams: true,
-    errors: taskErrors,
-    keyNamesTask: true,
-    params: AgentParams,
-    body: TaskBody,
-    async handle(api, request, reply) {
-      const operation = toTask(request, agentOf(request));
-      if (!wantsStream(request)) return taskText(await perform(api, operation));
-      const wrong = api.operations.validate(operation);
-      if (wrong !== undefined) throw errors.bodyMalformed({ reason: wrong });
-      api.taskStreams.admit();
-      const headers = rawHeaders(api, reply);
-      reply.hijack();
-      await api.taskStreams.run(
-        reply.raw,
-        headers,
-        (progress) => api.ask({ ...operation, progress: true }, progress),
-        () => endOfToken(api, request) !== undefined,
-      );
-      return undefined;
+  defineRoute(
+    tasks,
+    { agent: Id, body: TaskBody },
+    {
+      method: 'POST',
+      url,
+      role: 'task',
+      summary: 'Gives an agent a task and returns its result',
+      description:
+        "Answers once the resulting state is on a majority of the agent's holders. From then on the task is not lost, and the " +
+        'same id with the same `payload` returns the same result. After `deadlineExceeded` and `outcomeUnknown`, send the task ' +
+        'again with the same id. `backlogFull` also means that the agent has too many unanswered messages to other agents.\n\n' +
+        'With `Accept: text/event-stream`, the answer is a stream: `progress` for each value that the task reports, with its ' +
+        'number as `id`, from 1 again if the task is started again; `dropped` with the `count` of values that did not arrive or ' +
+        'had no room (1 MiB waits for a slow reader); then `result` with the answer, or `error` with `status` and `error`. ' +
+        'Closing the connection does not cancel the task.',
+      answer: TaskAnswer,
+      streams: true,
+      errors: taskErrors,
+      keyNamesTask: true,
+      wholeBody: 'body',
+      async handle({ agent, body }, api, request, reply) {
+        const operation = toTask(request, agent, body);
+        if (!wantsStream(request)) return taskText(await perform(api, operation));
+        api.taskStreams.admit();
+        const headers = rawHeaders(api, reply);
+        reply.hijack();
+        await api.taskStreams.run(
+          reply.raw,
+          headers,
+          (progress) => api.ask({ ...operation, progress: true }, progress),
+          () => endOfToken(api, request) !== undefined,
+        );
+        return undefined;
+      },
     },
-  },
-  {
-    method: 'GET',
-    url,
-    summary: "Lists an agent's running, waiting and dead-lettered tasks",
-    answer: TasksAnswer,
-    errors: ['agentUnknown', 'agentNotReady', ...siteErrors],
-    params: AgentParams,
-    handle: async (api, request) =>
-      agentTasksJson(await perform(api, { type: 'tasks', agent: agentOf(request), ttlMs: shortTtlMs })),
-  },
-  {
-    method: 'POST',
-    url: `${url}/:task/retry`,
-    role: 'task',
-    summary: 'Retries a dead-lettered task once',
-    description: 'If the task fails again, it stays dead-lettered.',
-    answer: TaskAnswer,
-    errors: ['taskUnknown', ...taskErrors],
-    keyNamesTask: true,
-    params: TaskParams,
-    body: RetryBody,
-    async handle(api, request) {
-      const { ttl_ms: ttlMs } = request.body as RetryBody;
-      // A repeated request with the same key counts as the same retry.
-      const retry = idempotencyKey(request) ?? randomUUID();
-      const operation = { type: 'task' as const, agent: agentOf(request), task: taskOf(request), ttlMs, retry };
-      return taskText(await perform(api, { ...operation, payload: new Uint8Array(0) }));
+  ),
+  routeOf(agents, 'tasks', (view) => ({ ...view, silentNodes: view.silent ?? 0 })),
+  defineRoute(
+    tasks,
+    { agent: Id, task: TaskId, body: RetryBody },
+    {
+      method: 'POST',
+      url: `${url}/:task/retry`,
+      role: 'task',
+      summary: 'Retries a dead-lettered task once',
+      description: 'If the task fails again, it stays dead-lettered.',
+      answer: TaskAnswer,
+      errors: ['taskUnknown', ...taskErrors],
+      keyNamesTask: true,
+      wholeBody: 'body',
+      async handle({ agent, task, body: { ttl_ms: ttlMs } }, api, request) {
+        // A repeated request with the same key counts as the same retry.
+        const retry = idempotencyKey(request) ?? randomUUID();
+        return taskText(await perform(api, { type: 'task', agent, task, ttlMs, retry, payload: new Uint8Array(0) }));
+      },
     },
-  },
-  {
-    method: 'POST',
-    url: `${base}/topics/:topic`,
-    role: 'task',
-    summary: 'Gives a task to every agent with a topic',
-    description:
-      'Answers when each agent has answered, or its time was up. The entry node sends the task to each agent by itself. If ' +
-      'that node dies, some agents may have got the task and others not: send it again to any node with the same id until all ' +
-      '`agents` are `ok`, or let an agent publish it, which continues on its next host. Agents that were deployed in between ' +
-      'are among the receivers of the second time.',
-    answer: PublishAnswer,
-    keyNamesTask: true,
-    params: TopicParams,
-    body: TaskBody,
-    async handle(api, request) {
-      const { topic } = request.params as TopicParams;
-      const operation = toTask(request, '');
-      const agents = await subscribersOf(api, topic);
-      const answers = await Promise.all(agents.map(({ id }) => answerOf(api, toSubscriber(request, operation, id))));
-      const head = `"topic":${JSON.stringify(topic)},"task":${JSON.stringify(operation.task)},"count":${answers.length}`;
-      return `{${head},"agents":[${answers.join(',')}]}`;
+  ),
+  defineRoute(
+    tasks,
+    { topic: Id, body: TaskBody },
+    {
+      method: 'POST',
+      url: `${clusterUrl}/topics/:topic`,
+      role: 'task',
+      summary: 'Gives a task to every agent with a topic',
+      description:
+        'Answers when each agent has answered, or its time was up. The entry node sends the task to each agent by itself. If ' +
+        'that node dies, some agents may have got the task and others not: send it again to any node with the same id until all ' +
+        '`agents` are `ok`, or let an agent publish it, which continues on its next host. Agents that were deployed in between ' +
+        'are among the receivers of the second time.',
+      answer: PublishAnswer,
+      keyNamesTask: true,
+      wholeBody: 'body',
+      async handle({ topic, body }, api, request) {
+        const operation = toTask(request, '', body);
+        const subscribers = await subscribersOf(api, topic);
+        const answers = await Promise.all(
+          subscribers.map(({ id }) => answerOf(api, toSubscriber(request, topic, body, operation, id))),
+        );
+        const head = `"topic":${JSON.stringify(topic)},"task":${JSON.stringify(operation.task)},"count":${answers.length}`;
+        return `{${head},"agents":[${answers.join(',')}]}`;
+      },
     },
-  },
-  {
-    method: 'DELETE',
-    url: `${url}/:task`,
-    role: 'task',
-    summary: 'Cancels a task without an effect',
-    description:
-      'The cancellation is durable: clients that wait for the task, or send it again, get `taskCancelled`. `taskOver`: the ' +
-      'task was done before it could be stopped. While a node that may have the task does not answer, that node is asked ' +
-      'again until the time of the request is up.',
-    answer: CancelAnswer,
-    errors: ['agentUnknown', 'taskUnknown', 'taskOver', ...siteErrors],
-    params: TaskParams,
-    handle: async (api, request) =>
-      perform(api, { type: 'taskCancel', agent: agentOf(request), task: taskOf(request), ttlMs: shortTtlMs }),
-  },
+  ),
+  routeOf(agents, 'taskCancel'),
 ];

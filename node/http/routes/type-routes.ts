@@ -1,179 +1,122 @@
-import type { FastifyRequest } from 'fastify';
-import { type Static, Type } from 'typebox';
-import { runtimeOf } from '../../agents/model/agent-type.ts';
-import type { RolloutEnd, RolloutView, TypeView } from '../../agents/model/rollout.ts';
-import { limits } from '../../kernel/model/settings.ts';
-import { list, mapOf, number, orNull, text } from '../json/fields.ts';
-import { ReadQuery, TypeParams, UpgradeBody } from '../json/schemas.ts';
-import { type Api, base, consistencyIn, namedBy, perform, type Route, read, refuseAbove } from './route.ts';
-import { runtimeIn } from './type-code.ts';
+import type { Static } from 'typebox';
+import type { GroupView } from '../../agents/model/agent-spec.ts';
+import { hasCode } from '../../agents/model/agent-type.ts';
+import type { TypeView } from '../../agents/model/rollout.ts';
+import { agents } from '../../agents/module.ts';
+import { GroupAnswer } from '../../agents/operations/groups.ts';
+import { TypeAnswer } from '../../agents/operations/types.ts';
+import { agentPriorityDefault } from '../../kernel/model/settings.ts';
+import { clusterUrl } from '../../kernel/operation.ts';
+import { Id } from '../../kernel/schema.ts';
+import { constraintsJson } from '../json/constraints-json.ts';
+import { CodeBody, GroupBody, UpgradeBody } from '../json/schemas.ts';
+import { codeIn, declarationIn } from './deployment.ts';
+import { defineRoute, routeOf } from './operation-routes.ts';
+import { namedBy, perform, type Route } from './route.ts';
 
-const typeOf = (request: FastifyRequest): string => (request.params as TypeParams).type;
+const showType = ({ rollout, rolloutEnd: end, ...type }: TypeView): Static<typeof TypeAnswer> => ({
+  ...type,
+  previousVersion: type.previous,
+  rollout: rollout && { ...rollout, failedAgent: rollout.failed },
+  rolloutEnd: end && { ...end, failedAgent: end.failed, left: end.left ?? [] },
+});
 
-const progress = ['pending', 'upgrading', 'settling', 'upgraded', 'going_back', 'back', 'stays', 'left'] as const;
+const showGroup = (group: GroupView): Static<typeof GroupAnswer> => ({
+  ...group,
+  type: group.agentType,
+  constraints: constraintsJson(group.constraints ?? {}),
+  topics: group.topics ?? [],
+  partition: group.partition ?? 'fenced',
+  together: group.together ?? false,
+  priority: group.priority ?? agentPriorityDefault,
+  preempt: group.preempts === true,
+  leaving: group.isLeaving,
+});
 
-export const TypeAnswer = Type.Object(
-  {
-    type: text(),
-    runtime: text(),
-    version: number('of new agents'),
-    previous_version: orNull(number()),
-    versions: list(Type.Object({ version: number(), agents: number() })),
-    rollout: orNull(
-      Type.Object({
-        since: number('log index'),
-        since_ms: number(),
-        from: number(),
-        to: number(),
-        phase: Type.Enum(['forward', 'back']),
-        max_failures: number(),
-        settle_ms: number(),
-        reason: orNull(text(), 'why it is rolled back'),
-        failed_agent: orNull(text()),
-        counts: mapOf(number(), 'agents by their progress'),
-        agents: list(
-          Type.Object({
-            agent: text(),
-            version: number(),
-            progress: Type.Enum([...progress]),
-            reason: orNull(text()),
-          }),
-          'the first 1,000 that are not there yet',
-        ),
-      }),
-    ),
-    rollout_end: orNull(
-      Type.Object({
-        since: number(),
-        from: number(),
-        to: number(),
-        outcome: Type.Enum(['complete', 'rolledBack']),
-        reason: text(),
-        failed_agent: orNull(text()),
-        stays: list(Type.Object({ agent: text(), reason: text() }), 'the first 64 agents that could not go back'),
-        left: list(
-          Type.Object({ agent: text(), reason: text() }),
-          'the first 64 agents that did not answer and keep their version',
-        ),
-      }),
-      'how the last rollout ended',
-    ),
-  },
-  { title: 'Type' },
-);
-
-function rolloutJson({ sinceMs, maxFailures, settleMs, reason, failed, agents, ...rollout }: RolloutView) {
-  const { since, from, to, phase, counts } = rollout;
-  return {
-    since,
-    since_ms: sinceMs,
-    from,
-    to,
-    phase,
-    max_failures: maxFailures,
-    settle_ms: settleMs,
-    reason: reason ?? null,
-    failed_agent: failed ?? null,
-    counts,
-    agents: agents.map((agent) => ({ ...agent, reason: agent.reason ?? null })),
-  };
-}
-
-/** Converts an agent type to JSON. Unknown values are `null`. */
-export function typeJson({
-  type,
-  runtime,
-  version,
-  previous,
-  versions,
-  rollout,
-  rolloutEnd,
-}: TypeView): Static<typeof TypeAnswer> {
-  return {
-    type,
-    runtime,
-    version,
-    previous_version: previous ?? null,
-    versions,
-    rollout: rollout === undefined ? null : rolloutJson(rollout),
-    rollout_end: rolloutEnd === undefined ? null : endJson(rolloutEnd),
-  };
-}
-
-function endJson({ since, from, to, outcome, reason, failed, stays, left = [] }: RolloutEnd) {
-  return { since, from, to, outcome, reason, failed_agent: failed ?? null, stays, left };
-}
-
-async function upgrade(api: Api, request: FastifyRequest) {
-  const body = request.body as UpgradeBody;
-  const runtime = runtimeIn(body);
-  const { source } = body;
-  if (source !== undefined) refuseAbove(limits.sourceBytesMax, Buffer.byteLength(source), '"source"');
-  const { type } = await perform(api, {
-    type: 'upgrade',
-    agentType: typeOf(request),
-    ...namedBy(request),
-    ...(source !== undefined && { source }),
-    ...runtimeOf(runtime),
-    ...(body.previous === true && { previous: true }),
-    ...(body.max_failures !== undefined && { maxFailures: body.max_failures }),
-    ...(body.settle_ms !== undefined && { settleMs: body.settle_ms }),
-  });
-  return typeJson(type);
-}
-
-/** The routes for agent types and the versions of their code. */
 export const typeRoutes: readonly Route[] = [
-  {
-    method: 'GET',
-    url: `${base}/types`,
-    summary: 'Lists the agent types',
-    answer: Type.Object({ types: list(TypeAnswer) }),
-    querystring: ReadQuery,
-    handle: async (api, request, reply) => ({
-      types: (await read(api, { type: 'agentTypes', ...consistencyIn(request) }, reply)).map(typeJson),
-    }),
-  },
-  {
-    method: 'GET',
-    url: `${base}/types/:type`,
-    summary: 'Returns one type with its versions and its rollout',
-    answer: TypeAnswer,
-    errors: ['typeUnknown'],
-    params: TypeParams,
-    querystring: ReadQuery,
-    handle: async (api, request, reply) =>
-      typeJson(await read(api, { type: 'agentType', agentType: typeOf(request), ...consistencyIn(request) }, reply)),
-  },
-  {
-    method: 'POST',
-    url: `${base}/types/:type/upgrade`,
-    summary: 'Rolls new code out to the agents of a type',
-    description: 'Answers as soon as the rollout is decided.',
-    answer: TypeAnswer,
-    errors: [
-      'typeUnknown',
-      'typeUpgrading',
-      'agentPaused',
-      'typeUnchanged',
-      'versionUnknown',
-      'versionsTooMany',
-      'bodyTooLarge',
-      'idReused',
-    ],
-    takesKey: true,
-    params: TypeParams,
-    body: UpgradeBody,
-    handle: (api, request) => upgrade(api, request),
-  },
-  {
-    method: 'DELETE',
-    url: `${base}/types/:type/upgrade`,
-    summary: 'Rolls a rollout back',
-    answer: TypeAnswer,
-    errors: ['typeUnknown', 'rolloutUnknown'],
-    params: TypeParams,
-    handle: async (api, request) =>
-      typeJson((await perform(api, { type: 'cancelUpgrade', agentType: typeOf(request) })).type),
-  },
+  routeOf(agents, 'agentTypes', (types) => types.map(showType)),
+  routeOf(agents, 'agentType', showType),
+  defineRoute(
+    { title: 'Types' },
+    { type: Id, body: UpgradeBody },
+    {
+      method: 'POST',
+      url: `${clusterUrl}/types/:type/upgrade`,
+      summary: 'Rolls new code out to the agents of a type',
+      description: 'Answers as soon as the rollout is decided.',
+      answer: TypeAnswer,
+      errors: [
+        'typeUnknown',
+        'typeUpgrading',
+        'agentPaused',
+        'typeUnchanged',
+        'versionUnknown',
+        'versionsTooMany',
+        'bodyTooLarge',
+        'idReused',
+      ],
+      takesKey: true,
+      wholeBody: 'body',
+      async handle({ type: agentType, body }, api, request) {
+        const { max_failures: maxFailures, settle_ms: settleMs } = body;
+        const order = { ...codeIn(body), previous: body.previous || undefined, maxFailures, settleMs };
+        return showType((await perform(api, { type: 'upgrade', agentType, ...namedBy(request), ...order })).type);
+      },
+    },
+  ),
+  routeOf(agents, 'cancelUpgrade', ({ type }) => showType(type)),
+];
+
+const { group, force, ifReplicas } = agents.operations.setGroup.fields;
+
+export const groupRoutes: readonly Route[] = [
+  routeOf(agents, 'groups', (groups) => groups.map(showGroup)),
+  routeOf(agents, 'group', showGroup),
+  defineRoute(
+    { title: 'Groups' },
+    { group, force, ifReplicas, body: GroupBody },
+    {
+      method: 'PUT',
+      url: `${clusterUrl}/groups/:group`,
+      summary: 'Creates, changes or scales a group',
+      description:
+        'Replaces the whole declaration: omitted fields get their defaults. The name has at most 120 characters. Agents beyond ' +
+        '`replicas` are deleted with their states. `type` and `partition` cannot change (`commandInvalid`).',
+      answer: GroupAnswer,
+      errors: [
+        'typeUnknown',
+        'groupUnknown',
+        'commandInvalid',
+        'groupChanged',
+        'workUnfinished',
+        'bodyTooLarge',
+        'strategyUnknown',
+      ],
+      query: ['force', 'ifReplicas'],
+      wholeBody: 'body',
+      async handle({ body, ...conditions }, api) {
+        const size = { ...conditions, replicas: body.replicas };
+        const spec = declarationIn(body);
+        if (spec === undefined) return showGroup((await perform(api, { type: 'scaleGroup', ...size })).group);
+        const source = hasCode(spec) ? undefined : api.builtinTypes.get(spec.agentType);
+        const builtin = source !== undefined && { source, builtin: true };
+        return showGroup((await perform(api, { type: 'setGroup', ...size, ...spec, ...builtin })).group);
+      },
+    },
+  ),
+  routeOf(agents, 'deleteGroup'),
+  defineRoute(
+    { title: 'Types' },
+    { type: Id, body: CodeBody },
+    {
+      method: 'POST',
+      url: `${clusterUrl}/types/:type/compare`,
+      role: 'read',
+      summary: 'Compares code with the code that the agents of a type run',
+      description: 'Changes nothing.',
+      answer: agents.operations.compareCode.output,
+      wholeBody: 'body',
+      handle: ({ type: agentType, body }, api) => perform(api, { type: 'compareCode', agentType, ...codeIn(body) }),
+    },
+  ),
 ];

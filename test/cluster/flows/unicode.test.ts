@@ -9,7 +9,7 @@ import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type MockProvider, startMockProvider } from '../../../examples/mock-provider/provider.ts';
 import { connect } from '../../../node/cli/library/connect.ts';
-import type { OutputJson } from '../../../node/http/json/inspection-json.ts';
+import type { OutputJson } from '../../../node/http/json/answers.ts';
 import { python, withPackage } from '../../features/flows/python/python-cluster.ts';
 import { anyText, cut, cutSizes, lineOf } from '../../unicode.ts';
 import { Testbed } from '../harness/testbed.ts';

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { deployFlows, flowSettingsOf } from '../../../features/flows/cli/deploy-flows.ts';
 import { flowFolderOf } from '../../../features/flows/cli/flow-folder.ts';
 import { atOption, deleteAt, deployAt } from '../../../features/sites/cli/intents.ts';
-import type { HistoryJson } from '../../../http/json/inspection-json.ts';
+import type { HistoryJson } from '../../../http/json/answers.ts';
 import type { FullAgent } from '../../../http/json/views.ts';
 import { type Difference, differencesBetween } from '../../../lib/json-differences.ts';
 import { pathOf } from '../../client/agent-path.ts';

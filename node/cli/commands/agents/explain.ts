@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
-import type { explanationJson } from '../../../http/routes/explain-routes.ts';
+import type { AnswerOf } from '../../../http/json/route-types.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { decisionLines } from '../../output/decision-lines.ts';
 import { print } from '../../output/output.ts';
 
-type ExplanationJson = ReturnType<typeof explanationJson>;
+type ExplanationJson = AnswerOf<'GET /api/v1/cluster/agents/:agent/explain'>;
 
 /** Largest number of nodes that the text describes; `--json` has all of them. */
 const toldMax = 16;

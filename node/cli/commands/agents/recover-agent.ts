@@ -1,12 +1,12 @@
 import type { Command } from 'commander';
-import type { FullAgent, lossJson } from '../../../http/json/views.ts';
+import type { FullAgent } from '../../../http/json/views.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
 import { CommandRefused, UsageError } from '../../output/command-error.ts';
 import { stuckText } from '../../output/decision-lines.ts';
 import { print } from '../../output/output.ts';
 
-interface Recovered extends ReturnType<typeof lossJson> {
+interface Recovered extends NonNullable<FullAgent['loss']> {
   agent: string;
   text: string;
 }

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
-import type { agentTasksJson } from '../../../http/json/views.ts';
+import type { AnswerOf } from '../../../http/json/route-types.ts';
 import { parseExactly } from '../../../lib/json.ts';
 import { partOf, pathOf } from '../../client/agent-path.ts';
 import type { Session } from '../../client/session.ts';
@@ -9,7 +9,7 @@ import { CallRefused, ClusterUnreachable, CommandRefused, UsageError } from '../
 import { onInterrupt } from '../../output/interrupt.ts';
 import { colors, exitCodes, print, tableOf } from '../../output/output.ts';
 
-type AgentTasksJson = ReturnType<typeof agentTasksJson>;
+type AgentTasksJson = AnswerOf<'GET /api/v1/cluster/agents/:agent/tasks'>;
 
 interface Answered {
   result: unknown;

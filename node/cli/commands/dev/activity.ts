@@ -4,7 +4,7 @@ import type { Nodes } from '../../../../sdk/client/nodes.ts';
 import type { RunHandle } from '../../../../sdk/client/run-handle.ts';
 import type { Failure, RunEvent, RunInfo } from '../../../../sdk/client/wire.ts';
 import { delayText } from '../../../features/flows/cli/run-text.ts';
-import type { OutputJson } from '../../../http/json/inspection-json.ts';
+import type { OutputJson } from '../../../http/json/answers.ts';
 import { pathOf } from '../../client/agent-path.ts';
 import type { DevScreen } from './dev-screen.ts';
 

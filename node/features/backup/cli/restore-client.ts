@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '../../../cli/client/client.ts';
 import { callRoute } from '../../../cli/client/declared-routes.ts';
 import { CallRefused, CommandRefused } from '../../../cli/output/command-error.ts';
-import type { AnswerOf } from '../../../http/route-types.ts';
+import type { AnswerOf } from '../../../http/json/route-types.ts';
 import type { AgentCheckpoint, Step } from '../host/opened-backup.ts';
 import type { Output } from '../operations.ts';
 import type { RestoreTarget } from '../restore/restore.ts';

@@ -9,8 +9,14 @@ import type { NodeCodeType } from '../../../agents/model/node-code.ts';
 import type { TypeView } from '../../../agents/model/rollout.ts';
 import { constraintsIn, nameIn } from '../../../http/json/constraints-json.ts';
 import { flag, list, number, text } from '../../../http/json/fields.ts';
-import { ForceQuery, GroupBody, holdersDefault, idPattern } from '../../../http/json/schemas.ts';
-import { strategyDefault, strategyText } from '../../../http/json/strategy-text.ts';
+import {
+  ForceQuery,
+  GroupBody,
+  holdersDefault,
+  idPattern,
+  strategyDefault,
+  strategyText,
+} from '../../../http/json/schemas.ts';
 import { type Api, consentIn, perform, type Route, refuseAbove } from '../../../http/routes/route.ts';
 import { ConclaveError, errors } from '../../../kernel/model/errors.ts';
 import { limits } from '../../../kernel/model/settings.ts';

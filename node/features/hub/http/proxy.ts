@@ -1,9 +1,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Type } from 'typebox';
 import { NodeParams } from '../../../http/json/schemas.ts';
-import { defineRoute } from '../../../http/operation-routes.ts';
 import type { Caller } from '../../../http/routes/access.ts';
 import { findNode } from '../../../http/routes/find-node.ts';
+import { defineRoute } from '../../../http/routes/operation-routes.ts';
 import { type Api, base, perform, type Route } from '../../../http/routes/route.ts';
 import type { CallRequest } from '../../../kernel/interface/effect.ts';
 import type { NodeView } from '../../../kernel/interface/operation.ts';

@@ -1,8 +1,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { type Static, Type } from 'typebox';
 import { list } from '../../../http/json/fields.ts';
-import { ForceQuery, GroupBody, GroupWriteQuery, Id, ReadQuery, UpgradeBody } from '../../../http/json/schemas.ts';
-import { codeIn, conditionIn, declarationIn } from '../../../http/routes/group-routes.ts';
+import { ForceQuery, GroupBody, GroupWriteQuery, ReadQuery, UpgradeBody } from '../../../http/json/schemas.ts';
+import { codeIn, conditionIn, declarationIn } from '../../../http/routes/deployment.ts';
 import {
   type Api,
   base,
@@ -14,6 +14,7 @@ import {
   read,
 } from '../../../http/routes/route.ts';
 import { errors } from '../../../kernel/model/errors.ts';
+import { Id } from '../../../kernel/schema.ts';
 import type { Order } from '../model/intent.ts';
 import { IntentAnswer, intentJson, PartedAnswer, SiteAnswer, siteJson } from './site-json.ts';
 

@@ -1,5 +1,5 @@
 import type { Static, TSchema } from 'typebox';
-import type { Declaration, TypeIn } from '../kernel/declared.ts';
+import type { Declaration, TypeIn } from '../../kernel/declared.ts';
 
 // What `operation-routes.ts` does to values, done to types. Clients import nothing else of a declaration, so they load
 // no schemas.

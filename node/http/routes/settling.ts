@@ -1,4 +1,4 @@
-import type { Operation, Outcome } from '../../../kernel/interface/operation.ts';
+import type { Operation, Outcome } from '../../kernel/interface/operation.ts';
 
 /** The probe needs no token, so its callers share one answer of the leader for this long. */
 const askEveryMs = 500;
