@@ -12,8 +12,8 @@ import { SmallCluster } from '../small-cluster.ts';
 
 const patienceMs = 30_000;
 
-export const sdk = join(import.meta.dirname, '..', '..', '..', 'sdk', 'python');
-const executorProgram = join(import.meta.dirname, '..', '..', '..', 'dist', 'executor.py');
+export const sdk = join(import.meta.dirname, '../../../../sdk/python');
+const executorProgram = join(import.meta.dirname, '../../../../dist/executor.py');
 
 /** The program behind `python3`, which may be a slow shim; undefined if there is none. */
 export const python = ((): string | undefined => {
