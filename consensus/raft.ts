@@ -457,8 +457,8 @@ export class Raft {
    * `factor`: how much longer than unscaled its timeouts should be. The patience rises to `patienceMax` at most.
    */
   expectLoad(nowMs: number, factor = Number.POSITIVE_INFINITY): void {
-    const { isLarge, role, patience, options, timeoutScale } = this.#state;
-    if (isLarge && role === 'leader') patience.raiseTo(Math.min(factor / timeoutScale, options.patienceMax), nowMs);
+    const { isLarge, role, patience, options, baseScale } = this.#state;
+    if (isLarge && role === 'leader') patience.raiseTo(Math.min(factor / baseScale, options.patienceMax), nowMs);
   }
 
   /** The leader's view of the other members; empty on other nodes. */

@@ -119,9 +119,9 @@ export class Relays {
   }
 
   #isWell(progress: Progress): boolean {
-    const { nowMs, options, sharedPatience, timeoutScale } = this.#state;
+    const { nowMs, options, sharedPatience, baseScale } = this.#state;
     // A leader that runs late reads all answers late. Serving every learner itself would make it later still.
-    const withinMs = 2 * options.heartbeatIntervalMs * sharedPatience * timeoutScale;
+    const withinMs = 2 * options.heartbeatIntervalMs * sharedPatience * baseScale;
     return progress.state === 'replicate' && progress.answeredWithin(withinMs, nowMs);
   }
 

@@ -57,7 +57,7 @@ export class State {
   readonly options: RaftOptions;
   /** The options at the start, before `scaleTimeouts`. */
   readonly givenOptions: Readonly<RaftOptions>;
-  timeoutScale = 1;
+  baseScale = 1;
   readonly random: () => number;
   readonly wallMs: (() => number) | undefined;
   readonly log: Log;
@@ -174,7 +174,7 @@ export class State {
   }
 
   scaleTimeouts(factor: number): void {
-    this.timeoutScale = factor;
+    this.baseScale = factor;
     for (const name of scaledOptions) this.options[name] = this.givenOptions[name] * factor;
   }
 
@@ -203,7 +203,7 @@ export class State {
    * replies count for no quorum, and are a third of the messages of an idle node.
    */
   get learnerReplyDelayMs(): number {
-    const slack = this.isLarge ? Math.floor(this.sharedPatience * this.timeoutScale) : 1;
+    const slack = this.isLarge ? Math.floor(this.sharedPatience * this.baseScale) : 1;
     return Math.min(unansweredHeartbeatsMax, slack - 1) * this.options.heartbeatIntervalMs;
   }
 
