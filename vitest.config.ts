@@ -42,11 +42,15 @@ const isolated = [
   'test/sim/workloads/guests/agent-module.test.ts',
 ];
 /** Whole clusters in the simulator. They run at a low priority, so they must not depend on real time. */
-const simulations = ['test/sim/{faults,marks,run,scenarios}/**/*.test.ts', 'test/sim/workloads/*/!(checkers).test.ts'];
+const simulations = [
+  'test/features/{access,observability}/simulated/*.test.ts',
+  'test/sim/{faults,marks,run,scenarios}/**/*.test.ts',
+  'test/sim/workloads/*/!(checkers).test.ts',
+];
 /** Tests of code without I/O. They leave no global state behind. */
 const pure = [
   'test/{agents,consensus,kernel,lib,strategies,sim}/**/*.test.ts',
-  'test/features/{*/module,backup/{cut-attempt,restored-version},registrants/*,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
+  'test/features/{*/module,observability/*,backup/{cut-attempt,restored-version},registrants/*,sites/*,gateway/{loans,provider,simulated/*}}.test.ts',
 ];
 
 /** Vitest begins with the largest files. These are small, but take so long that they would run alone at the end. */

@@ -5,7 +5,6 @@ import type { Logger } from 'pino';
 import { type Environment, extraStopMs, stopSettingsOf } from './config/environment.ts';
 import { tokens } from './features/tokens/module.ts';
 import type { Confinement } from './host/confinement/confinement.ts';
-import { logReport } from './host/event-log.ts';
 import type { configureFeatures, HostParts } from './host/features.ts';
 import type { ReportEvent } from './host/host-part.ts';
 import { warnOfRefusedKey } from './host/keys/key-store.ts';
@@ -24,7 +23,6 @@ import { reportJson } from './http/json/report-json.ts';
 import { answerLastRequests } from './http/last-requests.ts';
 import { ApiListener } from './http/listener.ts';
 import type { ServerInit } from './http/server.ts';
-import { ReportLog } from './http/streams/report-log.ts';
 import type { Report } from './kernel/interface/effect.ts';
 import { defaultSettings } from './kernel/model/settings.ts';
 import { modules } from './modules.ts';
@@ -51,7 +49,6 @@ export class LiveNode implements Stoppable {
   readonly #setup: HostSetup;
   readonly #environment: Environment;
   readonly #resources: Resources;
-  readonly #reports = new ReportLog();
   readonly #admission = Promise.withResolvers<void>();
   #features!: HostParts;
   #runners!: NodeRunners;
@@ -213,7 +210,6 @@ export class LiveNode implements Stoppable {
       ask: this.#features.aroundAsk((...request) => host.askForClient(...request)),
       nodeName: name,
       self: transport.self,
-      reports: this.#reports,
       isRevoked: (id) => host.node?.state.of(tokens).isRevoked(id) ?? true,
       ready: () => this.#readiness(),
       isStopping: () => lifecycle.isStopping,
@@ -251,25 +247,21 @@ export class LiveNode implements Stoppable {
   }
 
   readonly #reportEvent: ReportEvent = (kind, what, details) => {
-    const { log } = this.#program;
     // All nodes receive the event, so its text names this node.
     const report = { index: 0, atMs: Date.now(), kind, text: `${this.#environment.name}: ${what}`, details };
-    this.#reports.append(report);
-    logReport(report, log);
+    this.#onReport(report);
     this.#host.dispatch({ type: 'seen', report });
   };
 
   #onReport(report: Report): void {
-    const { log, lifecycle } = this.#program;
+    const { lifecycle } = this.#program;
     const { adminPort, adminHost, dataDirectory } = this.#environment;
-    this.#reports.append(report);
     for (const part of this.#features.all) part.onReport?.(report);
     if (report.kind === 'stopUndone') {
       lifecycle.undoStop();
       if (!this.#api.server.listening) this.#api.server.listen(adminPort, adminHost);
     }
     if (report.kind === 'joinDenied') noteRefusedKey(dataDirectory).catch(lifecycle.fail);
-    logReport(report, log);
   }
 
   #onAdmitted(): void {

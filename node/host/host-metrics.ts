@@ -131,7 +131,7 @@ export class HostMetrics {
 }
 
 /** Counts by labels whose values the program itself names, so that there are few. */
-export class Tally<Label extends string> {
+class Tally<Label extends string> {
   readonly #counts = new Map<string, { labels: Record<Label, string>; value: number }>();
 
   add(labels: Record<Label, string>): void {

@@ -1,5 +1,4 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { NodeSpans } from '../features/observability/host/node-spans.ts';
 import type { ReachFailure, Registrant } from '../features/registrants/registrant.ts';
 import { decode, encode, wireVersion, wireVersionOf } from '../kernel/interface/codec.ts';
 import {
@@ -38,7 +37,7 @@ export interface LiveHostInit {
   /** Carry out the effects of modules. */
   moduleEffects?: { [T in ModuleEffectType]?: (effect: EffectOf<T>) => void };
   /** Records the spans of traced work; undefined while tracing is off. */
-  spans?: Pick<NodeSpans, 'onEvent' | 'onEffect'> | undefined;
+  spans?: { onEvent(event: Event): Event; onEffect(effect: Effect): Effect } | undefined;
   /** The node has ended or cannot go on. No other callback follows. */
   onExit(code: number, reason: string): void;
   /** A write failed, so its data is not on disk, and the process must end. */

@@ -8,6 +8,7 @@ import { FlowService } from '../features/flows/service.ts';
 import { proxyBase, proxyRoutes } from '../features/hub/http/proxy.ts';
 import { type CallContainer, createHub } from '../features/hub/http/state.ts';
 import { EventStream, type EventStreamLimits, eventStreamLimits } from '../features/observability/http/event-stream.ts';
+import { type StartRequestSpan, traceRequests } from '../features/observability/http.ts';
 import { noDiscovery } from '../features/registrants/http/discovery-routes.ts';
 import { errors } from '../kernel/model/errors.ts';
 import { Operations } from '../kernel/rpc/operation-table.ts';
@@ -25,7 +26,6 @@ import { bodyBytesMax, type Problem, paramLengthMax, problemDetails, problemOf }
 import { toSafeJson } from './json/views.ts';
 import { buildLazyValidator } from './lazy-validation.ts';
 import { servePage } from './page-files.ts';
-import { type StartRequestSpan, traceRequests } from './request-tracing.ts';
 import { allRoutes } from './routes/all-routes.ts';
 import type { Api, Route } from './routes/route.ts';
 import { Settling } from './routes/settling.ts';

@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { createParser } from 'eventsource-parser';
 import type { FastifyInstance } from 'fastify';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { ReportLog } from '../../node/features/observability/host/event-log.ts';
 import type { ServerInit } from '../../node/http/server.ts';
-import { ReportLog } from '../../node/http/streams/report-log.ts';
 import { FakeNode, leader, makeToken, nodeView, publicKeyPem } from './fake-node.ts';
 
 const path = '/api/v1/cluster/events';

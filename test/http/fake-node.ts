@@ -7,11 +7,11 @@ import type { RebalanceView } from '../../node/agents/model/migration.ts';
 import type { RolloutView, TypeView } from '../../node/agents/model/rollout.ts';
 import type { InvitationView } from '../../node/features/access/invitations.ts';
 import { createNodeBackups } from '../../node/features/backup/host/node-backups.ts';
+import { ReportLog } from '../../node/features/observability/host/event-log.ts';
 import { WebhookSender, type WebhookSenderInit } from '../../node/features/webhook/host/sender.ts';
 import { backlogMetrics } from '../../node/features/webhook/host.ts';
 import { HostMetrics } from '../../node/host/host-metrics.ts';
 import { createServer, type ServerInit } from '../../node/http/server.ts';
-import { ReportLog } from '../../node/http/streams/report-log.ts';
 import type { ModuleOperation } from '../../node/kernel/declared.ts';
 import { Histogram } from '../../node/kernel/interface/histogram.ts';
 import type {

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { brotliDecompressSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { entryKinds } from '../../consensus/entry.ts';
+import { access } from '../../node/features/access/module.ts';
 import { trailOf } from '../../node/features/observability/audit-trail.ts';
 import { firstLogVersion } from '../../node/kernel/model/settings.ts';
 import { applyOnce } from '../../node/kernel/state/apply-once.ts';
@@ -92,15 +93,35 @@ describe('a batch of joins', () => {
   });
 });
 
-test('a snapshot of the first release has no audit trail, which has a gap up to its index', () => {
+/** Loads a snapshot of format 1 with other fields in its head. */
+function oldStateWith(fields: object): ClusterState {
   const old = Buffer.from(logs['the first limit of agents']?.snapshot ?? '', 'latin1');
   const headEnd = 4 + old.readUint32BE();
-  const { trail: _, ...fields } = JSON.parse(old.toString('utf8', 4, headEnd));
-  const head = toBytes(JSON.stringify(fields));
+  const head = toBytes(JSON.stringify({ ...JSON.parse(old.toString('utf8', 4, headEnd)), ...fields }));
   const length = Buffer.alloc(4);
   length.writeUint32BE(head.byteLength);
-  const state = loaded(Buffer.concat([length, head, old.subarray(headEnd)]));
+  return loaded(Buffer.concat([length, head, old.subarray(headEnd)]));
+}
+
+test('a snapshot of the first release has no audit trail, which has a gap up to its index', () => {
+  const state = oldStateWith({ trail: undefined });
   expect([state.logVersion, trailOf(loaded(encodeState(state))).page({}, 1).gapThrough]).toEqual([1, state.index]);
+});
+
+test('a snapshot of format 1 keeps its invitations, grants and removals', () => {
+  const invitation = {
+    id: 'i',
+    secretHash: 'a',
+    uses: 2,
+    mayVote: false,
+    invitedBy: 'ann',
+    expiresMs: 9,
+    admitted: ['n7'],
+  };
+  const grants = [['n7', { name: 'guest', invitation: 'i', invitedBy: 'ann', redeemedMs: 1, mayVote: false }]];
+  const removals = [['n8', { name: 'stolen', removedBy: 'ann', removedMs: 2 }]];
+  const state = loaded(encodeState(oldStateWith({ admissions: { invitations: [invitation], grants, removals } })));
+  expect([[...state.of(access)], state.admissions.encode()]).toEqual([[['i', invitation]], { grants, removals }]);
 });
 
 test('a snapshot of the present format is left as it is, and one of a later format is refused', () => {

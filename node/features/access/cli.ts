@@ -28,6 +28,10 @@ import { nodeNamePattern, nodeNameRule } from '../../lib/name-text.ts';
 import { registerKeys } from './cli/keys.ts';
 import type { InviteAnswer, RemovalAnswer } from './http.ts';
 
+export function registerAccess(program: Command, session: Session): void {
+  for (const register of [registerKeys, registerInvite, registerInvitations, registerJoin]) register(program, session);
+}
+
 const validMsDefault = 3_600_000;
 const loopback = new Set(['127.0.0.1', '::1', 'localhost']);
 
@@ -123,36 +127,6 @@ async function findAddresses(client: Client, cluster: string): Promise<string[]>
   );
 }
 
-const removalHelp = `
-The node need not answer. Its agents are recovered on other nodes, and no member
-accepts its identity again. To move the agents without a pause, drain it first.
-
-Examples:
-  conclave nodes remove node-3
-  conclave nodes remove host-2 --force   # stolen, with the only copy of a state`;
-
-/** Registers `conclave nodes remove` below the command `nodes`. */
-export function registerRemoveNode(nodes: Command, session: Session): void {
-  nodes
-    .command('remove')
-    .argument('<node>', 'name, id or end of an id')
-    .description('remove a node from the cluster for good')
-    .option('--force', 'even if agents cannot be recovered without the node')
-    .addHelpText('after', removalHelp)
-    .action((wanted: string, { force }: { force?: boolean }) =>
-      session.withClient(async (client, { json }) => {
-        const removal = await client.delete<RemovalAnswer>(`/nodes/${partOf(wanted)}${force ? '?force=true' : ''}`);
-        const text = (): string =>
-          `${removal.name} (${shortId(removal.node)}) is removed for good. "conclave agents" shows where its agents go on.`;
-        print(session.console, json, removal, text);
-      }),
-    );
-}
-
-export function registerAccess(program: Command, session: Session): void {
-  for (const register of [registerKeys, registerInvite, registerInvitations, registerJoin]) register(program, session);
-}
-
 const joinHelp = `
 Without an invitation, the command starts the node that has joined from here.
 
@@ -219,6 +193,32 @@ function registerInvitations(program: Command, session: Session): void {
           await callRoute(client, 'DELETE /api/v1/cluster/invitations/:invitation', { path: [withdraw] });
         const answer = await callRoute(client, 'GET /api/v1/cluster/invitations', {});
         print(session.console, json, answer, () => invitationsText(answer));
+      }),
+    );
+}
+
+const removalHelp = `
+The node need not answer. Its agents are recovered on other nodes, and no member
+accepts its identity again. To move the agents without a pause, drain it first.
+
+Examples:
+  conclave nodes remove node-3
+  conclave nodes remove host-2 --force   # stolen, with the only copy of a state`;
+
+/** Registers `conclave nodes remove` below the command `nodes`. */
+export function registerRemoveNode(nodes: Command, session: Session): void {
+  nodes
+    .command('remove')
+    .argument('<node>', 'name, id or end of an id')
+    .description('remove a node from the cluster for good')
+    .option('--force', 'even if agents cannot be recovered without the node')
+    .addHelpText('after', removalHelp)
+    .action((wanted: string, { force }: { force?: boolean }) =>
+      session.withClient(async (client, { json }) => {
+        const removal = await client.delete<RemovalAnswer>(`/nodes/${partOf(wanted)}${force ? '?force=true' : ''}`);
+        const text = (): string =>
+          `${removal.name} (${shortId(removal.node)}) is removed for good. "conclave agents" shows where its agents go on.`;
+        print(session.console, json, removal, text);
       }),
     );
 }

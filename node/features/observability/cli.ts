@@ -21,7 +21,7 @@ interface AuditOptions {
   limit: number;
 }
 
-const help = `
+const auditHelp = `
 Examples:
   conclave audit trading-1
   conclave audit --by deploy-bot --since 2d
@@ -44,7 +44,7 @@ function registerAudit(program: Command, session: Session): void {
     .option('--since <duration>', 'only changes of the last 15m, 2d, …', duration(3_650))
     .option('--before <index>', 'only changes below this log index', whole(1, 999_999_999_999_999))
     .option('--limit <n>', 'number of changes, from the newest', whole(1, 1_000), 50)
-    .addHelpText('after', help)
+    .addHelpText('after', auditHelp)
     .action((text: string | undefined, options: AuditOptions) =>
       session.withClient(async (client, { json }) => {
         const answer = await client.getFromLeader<AuditAnswer>(`/audit${queryOf(text, options)}`);

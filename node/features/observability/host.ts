@@ -1,5 +1,7 @@
 import type { Variables } from '../../config/environment.ts';
 import { defineHost, type HostKernel } from '../../host/host-part.ts';
+import type { Report } from '../../kernel/interface/effect.ts';
+import { logReport, ReportLog } from './host/event-log.ts';
 import type { startTracing, Tracing } from './host/tracing.ts';
 
 /** The variables for traces, unchecked; undefined without the address of a collector. */
@@ -27,10 +29,15 @@ async function loadTracing(kernel: HostKernel): Promise<Tracing | undefined> {
 export const observabilityHost = defineHost({
   async start(kernel) {
     const tracing = await loadTracing(kernel);
+    const reports = new ReportLog();
     return {
       tracing,
       loop: { spans: tracing?.spans },
-      services: { startSpan: tracing?.startRequest },
+      services: { reports, startSpan: tracing?.startRequest },
+      onReport(report: Report) {
+        reports.append(report);
+        logReport(report, kernel.log);
+      },
       stop: (apiClosed: Promise<unknown>) => apiClosed.then(tracing?.stop),
     };
   },

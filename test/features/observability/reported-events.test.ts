@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { ReportLog } from '../../../node/features/observability/host/event-log.ts';
 import { type ReportEvent, ReportedEvents } from '../../../node/features/observability/reported-events.ts';
-import { ReportLog } from '../../../node/http/streams/report-log.ts';
 import type { Context } from '../../../node/kernel/interface/context.ts';
 import type { Outcome } from '../../../node/kernel/interface/operation.ts';
 import { modules } from '../../../node/modules.ts';

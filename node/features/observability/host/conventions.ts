@@ -24,7 +24,7 @@ export const attributeNames = {
 } as const;
 
 export const eventNames = {
-  /** On `replicate`: another holder has the step on disk. */
+  /** On `replicate`: another replica has the step on disk. */
   stored: 'conclave.stored',
   /** On `process`: the task before this one has ended. Until then this one waited in the agent's thread. */
   begun: 'conclave.begun',
@@ -65,7 +65,7 @@ const messaging = (operation: 'send' | 'process', agent: string, task: string): 
   'messaging.message.id': task,
 });
 
-/** One try of a task in the agent's code. */
+/** One attempt of a task in the agent's code. */
 export const describeProcess = (agent: string, task: string, epoch: number): SpanDescription => ({
   name: `process ${agent}`,
   kind: SpanKind.CONSUMER,
@@ -139,7 +139,7 @@ export function describeRun({
   };
 }
 
-/** A step with all its tries, or a wait. The name of an approval is its question, and is left out like every prompt. */
+/** A step with all its attempts, or a wait. The name of an approval is its question, and is left out like every prompt. */
 export const describeOperation = ({
   kind,
   name,
@@ -173,7 +173,7 @@ export interface ModelTokens {
   output: number;
 }
 
-/** One request of the model gateway to a provider, with its wait for room in the provider's limits. */
+/** One request of the model gateway to a provider, with its wait for the provider's rate limits. */
 export function describeModelRequest({ path, model, provider, agent }: ModelRequestAbout): SpanDescription {
   const operation = path === '/embeddings' ? 'embeddings' : 'chat';
   const { hostname, port, protocol } = new URL(provider.url);

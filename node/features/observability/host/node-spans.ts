@@ -7,7 +7,7 @@ import type { MessageOf, NodeId } from '../../../kernel/wire/message.ts';
 import { attributeNames, describeProcess, describeWork, eventNames } from './conventions.ts';
 import { endSpan, readContext, startSpan, writeContext } from './spans.ts';
 
-/** More than a node has work for. The core does not end the span of a forwarded task that a repetition replaced. */
+/** More than a node has work for. The core does not end the span of a forwarded task that a retry replaced. */
 const openSpansMax = 50_000;
 
 /** A task that the agent's code was given. */
@@ -16,11 +16,11 @@ interface Run {
   epoch: number;
 }
 
-/** A step on its way to the holders, and those that have stored it. */
+/** A step on its way to the replicas, and those that have stored it. */
 interface Step {
   span: Span;
   sequence: number;
-  holders: NodeId[];
+  replicas: NodeId[];
 }
 
 /**
@@ -79,7 +79,7 @@ export class NodeSpans {
     const span = startSpan(this.#tracer, describeWork(work), isTimer ? { link: cause } : { parent: cause });
     const isStep = work.kind === 'replicate' && span.isRecording();
     this.#open.set(number, { span, agent: isStep ? work.agent : undefined });
-    if (isStep) innerOf(this.#steps, work.agent).set(number, { span, sequence: work.sequence, holders: [] });
+    if (isStep) innerOf(this.#steps, work.agent).set(number, { span, sequence: work.sequence, replicas: [] });
     if (this.#open.size <= openSpansMax) return;
     const [oldest = number] = this.#open.keys();
     this.#take(oldest);
@@ -97,13 +97,13 @@ export class NodeSpans {
     return span;
   }
 
-  /** A holder confirms all steps up to one at once. */
-  #onStored(holder: NodeId, { agent, sequence, accepted }: MessageOf<'replicated'>): void {
+  /** A replica confirms all steps up to one at once. */
+  #onStored(replica: NodeId, { agent, sequence, accepted }: MessageOf<'replicated'>): void {
     if (!accepted) return;
     for (const step of this.#steps.get(agent)?.values() ?? []) {
-      if (step.sequence > sequence || step.holders.includes(holder)) continue;
-      step.holders.push(holder);
-      step.span.addEvent(eventNames.stored, { [attributeNames.holder]: holder });
+      if (step.sequence > sequence || step.replicas.includes(replica)) continue;
+      step.replicas.push(replica);
+      step.span.addEvent(eventNames.stored, { [attributeNames.holder]: replica });
     }
   }
 

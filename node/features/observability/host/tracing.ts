@@ -1,4 +1,5 @@
-// The entry of dist/tracing.mjs.
+// The entry of dist/tracing.mjs, which a node loads only if it has the address of a collector. Other code imports only
+// types from here and from the files of spans (ADR 53).
 import { setTimeout as delay } from 'node:timers/promises';
 import { DiagLogLevel, diag } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
@@ -6,8 +7,7 @@ import { defaultResource, detectResources, envDetector, resourceFromAttributes }
 import { BatchSpanProcessor, type SpanExporter, type SpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { type HttpRequest, type NodeIdentity, productName, resourceOf } from './conventions.ts';
 import { NodeSpans } from './node-spans.ts';
-import { ChosenIds, RunSpans } from './run-spans.ts';
-import { modelSpansOf, type RequestSpan, type StartModelSpan, startRequestSpan } from './spans.ts';
+import { ChosenIds, modelSpansOf, type RequestSpan, RunSpans, type StartModelSpan, startRequestSpan } from './spans.ts';
 import { readSettings, type TracingSettings, type Variables, type Warn } from './tracing-settings.ts';
 
 export interface TracingInit {

@@ -1,12 +1,24 @@
 import type { ServerResponse } from 'node:http';
 import { reportJson } from '../../../http/json/report-json.ts';
 import { toSafeJson } from '../../../http/json/views.ts';
-import type { ReportSource } from '../../../http/streams/report-log.ts';
 import { eventText, resumableGreeting, SseWriter } from '../../../http/streams/sse.ts';
 import type { Report } from '../../../kernel/interface/effect.ts';
 import { errors } from '../../../kernel/model/errors.ts';
 import type { EventLevel } from '../../../kernel/model/event-codes.ts';
 import { modules } from '../../../modules.ts';
+
+/** The source of the reports that `EventStream` sends. */
+export interface ReportSource {
+  /**
+   * Returns the stored reports after log index `index`, oldest first; 0 means all. Reports that only this node saw
+   * (index 0) are included if they came after the last report up to `index`.
+   */
+  since(index: number): Report[];
+  /** Calls `listener` with every report from now on, until the function that it returns is called. */
+  subscribe(listener: (report: Report) => void): () => void;
+  /** Number of events of each kind since the start of this node. */
+  counts(): ReadonlyMap<string, number>;
+}
 
 export interface EventStreamLimits {
   subscribersMax: number;
@@ -34,7 +46,7 @@ export const eventStreamLimits: EventStreamLimits = { subscribersMax: 64, heartb
 export class EventStream {
   readonly #reports: ReportSource;
   readonly #limits: EventStreamLimits;
-  readonly #followers = new Set<SseWriter>();
+  readonly #subscribers = new Set<SseWriter>();
 
   constructor(reports: ReportSource, limits: EventStreamLimits) {
     this.#reports = reports;
@@ -42,13 +54,13 @@ export class EventStream {
   }
 
   get followers(): number {
-    return this.#followers.size;
+    return this.#subscribers.size;
   }
 
   /** Throws `backlogFull` if the limit of subscribers is reached. Call it before the response is hijacked. */
   admit(): void {
     const { subscribersMax } = this.#limits;
-    if (this.#followers.size < subscribersMax) return;
+    if (this.#subscribers.size < subscribersMax) return;
     throw errors.backlogFull({ what: 'followers of the events at this node', max: subscribersMax });
   }
 
@@ -66,24 +78,24 @@ export class EventStream {
       onBeat: () => wanted.isWithdrawn() && writer.end(),
       onClose: () => {
         unsubscribe();
-        this.#followers.delete(writer);
+        this.#subscribers.delete(writer);
       },
     });
     const stored = this.#reports.since(since).filter(({ kind }) => modules.isAtLeast(kind, level));
-    const follower = new Follower(writer, wanted, stored, queueMax);
+    const subscriber = new Subscriber(writer, wanted, stored, queueMax);
     const unsubscribe = this.#reports.subscribe((report) => {
       // No event says why, since clients take every event for a report. They learn it when they reconnect.
       if (wanted.isWithdrawn()) writer.end();
-      else if (modules.isAtLeast(report.kind, level)) follower.offer(report);
+      else if (modules.isAtLeast(report.kind, level)) subscriber.offer(report);
     });
-    this.#followers.add(writer);
-    response.on('drain', () => follower.pump());
+    this.#subscribers.add(writer);
+    response.on('drain', () => subscriber.pump());
     writer.write(resumableGreeting);
-    follower.pump();
+    subscriber.pump();
   }
 
   close(): void {
-    for (const writer of this.#followers) writer.end();
+    for (const writer of this.#subscribers) writer.end();
   }
 }
 
@@ -94,7 +106,7 @@ const beatsBlockedMax = 30;
  * One subscriber. Its queue is bounded, and a subscriber that does not keep up is disconnected. It can resume at any
  * node.
  */
-class Follower {
+class Subscriber {
   readonly #writer: SseWriter;
   readonly #queueMax: number;
   readonly #isNamed: boolean;
@@ -115,7 +127,7 @@ class Follower {
 
   offer(report: Report): void {
     if (report.index === 0) this.#firstNumber ??= report.number;
-    // The log's copy is news only to a subscriber that resumed behind a report which the copy replaces.
+    // The log's copy is new only to a subscriber that resumed behind a report which the copy replaces.
     if (report.replaces?.every((number) => number >= (this.#firstNumber ?? Number.POSITIVE_INFINITY))) return;
     if (this.#queue.length - this.#sentCount >= this.#queueMax) {
       this.#writer.destroy();
@@ -128,7 +140,7 @@ class Follower {
   pump(): void {
     while (!this.#writer.isBlocked && this.#sentCount < this.#queue.length) {
       const report = this.#queue[this.#sentCount++];
-      if (report !== undefined && this.#isNews(report)) this.#writer.write(toEvent(report, this.#isNamed));
+      if (report !== undefined && this.#isNew(report)) this.#writer.write(toEvent(report, this.#isNamed));
     }
     if (this.#sentCount === this.#queue.length) {
       this.#queue = [];
@@ -140,7 +152,7 @@ class Follower {
    * Whether a report is new to the subscriber. After a reconnect to a node that lags behind, some reports are known
    * already.
    */
-  #isNews({ index }: Report): boolean {
+  #isNew({ index }: Report): boolean {
     if (index > 0 && index <= this.#lastIndex) return false;
     this.#lastIndex = Math.max(this.#lastIndex, index);
     return true;

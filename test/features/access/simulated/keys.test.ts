@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { type KeysView, orderedKeysMax } from '../../../../node/features/access/keys.ts';
 import { networkKeysMax } from '../../../../node/kernel/model/keys.ts';
 import { signingKey } from '../../../../sim/world/keys.ts';
-import { Cluster } from '../../cluster.ts';
+import { Cluster } from '../../../sim/cluster.ts';
 
 function begin(seed: string, nodes = 3) {
   const cluster = new Cluster(seed, { nodes }, { agents: 1 }).begin();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Cluster } from '../../cluster.ts';
+import { Cluster } from '../../../sim/cluster.ts';
 
 test('every node knows why an agent failed, even if its host has died since', () => {
   const cluster = new Cluster('why it failed', { nodes: 3 }, { agents: 1 }).begin();

@@ -1,8 +1,8 @@
 import { pino } from 'pino';
 import { expect, test } from 'vitest';
-import { logReport } from '../../node/host/event-log.ts';
-import type { Report } from '../../node/kernel/interface/effect.ts';
-import { Cluster } from '../sim/cluster.ts';
+import { logReport } from '../../../../node/features/observability/host/event-log.ts';
+import type { Report } from '../../../../node/kernel/interface/effect.ts';
+import { Cluster } from '../../../sim/cluster.ts';
 
 interface Line {
   level: number;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../node/kernel/interface/operation.ts';
 import { encodeOperation } from '../../../../node/kernel/interface/operation-codec.ts';
-import { Cluster, deployment } from '../../cluster.ts';
+import { Cluster, deployment } from '../../../sim/cluster.ts';
 
 const remove = (node: string, force = false): Operation => ({ type: 'removeNode', node, removedBy: 'alice', force });
 const idle = { agents: 1, clients: 0 };

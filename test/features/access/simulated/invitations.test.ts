@@ -13,7 +13,7 @@ import { profileOf } from '../../../../sim/engine/reach.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
 import type { NodeFactory } from '../../../../sim/world/host.ts';
 import { World } from '../../../../sim/world/world.ts';
-import { Cluster } from '../../cluster.ts';
+import { Cluster } from '../../../sim/cluster.ts';
 
 const dayMs = 86_400_000;
 const secretHash = 'a'.repeat(64);

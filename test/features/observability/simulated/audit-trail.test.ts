@@ -4,7 +4,7 @@ import type { Operation, Outcome } from '../../../../node/kernel/interface/opera
 import { encodeRequester } from '../../../../node/kernel/model/requester.ts';
 import { defaultSettings } from '../../../../node/kernel/model/settings.ts';
 import { awaitSettled } from '../../../../sim/invariants/settled.ts';
-import { Cluster, deployment } from '../../cluster.ts';
+import { Cluster, deployment } from '../../../sim/cluster.ts';
 
 const requester = (name: string, requestId: string) => ({
   name,

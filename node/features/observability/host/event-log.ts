@@ -1,18 +1,6 @@
-import type { Report } from '../../kernel/interface/effect.ts';
-import { modules } from '../../modules.ts';
-
-/** The source of the reports that `EventStream` sends. */
-export interface ReportSource {
-  /**
-   * Returns the stored reports after log index `index`, oldest first; 0 means all. Reports that only this node saw
-   * (index 0) are included if they came after the last report up to `index`.
-   */
-  since(index: number): Report[];
-  /** Calls `listener` with every report from now on, until the function that it returns is called. */
-  subscribe(listener: (report: Report) => void): () => void;
-  /** Number of events of each kind since the start of this node. */
-  counts(): ReadonlyMap<string, number>;
-}
+import type { Logger } from 'pino';
+import type { Report } from '../../../kernel/interface/effect.ts';
+import { modules } from '../../../modules.ts';
 
 const reportsMaxDefault = 10_000;
 /**
@@ -58,8 +46,8 @@ class Ring {
   }
 }
 
-/** The latest reports of this node, in order of arrival. */
-export class ReportLog implements ReportSource {
+/** The latest reports of this node, in order of arrival: the `ReportSource` of the routes. */
+export class ReportLog {
   readonly #reports: Ring;
   readonly #frequentReports: Ring;
   readonly #listeners = new Set<(report: Report) => void>();
@@ -97,4 +85,15 @@ export class ReportLog implements ReportSource {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
+}
+
+/** Logs an event. An event from before this start was logged then, or is old, so it gets the level `debug`. */
+export function logReport(
+  { kind, index, atMs, text, details, replaces, isHistory = false }: Report,
+  log: Logger,
+): void {
+  // Frequent events are read from the event stream. A report that replaces one of this node was logged already.
+  if (modules.isFrequentEvent(kind) || replaces !== undefined) return;
+  const at = { at_ms: atMs > 0 ? atMs : null, ...(isHistory && { history: true }) };
+  log[isHistory ? 'debug' : modules.levelOf(kind)]({ kind, index, ...at, ...details }, text);
 }
